@@ -86,8 +86,8 @@ def create_app(clusters: Clusters, allowed_hosts: Collection[str] = ()) -> FastA
     for router in (*objects.routers(), *kube_events.routers()):  # last, since they are many
         app.include_router(router)
     app.include_router(docs_page)
-    app.include_router(pages.front_door)
-    app.include_router(pages.router)
+    for router in pages.ROUTERS:
+        app.include_router(router)
     add_error_handlers(app)
     app.add_middleware(Shortcut)
     app.add_middleware(ClusterPrefix)

@@ -1,8 +1,10 @@
 from collections.abc import Iterator
 
 import pytest
+from playwright.sync_api import Browser
 
 from api_world import Api
+from browser import NoBrowser, browser
 from ganger.store.engine import Store
 
 
@@ -23,3 +25,13 @@ def _open(store: Store) -> Iterator[Api]:
     with api.client:
         yield api
     api.clusters.close()
+
+
+@pytest.fixture(scope="module")
+def chromium() -> Iterator[Browser]:
+    """One browser for all tests of a module."""
+    try:
+        with browser() as opened:
+            yield opened
+    except NoBrowser as reason:
+        pytest.skip(str(reason))

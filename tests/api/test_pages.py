@@ -14,7 +14,7 @@ from starlette.types import Message
 from api_world import BOOK, GROUPS, NODES, PODS, Api
 from build import group, node, pod
 from ganger.api.errors import TooManyRequests
-from ganger.api.pages import routes
+from ganger.api.pages import frame, would_help
 from ganger.api.pages.routes import ROWS
 from ganger.domain.explaining.explanation import title
 from ganger.domain.kube.readable_amounts import readable_quantity
@@ -36,7 +36,7 @@ INCIDENTS = Path(__file__).parents[2] / "examples" / "incidents"
 @pytest.fixture(autouse=True)
 def patient(monkeypatch: pytest.MonkeyPatch) -> None:
     """What would help is looked for until it is found, however slow the machine is."""
-    monkeypatch.setattr(routes, "DEADLINE_S", LONG_S)
+    monkeypatch.setattr(would_help, "DEADLINE_S", LONG_S)
 
 
 def _page(api: Api, path: str, code: int = 200) -> Page:
@@ -276,7 +276,7 @@ async def _first_part(api: Api, path: str) -> str:
 
 
 def test_the_search_for_help_holds_nothing_back(rejected: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(routes, "run_in_threadpool", _forever)
+    monkeypatch.setattr(frame, "run_in_threadpool", _forever)
     first = asyncio.run(_first_part(rejected, f"/ui{GANG}"))
     for text in ("minCount (2) cannot be satisfied", "Looking for what would help", "Pod a created"):
         assert text in first
@@ -286,7 +286,7 @@ def test_the_search_for_help_holds_nothing_back(rejected: Api, monkeypatch: pyte
 def test_a_page_is_whole_when_the_search_for_help_is_refused(
     rejected: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(routes, "run_in_threadpool", Mock(side_effect=TooManyRequests("the server is busy")))
+    monkeypatch.setattr(frame, "run_in_threadpool", Mock(side_effect=TooManyRequests("the server is busy")))
     assert "This is not known: the server is busy" in _page(rejected, f"/ui{GANG}").text
 
 

@@ -9,7 +9,6 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page
 
-from browser import NoBrowser, browser
 from ganger.store.engine import open_store
 from ganger.store.files.importing import import_log
 from serving import serving
@@ -44,16 +43,6 @@ CUT_OFF = """() => [...document.querySelectorAll("body *")]
     .filter(each => each.scrollWidth > each.clientWidth + 1 && getComputedStyle(each).overflowX != "visible")
     .map(each => each.outerHTML.slice(0, 200))"""
 """The elements that do not show all of their width. An input may: its text is the user's."""
-
-
-@pytest.fixture(scope="module")
-def chromium() -> Iterator[Browser]:
-    """One browser for all tests of this module."""
-    try:
-        with browser() as opened:
-            yield opened
-    except NoBrowser as reason:
-        pytest.skip(str(reason))
 
 
 @pytest.fixture(scope="module")

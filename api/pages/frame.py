@@ -1,0 +1,98 @@
+"""What all pages have in common: the cluster, the moment, and errors as pages."""
+
+from collections.abc import Callable, Coroutine, Mapping
+from typing import Annotated, Any
+
+from fastapi import APIRouter, Query, Request
+from fastapi.exceptions import RequestValidationError
+from fastapi.responses import Response
+from pydantic import BeforeValidator
+from starlette.concurrency import run_in_threadpool
+
+from ganger.api.cluster_prefix import KEY
+from ganger.api.concurrency_limits import PastRoute, Slots, slots_of
+from ganger.api.errors import bad_parameter, ganger_error
+from ganger.api.pages.links import ROOT, Links
+from ganger.api.pages.lists import LISTED
+from ganger.api.pages.templating import html, part
+from ganger.domain.errors import GangerError
+from ganger.domain.kube.times import rfc3339
+from ganger.domain.state.state import State
+from ganger.queries.moments import FORMS, Moment
+
+At = Annotated[str | None, BeforeValidator(lambda text: text or None), Query(description=f"as of {FORMS}")]
+"""An empty form field means now."""
+
+
+class PageRoute(PastRoute):
+    """A route whose errors are pages, too. The page of one object needs a slot, since its explanation may
+    take long."""
+
+    def slots(self, request: Request) -> Slots | None:
+        return slots_of(request).questions if "name" in request.path_params else super().slots(request)
+
+    def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
+        answer = super().get_route_handler()
+
+        async def page(request: Request) -> Response:
+            try:
+                return await answer(request)
+            except RequestValidationError as wrong:
+                return await _error_page(request, bad_parameter(wrong))
+            except GangerError as error:
+                return await _error_page(request, error)
+
+        return page
+
+
+def page_router() -> APIRouter:
+    """A router for pages."""
+    return APIRouter(prefix=ROOT, include_in_schema=False, route_class=PageRoute)
+
+
+class PageFrame:
+    """The parts that all pages have: the cluster and the moment."""
+
+    def __init__(self, request: Request, at: str | None, state: State, now: int) -> None:
+        self._request = request
+        self.position = state.position
+        self.moment = Moment(state.position, now)
+        self.now = Links(request, None)
+        self._values = _frame(request, at) | {"position": state.position, "time": rfc3339(now)}
+
+    def html(self, template: str, **values: object) -> Response:
+        """The whole page."""
+        return html(template, self._values | values)
+
+    async def later_part(self, template: str, find: Callable[[], Mapping[str, object]]) -> str:
+        """A part of the page with the values that `find` returns, which may take long.
+
+        The status of the page is sent by then. So if `find` fails, the template has only its `error`.
+        """
+        try:
+            async with slots_of(self._request).questions.taken(self._request):
+                values = {"error": "", **await run_in_threadpool(find)}
+        except GangerError as error:
+            await ganger_error(self._request, error)  # logs errors of the server
+            values = {"error": str(error)}
+        return part(template, self._values | values)
+
+
+def _frame(request: Request, at: str | None) -> dict[str, object]:
+    return {
+        "cluster": request.scope.get(KEY, request.app.state.clusters.default),
+        "links": Links(request, at),
+        "now": Links(request, None),
+        "here": Links(request, None).to(request.url.path.removeprefix(ROOT)),
+        "at": at,
+        "kinds": LISTED,
+        "position": None,
+    }
+
+
+async def _error_page(request: Request, error: GangerError) -> Response:
+    reply = await ganger_error(request, error)  # logs errors of the server
+    values = _frame(request, None) | {"title": "Not shown", "error": str(error)}
+    page = html("error.html", values, code=reply.status_code)
+    page.headers.update({name: value for name, value in reply.headers.items() if name == "retry-after"})
+    return page
