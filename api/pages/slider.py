@@ -10,10 +10,11 @@ from ganger.queries.timeline import timeline
 from ganger.worker.cluster import Cluster
 
 
-async def chart_part(
-    cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None = None
-) -> str:
+async def chart_part(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None = None) -> str:
     """The cluster since the log begins, or in the time of a gang. The first one of a long log takes long."""
     since = Moment(0, 0) if about is None else None
     to = page.now.to if about is None else partial(page.now.of, f"{about[0].name}/{about[1]}")
-    return await page.later_part("timeline.html", lambda: {"chart": chart_of(timeline(cluster, since, about=about), page.moment), "to": to})
+    return await page.later_part(
+        "timeline.html",
+        lambda: {"chart": chart_of(timeline(cluster, since, about=about), page.moment), "to": to},
+    )

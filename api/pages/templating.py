@@ -6,12 +6,12 @@ from typing import Any, Final
 
 from fastapi.responses import HTMLResponse, Response, StreamingResponse
 from jinja2 import Environment, PackageLoader, StrictUndefined
-from markupsafe import Markup, escape
+from markupsafe import Markup
 
+from ganger.api.pages import words
 from ganger.domain.explaining.explanation import title
 from ganger.domain.explaining.waiting.sentences import overtakers_line, tried_when, waiting_line
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.times import without_zeros
 
 _HEADERS = {
     "Content-Security-Policy": "default-src 'none'; style-src 'self'; img-src 'self'; form-action 'self'; "
@@ -22,17 +22,11 @@ _HEADERS = {
 """A page runs no script and loads nothing from other servers."""
 
 
-_TIME = re.compile(r"(?<!<time>)\b\d{4}-\d\d-\d\dT[\d:.]+Z")
 _WORD = re.compile(r"^[^A-Z]+|[A-Z]+[^A-Z]*")
 
 
 def _amount(quantity: str, resource: str) -> str:
     return readable_quantity(resource, quantity)
-
-
-def _whole_times(text: str) -> Markup:
-    """`text` with each of its times as an element, which no line breaks."""
-    return Markup(_TIME.sub(r"<time>\g<0></time>", str(escape(text))))
 
 
 def _breakable(name: str) -> Markup:
@@ -50,12 +44,16 @@ _environment = Environment(
 _environment.filters |= {
     "overtakers": overtakers_line,
     "subject": title,
-    "time": lambda text: _whole_times(without_zeros(text)),
+    "time": words.time_element,
+    "length_of_time": words.length_of_time,
+    "unit": words.unit,
+    "with_gpus": words.with_gpus,
+    "with_unit": words.amount_with_unit,
     "amount": _amount,
     "breakable": _breakable,
     "tried_when": tried_when,
     "waiting": waiting_line,
-    "whole_times": _whole_times,
+    "whole_times": words.with_times,
 }
 
 

@@ -16,9 +16,10 @@ from build import group, node, pod
 from ganger.api.errors import TooManyRequests
 from ganger.api.pages import frame, would_help
 from ganger.api.pages.routes import ROWS
+from ganger.api.pages.words import short_time, with_times
 from ganger.domain.explaining.explanation import title
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.times import SECOND, without_zeros
+from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.live.files import Tally, opened_source
 from ganger.live.following import follow
@@ -181,7 +182,7 @@ def _is_on(shown: str, text: str) -> bool:
 
     Its clauses may have lines of their own.
     """
-    forms = [text, title(text), without_zeros(text)]
+    forms = [text, title(text), short_time(text), with_times(text).striptags()]
     with suppress(ValueError):
         forms += [readable_quantity(resource, text) for resource in ("cpu", "memory")]
     return any(" ".join(form.replace("; ", " ").split()) in shown.replace("; ", " ") for form in forms)

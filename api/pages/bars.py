@@ -1,0 +1,73 @@
+"""Jobs on a time axis: a row for each, with bars for the times in which it waited and ran."""
+
+from collections.abc import Iterable, Sequence
+from typing import Final, Literal, NamedTuple
+
+from ganger.api.pages.time_axis import Tick, ticks
+from ganger.api.pages.words import length_of_time, short_time
+from ganger.domain.kube.times import rfc3339
+
+_THINNEST: Final = 0.4
+"""The width in percent of a bar that would be too thin to see."""
+
+_VERBS: Final = {"waits": "waited", "runs": "ran"}
+
+
+class Period(NamedTuple):
+    """A time in which a job waited or ran, in microseconds. `end` is None if it still does."""
+
+    kind: Literal["waits", "runs"]
+    begin: int
+    end: int | None
+
+    @property
+    def text(self) -> str:
+        """`ran for 3 hours from 14 Jan 06:43`."""
+        begin = short_time(rfc3339(self.begin))
+        if self.end is None:
+            return f"{self.kind} since {begin}"
+        return f"{_VERBS[self.kind]} for {length_of_time(self.end - self.begin)} from {begin}"
+
+
+class BarRow(NamedTuple):
+    """A job. `note` stands after its `name`, which leads to `link`. The page is about the `own` one."""
+
+    name: str
+    link: str
+    note: str
+    periods: Sequence[Period]
+    own: bool = False
+
+
+class Bar(NamedTuple):
+    """The place of a period, in percent of the axis."""
+
+    period: Period
+    left: float
+    width: float
+
+
+class BarChart(NamedTuple):
+    """Rows between two times in microseconds, for the macro of `bars.html`. A line marks the time `shown`."""
+
+    rows: Sequence[BarRow]
+    begin: int
+    end: int
+    shown: int | None = None
+
+    @property
+    def ticks(self) -> Sequence[Tick]:
+        return ticks(self.begin, self.end)
+
+    def percent(self, time: int) -> float:
+        """Where `time` is on the axis; at its ends if it is outside."""
+        return round(min(max((time - self.begin) / max(self.end - self.begin, 1), 0), 1) * 100, 2)
+
+    def bars(self, row: BarRow) -> Iterable[Bar]:
+        """The periods of `row` that are on the axis. A job that started at once has no bar for its wait."""
+        for period in row.periods:
+            end = self.end if period.end is None else period.end
+            no_wait = period.kind == "waits" and period.end == period.begin
+            if end >= self.begin and period.begin <= self.end and not no_wait:
+                left = min(self.percent(period.begin), 100 - _THINNEST)
+                yield Bar(period, left, round(max(self.percent(end) - left, _THINNEST), 2))

@@ -1,0 +1,63 @@
+"""Times, lengths of time and resources, as the pages write them. Times are in UTC."""
+
+import re
+from datetime import UTC, datetime
+from typing import Final
+
+from markupsafe import Markup, escape
+
+from ganger.domain.kube.readable_amounts import readable_quantity
+from ganger.domain.kube.times import SECOND, without_zeros
+
+_TIME = re.compile(r'(?<![">])\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z')
+_GPU: Final = "nvidia.com/gpu"
+"""Only this one is shortened, so that two resources of a cluster never look alike."""
+_GPUS = re.compile(rf"\b(\d+) {re.escape(_GPU)}(?![\w-]|\.\w)")
+
+_UNITS: Final = (("day", 86_400), ("hour", 3_600), ("minute", 60))
+
+
+def short_time(moment: str, *, seconds: bool = False, year: bool = False) -> str:
+    """An RFC 3339 time as `14 Jan 06:43`. A text that is no time stays as it is."""
+    try:
+        time = datetime.fromisoformat(moment).astimezone(UTC)
+    except ValueError:  # the messages of other schedulers can have anything
+        return moment
+    return f"{time.day} {time:%b{' %Y' if year else ''} %H:%M{':%S' if seconds else ''}}"
+
+
+def time_element(moment: str, *, seconds: bool = False, year: bool = False) -> Markup:
+    """`short_time` as an element, which no line breaks and which has the exact time; empty for no time."""
+    if not moment:
+        return Markup()
+    shown = short_time(moment, seconds=seconds, year=year)
+    return Markup('<time datetime="{0}" title="{0}">{1}</time>').format(without_zeros(moment), shown)
+
+
+def with_times(text: str) -> Markup:
+    """`text` with each of its RFC 3339 times as an element."""
+    return Markup(_TIME.sub(lambda found: time_element(found[0], seconds=True), str(escape(text))))
+
+
+def length_of_time(microseconds: int) -> str:
+    """`9.8 days`, `23 minutes`: in the largest unit of which there are two, rounded down."""
+    seconds = max(microseconds, 0) // SECOND
+    name, size = next((each for each in _UNITS if seconds >= 2 * each[1]), ("second", 1))
+    whole, tenths = divmod(seconds * 10 // size, 10)
+    number = f"{whole}.{tenths}" if whole < 10 and tenths else str(whole)
+    return f"{number} {name}{'' if number == '1' else 's'}"
+
+
+def unit(resource: str) -> str:
+    """`GPUs`, or the name of another resource."""
+    return "GPUs" if resource == _GPU else resource
+
+
+def with_gpus(text: str) -> str:
+    """`text` with `8 GPUs` for `8 nvidia.com/gpu`."""
+    return _GPUS.sub(lambda found: "1 GPU" if found[1] == "1" else f"{found[1]} GPUs", text)
+
+
+def amount_with_unit(quantity: str, resource: str) -> str:
+    """A Kubernetes quantity of `resource`: `8 GPUs`, `1956 GiB memory`."""
+    return with_gpus(f"{readable_quantity(resource, quantity)} {resource}")
