@@ -1,0 +1,67 @@
+"""The axis of a chart over time: round times in UTC, with their labels. `axis.html` draws it."""
+
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime, timedelta
+from itertools import chain, count
+from typing import Final, NamedTuple
+
+from ganger.domain.kube.times import SECOND
+
+MOST_TICKS: Final = 7
+
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_DAY: Final = 86_400 * SECOND
+_STEPS: Final = (
+    (SECOND, (1, 2, 5, 10, 15, 30), "{0:%H:%M:%S}"),
+    (60 * SECOND, (1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720), "{0:%H:%M}"),
+    (_DAY, (1, 2, 4, 7, 14), "{0.day} {0:%b}"),
+)
+"""Distances below a month: a unit, its round multiples, and the format of a label."""
+
+
+class Tick(NamedTuple):
+    """A round time, `percent` of the way from the left end of the axis."""
+
+    percent: float
+    label: str
+
+
+def ticks(begin_us: int, end_us: int) -> list[Tick]:
+    """The round times from `begin_us` to `end_us`, at most MOST_TICKS. Among hours, midnight is its date."""
+    times, label = next(each for each in _round_times(begin_us, end_us) if len(each[0]) <= MOST_TICKS)
+    return [Tick(percent_of(time, begin_us, end_us), _label(time, label)) for time in times]
+
+
+def percent_of(time_us: int, begin_us: int, end_us: int) -> float:
+    """Where a time is on an axis: 0 at its begin, 100 at its end."""
+    return round(100 * (time_us - begin_us) / max(end_us - begin_us, 1), 2)
+
+
+def _round_times(begin: int, end: int) -> Iterator[tuple[Sequence[int], str]]:
+    """Round times and the format of their labels, for ever longer distances."""
+    for unit, factors, label in _STEPS:
+        for factor in factors:
+            yield _multiples(unit * factor, begin, end), label
+    before, last = (12 * each.year + each.month - 1 for each in (_date(begin - 1), _date(end)))
+    years = (12 * factor * 10**power for power in count() for factor in (1, 2, 5))
+    for step in chain((1, 2, 3, 6), years):
+        yield [_start_of(month) for month in _multiples(step, before + 1, last)], "{0:%b %Y}"
+
+
+def _multiples(step: int, least: int, most: int) -> range:
+    return range(least + -least % step, most + 1, step)
+
+
+def _start_of(month: int) -> int:
+    """The time when a month begins. Months are counted from the year 0."""
+    return (datetime(month // 12, month % 12 + 1, 1, tzinfo=UTC) - _EPOCH).days * _DAY
+
+
+def _date(time: int) -> datetime:
+    return _EPOCH + timedelta(microseconds=time)
+
+
+def _label(time: int, label: str) -> str:
+    date = _date(time)
+    text = label.format(date)
+    return f"{date.day} {date:%b}" if text == "00:00" else text
