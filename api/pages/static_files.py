@@ -1,25 +1,42 @@
 """The files that pages load. Each part of a page has its own styles and script in `static/`."""
 
-from pathlib import Path
-from typing import Final
+from hashlib import sha256
 
-from fastapi.responses import FileResponse, Response
+from fastapi import Request
+from fastapi.responses import Response
 
 from ganger.api.pages.frame import page_router
-
-FOLDER: Final = Path(__file__).with_name("static")
+from ganger.api.pages.templating import SCRIPTS, STATIC
+from ganger.domain.errors import NotFound
 
 router = page_router()
 
 
 @router.get("/style.css")
-def style() -> Response:
+def style(request: Request) -> Response:
     """All style sheets as one, in the order of their names."""
-    sheets = (path.read_bytes() for path in sorted(FOLDER.glob("*.css")))
-    return Response(b"\n".join(sheets), media_type="text/css")
+    sheets = (path.read_bytes() for path in sorted(STATIC.glob("*.css")))
+    return _unless_cached(request, b"\n".join(sheets), "text/css")
+
+
+@router.get("/scripts/{file}")
+def script(request: Request, file: str) -> Response:
+    """One JavaScript module. It can import another as `./other.js`."""
+    if file not in SCRIPTS:
+        raise NotFound(f"there is no script {file}")
+    return _unless_cached(request, (STATIC / file).read_bytes(), "text/javascript")
 
 
 @router.get("/icon.svg")
-async def icon() -> Response:
+def icon(request: Request) -> Response:
     """The icon of the pages in tabs and bookmarks."""
-    return FileResponse(FOLDER / "icon.svg", media_type="image/svg+xml")
+    return _unless_cached(request, (STATIC / "icon.svg").read_bytes(), "image/svg+xml")
+
+
+def _unless_cached(request: Request, body: bytes, media_type: str) -> Response:
+    """`body`, or 304 if the browser has it. Browsers ask each time, so an upgrade leaves no old file."""
+    tag = f'"{sha256(body).hexdigest()}"'
+    headers = {"ETag": tag, "Cache-Control": "no-cache", "X-Content-Type-Options": "nosniff"}
+    if tag in request.headers.get("if-none-match", ""):
+        return Response(status_code=304, headers=headers)
+    return Response(body, media_type=media_type, headers=headers)

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from pathlib import Path
 from typing import Any, Final
 
 from fastapi.responses import HTMLResponse, Response, StreamingResponse
@@ -13,13 +14,17 @@ from ganger.domain.explaining.explanation import title
 from ganger.domain.explaining.waiting.sentences import overtakers_line, tried_when, waiting_line
 from ganger.domain.kube.readable_amounts import readable_quantity
 
+STATIC: Final = Path(__file__).with_name("static")
+SCRIPTS: Final = sorted(path.name for path in STATIC.glob("*.js"))
+"""Every page loads all of them."""
+
 _HEADERS = {
     "Content-Security-Policy": "default-src 'none'; style-src 'self'; img-src 'self'; form-action 'self'; "
-    "base-uri 'none'; frame-ancestors 'none'",
+    "script-src 'self'; connect-src 'self'; base-uri 'none'; frame-ancestors 'none'",
     "Referrer-Policy": "no-referrer",
     "X-Content-Type-Options": "nosniff",
 }
-"""A page runs no script and loads nothing from other servers."""
+"""A page runs no inline script and loads nothing from other servers."""
 
 
 _WORD = re.compile(r"^[^A-Z]+|[A-Z]+[^A-Z]*")
@@ -41,6 +46,7 @@ _environment = Environment(
     trim_blocks=True,
     lstrip_blocks=True,
 )
+_environment.globals["scripts"] = SCRIPTS
 _environment.filters |= {
     "overtakers": overtakers_line,
     "subject": title,

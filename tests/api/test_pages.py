@@ -16,6 +16,7 @@ from build import group, node, pod
 from ganger.api.errors import TooManyRequests
 from ganger.api.pages import frame, would_help
 from ganger.api.pages.routes import ROWS
+from ganger.api.pages.templating import SCRIPTS
 from ganger.api.pages.words import short_time, with_times
 from ganger.domain.explaining.explanation import title
 from ganger.domain.kube.readable_amounts import readable_quantity
@@ -44,7 +45,7 @@ def _page(api: Api, path: str, code: int = 200) -> Page:
     reply = api.client.get(path, follow_redirects=False)
     assert reply.status_code == code, (path, reply.text)
     assert reply.headers["content-type"] == "text/html; charset=utf-8"
-    assert "script-src" not in reply.headers["content-security-policy"]
+    assert "script-src 'self';" in reply.headers["content-security-policy"]
     assert "default-src 'none'" in reply.headers["content-security-policy"]
     return Page(reply.text)
 
@@ -400,4 +401,5 @@ def test_what_cannot_be_shown_is_said_on_a_page(api: Api, path: str, code: int, 
 def test_nothing_of_a_request_becomes_markup(api: Api, path: str) -> None:
     reply = api.client.get(path)
     assert reply.status_code in (400, 404)
-    assert not Page(reply.text).tags & {"script", "b", "img"}
+    assert not Page(reply.text).tags & {"b", "img"}
+    assert reply.text.count("<script") == len(SCRIPTS)
