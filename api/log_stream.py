@@ -2,7 +2,8 @@
 
 import asyncio
 import threading
-from collections.abc import AsyncIterator, Callable
+import time
+from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Final
 
 from starlette.concurrency import run_in_threadpool
@@ -24,9 +25,13 @@ HEARTBEAT_S: Final = 15.0
 RETRY_S: Final = 1.0
 """Seconds until the next try if the log cannot be read."""
 
+NARROWED_PAUSE_S: Final = 0.1
+"""Seconds until a follower of some subjects looks again. Without it, each commit would cost a query."""
+
 PASSING: Final = (StoreLocked, StoreUnavailable)
 """Errors after which followers try again."""
 
+_OPENED: Final = b": following\n\n"
 _HEARTBEAT: Final = b": nothing new\n\n"
 
 
@@ -85,29 +90,56 @@ class Tail:
         self._waiting.clear()
 
 
-async def follow(events: EventLog, tail: Tail, after: int) -> AsyncIterator[bytes]:
+async def opened(frames: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """`frames` after a comment, which shows the client at once that it is connected."""
+    yield _OPENED
+    async for frame in frames:
+        yield frame
+
+
+async def follow(
+    events: EventLog, tail: Tail, after: int, subjects: Sequence[str] = ()
+) -> AsyncIterator[bytes]:
     """The events after `after` as server-sent events, then each new one as it is appended.
 
-    The id of each is its position, so that a client can resume after a lost connection.
+    With `subjects`, only the events about one of them. The id of each is its position, so that a client can
+    resume after a lost connection. It has no name, since `onmessage` of a browser gets no named events.
     """
+    heartbeat_at = time.monotonic() + HEARTBEAT_S
     while not tail.closed:
         try:
-            page = await run_in_threadpool(some_of, events, after, PAGE)
+            page, after = await run_in_threadpool(_next_page, events, after, subjects)
         except PASSING:
             await asyncio.sleep(RETRY_S)
             continue
-        if page:
-            yield b"".join(map(_frame, page))
-            after = page[-1].position
-        elif not await tail.wait(after, HEARTBEAT_S):
-            yield _HEARTBEAT
+        if page or time.monotonic() >= heartbeat_at:
+            yield b"".join(map(_frame, page)) or _HEARTBEAT
+            heartbeat_at = time.monotonic() + HEARTBEAT_S
+            continue
+        if subjects:
+            await asyncio.sleep(NARROWED_PAUSE_S)
+        await tail.wait(after, heartbeat_at - time.monotonic())
 
 
-def some_of(events: EventLog, after: int, count: int) -> list[StoredEvent]:
-    """At most `count` events after `after`; 0 is the beginning, also of a log that begins later."""
+def _next_page(events: EventLog, after: int, subjects: Sequence[str]) -> tuple[list[StoredEvent], int]:
+    """The next events for a follower, and the position up to which there are no others."""
+    searched = events.head().position if subjects else after
+    page = some_of(events, after, PAGE, subjects)
+    return page, page[-1].position if page else searched
+
+
+def some_of(events: EventLog, after: int, count: int, subjects: Sequence[str] = ()) -> list[StoredEvent]:
+    """At most `count` events after `after`; 0 is the beginning, also of a log that begins later.
+
+    With `subjects`, only the events about one of them.
+    """
     first = after or events.begins_after()
-    return list(events.read(first, first + count))
+    if not subjects:
+        return list(events.read(first, first + count))
+    head = events.head().position  # one end for all, or a commit between two queries would leave a gap
+    about = {each for one in subjects for each in events.history(one, after=first, until=head, limit=count)}
+    return sorted(about)[:count]
 
 
 def _frame(event: StoredEvent) -> bytes:
-    return b"id: %d\nevent: %b\ndata: %b\n\n" % (event.position, event.type.encode(), item(event))
+    return b"id: %d\ndata: %b\n\n" % (event.position, item(event))

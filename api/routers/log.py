@@ -3,16 +3,17 @@
 from typing import Annotated, Any
 
 import msgspec
-from fastapi import APIRouter, Header
+from fastapi import APIRouter, Header, Query
 from fastapi.responses import Response, StreamingResponse
 from starlette.concurrency import run_in_threadpool
 
 from ganger.api.clusters import Existing
 from ganger.api.kubernetes.reading import position_of
-from ganger.api.log_stream import MEDIA_TYPE, follow, some_of
+from ganger.api.log_stream import MEDIA_TYPE, follow, opened, some_of
 from ganger.api.queries import After, Limit, Position, check_reached
 from ganger.api.replies import JSON, bytes_reply, item, items_body, json_reply
 from ganger.api.schemas import Entry, Head, LogPage, answers
+from ganger.api.subjects import subject_of
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import rfc3339_micro
 
@@ -26,6 +27,10 @@ Accept = Annotated[
         description=f"`{JSON}` for a page, `{LINES}` for one item a line, `{MEDIA_TYPE}` to follow the log"
     ),
 ]
+Subjects = Annotated[
+    tuple[str, ...],
+    Query(max_length=16, description="only events about one of these objects, such as `pg/default/trainer`"),
+]
 LastEventId = Annotated[
     str | None, Header(alias="last-event-id", description="the id of the last event a follower has seen")
 ]
@@ -38,21 +43,28 @@ LastEventId = Annotated[
 )
 async def log(
     served: Existing,
+    *,
+    subject: Subjects = (),
     after: After = 0,
     limit: Limit = 100,
     accept: Accept = JSON,
     last_event_id: LastEventId = None,
 ) -> Response:
-    """Oldest first, byte for byte. As server-sent events, the id of each is its position."""
+    """Oldest first, byte for byte. As server-sent events, the id of each is its position.
+
+    They have no names, so `onmessage` of an `EventSource` gets them all.
+    """
     events = served.cluster.log
+    subjects = [subject_of(each, "subject") for each in subject]
     if MEDIA_TYPE in accept:
         field = "Last-Event-ID" if last_event_id else "after"
         start = position_of(last_event_id, field) if last_event_id else after
         await run_in_threadpool(check_reached, served.cluster, start, field)
         headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
-        return StreamingResponse(follow(events, served.tail, start), media_type=MEDIA_TYPE, headers=headers)
+        frames = opened(follow(events, served.tail, start, subjects))
+        return StreamingResponse(frames, media_type=MEDIA_TYPE, headers=headers)
     await run_in_threadpool(check_reached, served.cluster, after, "after")
-    found = await run_in_threadpool(some_of, events, after, limit + 1)
+    found = await run_in_threadpool(some_of, events, after, limit + 1, subjects)
     page = found[:limit]
     if LINES in accept:
         return Response(b"".join(item(event) + b"\n" for event in page), media_type=LINES)

@@ -7,7 +7,7 @@ import pytest
 from sqlalchemy import make_url
 
 from api_world import BOOK, NODES, Api
-from build import node
+from build import group, node, pod
 from ganger.api.clusters import Clusters
 from ganger.api.log_stream import Tail, follow
 from ganger.replay.log_window import beginning_at
@@ -49,6 +49,32 @@ def test_a_follower_sees_what_is_there_then_what_comes(store: Store) -> None:
 
     asyncio.run(run())
     clusters.close()
+
+
+def test_a_follower_of_subjects_gets_each_of_their_events_once(
+    api_on_both: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("ganger.api.log_stream.PAGE", 2)
+    cluster, tail = api_on_both.served.cluster, api_on_both.served.tail
+    for each in (group("g", min_count=9), pod("a", group="g"), pod("b", group="g"), node("x"), node("n")):
+        cluster.apply([each])
+
+    async def run() -> None:
+        frames = follow(cluster.log, tail, 0, ["Node/n", "Pod/default/a", "PodGroup/default/g"])
+        assert await _ids(frames, 4) == [1, 2, 3, 5]
+        coming = asyncio.ensure_future(_ids(frames, 1))
+        for later in (pod("other"), pod("c", group="g")):
+            await asyncio.to_thread(cluster.apply, [later])
+        assert await coming == [7]
+
+    asyncio.run(run())
+
+
+def test_a_page_of_the_log_is_narrowed_to_subjects(api: Api) -> None:
+    api.post(NODES, *map(node, "abcd"))
+    page = api.get(f"{BOOK}/log?subject=node/d&subject=no/b&limit=1")
+    assert ([each["event"]["position"] for each in page["items"]], page["next"]) == ([2], 2)
+    assert api.refused("GET", f"{BOOK}/log?subject=node")[2].startswith('subject: Invalid value: "node"')
 
 
 def test_a_quiet_log_shows_that_it_is_alive(sqlite_store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -108,7 +134,7 @@ def test_an_event_is_sent_as_it_is_stored(api: Api) -> None:
         return await anext(follow(log, tail, 0))
 
     (event,) = log.read()
-    expected = b'id: 1\nevent: NodeAdded\ndata: {"hash":"%b","event":%b}\n\n'
+    expected = b'id: 1\ndata: {"hash":"%b","event":%b}\n\n'
     assert asyncio.run(first()) == expected % (event.hash.hex().encode(), event.line)
 
 
