@@ -1,6 +1,6 @@
 """What all pages have in common: the cluster, the moment, and errors as pages."""
 
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import Annotated, Any
 
 from fastapi import APIRouter, Query, Request
@@ -14,7 +14,7 @@ from ganger.api.concurrency_limits import PastRoute, Slots, slots_of
 from ganger.api.errors import bad_parameter, ganger_error
 from ganger.api.pages.links import ROOT, Links
 from ganger.api.pages.lists import LISTED
-from ganger.api.pages.templating import html, part
+from ganger.api.pages.templating import PageInParts, html, part
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.state.state import State
@@ -36,13 +36,21 @@ class PageRoute(PastRoute):
 
         async def page(request: Request) -> Response:
             try:
-                return await answer(request)
+                return _as_preferred(request, await answer(request))
             except RequestValidationError as wrong:
                 return await _error_page(request, bad_parameter(wrong))
             except GangerError as error:
                 return await _error_page(request, error)
 
         return page
+
+
+def _as_preferred(request: Request, page: Response) -> Response:
+    """`page`, without its slow parts if the client asks for that. Source: RFC 7240."""
+    if isinstance(page, PageInParts) and request.headers.get("prefer") == "return=minimal":
+        page.minimal.headers.add_vary_header("Prefer")
+        return page.minimal
+    return page
 
 
 def page_router() -> APIRouter:
@@ -59,6 +67,11 @@ class PageFrame:
         self.moment = Moment(state.position, now)
         self.now = Links(request, None)
         self._values = _frame(request, at) | {"position": state.position, "time": rfc3339(now)}
+
+    def follow(self, subjects: Sequence[str]) -> None:
+        """Let the open page follow the events about `subjects`, unless it shows the past."""
+        if self._values["at"] is None:
+            self._values["stream"] = self.now.events(subjects, after=self.position)
 
     def html(self, template: str, **values: object) -> Response:
         """The whole page."""
@@ -87,6 +100,7 @@ def _frame(request: Request, at: str | None) -> dict[str, object]:
         "at": at,
         "kinds": LISTED,
         "position": None,
+        "stream": None,
     }
 
 

@@ -1,6 +1,6 @@
 """Links between the pages, for the same cluster and the same moment."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from urllib.parse import quote, urlencode
 
 from starlette.requests import Request
@@ -29,6 +29,10 @@ class Links:
         """The page of the object `Kind/namespace/name`."""
         kind, _, key = subject.partition("/")
         return self.to(path_of(kind_named(kind), key), **query)
+
+    def events(self, subjects: Sequence[str], *, after: int) -> str:
+        """The events about `subjects` after a position; all events if there are no subjects."""
+        return f"{self._prefix}/ganger/v1/log?{urlencode({'after': after, 'subject': subjects}, doseq=True)}"
 
     def json(self, subject: str, what: str) -> str:
         """The same as JSON: the route for `what` of an object, `why` or `history`."""

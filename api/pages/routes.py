@@ -15,6 +15,7 @@ from ganger.api.pages import find, static_files
 from ganger.api.pages.frame import At, PageFrame, page_router
 from ganger.api.pages.links import Links
 from ganger.api.pages.lists import LISTED, listing, members_of
+from ganger.api.pages.live import WHOLE_CLUSTER, followed_subjects
 from ganger.api.pages.slider import chart_part
 from ganger.api.pages.templating import LATER, with_later_parts
 from ganger.api.pages.would_help import help_part
@@ -71,6 +72,7 @@ def queue(request: Request, served: Existing, at: At = None, after: After = 0) -
     with state_in(served.cluster, at) as (state, now):
         every = queue_of(served.cluster, state, now).waiters
         page = PageFrame(request, at, state, now)
+        page.follow(WHOLE_CLUSTER)
     waiters = every[after : after + ROWS]
     more = after + ROWS if len(every) > after + ROWS else None
     answer = page.html("queue.html", title="Queue", later=LATER, waiters=waiters, total=len(every), more=more)
@@ -87,6 +89,7 @@ def decisions(
     """All attempts, newest first."""
     with state_in(served.cluster, at) as (state, now):
         page = PageFrame(request, at, state, now)
+        page.follow(WHOLE_CLUSTER)
     last = page.position if before is None else min(before - 1, page.position)
     found = list(_decisions(served.cluster, last, limit=ROWS + 1))
     return page.html("decisions.html", title="Decisions", decisions=found[:ROWS], more=len(found) > ROWS)
@@ -103,6 +106,7 @@ def objects(request: Request, served: Existing, kind: str, at: At = None, after:
     with state_in(served.cluster, at) as (state, now):
         found = listing(state, wanted, now, after=after, limit=ROWS)
         page = PageFrame(request, at, state, now)
+        page.follow(WHOLE_CLUSTER)
     return page.html("objects.html", title=f"{wanted.name}s", kind=wanted, listing=found)
 
 
@@ -130,6 +134,7 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
     cluster, subject = served.cluster, f"{kind.name}/{key}"
     with state_in(served.cluster, at) as (state, now):
         page = PageFrame(request, at, state, now)
+        page.follow(followed_subjects(state, kind, key))
         members = members_of(state, kind, key, limit=MEMBERS)
     explain = partial(why, cluster, kind, key, position=None if at is None else page.position, now=now)
     explanation = explain(level=level)

@@ -78,17 +78,25 @@ def part(template: str, values: Mapping[str, Any]) -> str:
     return _environment.get_template(template).render(values)
 
 
+class PageInParts(StreamingResponse):
+    """A page which is sent in `parts`. `minimal` is the same page without the slow ones."""
+
+    def __init__(self, minimal: Response, parts: AsyncIterator[bytes]) -> None:
+        super().__init__(parts, minimal.status_code, _HEADERS, media_type=minimal.headers["content-type"])
+        self.minimal = minimal
+
+
 def with_later_parts(page: Response, *later: Callable[[], Awaitable[str]]) -> Response:
     """`page`, which is sent at once up to LATER. Each `later` part follows when it is there, then the rest.
 
     Browsers show what they have so far, also without scripts.
     """
-    before, _, after = bytes(page.body).partition(LATER.encode())
+    before, marker, after = bytes(page.body).partition(LATER.encode())
 
     async def parts() -> AsyncIterator[bytes]:
-        yield before
+        yield before + marker  # live.js waits for the marker
         for each in later:
             yield (await each()).encode()
         yield after
 
-    return StreamingResponse(parts(), page.status_code, _HEADERS, media_type=page.headers["content-type"])
+    return PageInParts(page, parts())

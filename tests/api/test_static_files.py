@@ -18,7 +18,7 @@ def test_a_file_is_sent_only_if_the_browser_has_another(api: Api, path: str) -> 
 
 
 def test_a_page_loads_every_script_as_a_module(api: Api) -> None:
-    assert re.findall('<script type="module" src="(.*?)">', api.client.get("/ui").text) == MODULES
+    assert re.findall('<script type="module" src="(.*?)"', api.client.get("/ui").text) == MODULES
 
 
 @pytest.mark.parametrize("file", ["none.js", "base.css", "..%2Fframe.py"])
