@@ -70,7 +70,7 @@ def story_of(
 ) -> Story:
     """What happened to an object between two moments. `end` is the State at `until`, if the caller has it."""
     events = list(events_of(cluster.log, kind, key, after=since.position, until=until.position))
-    attempts = list(_attempts(events))
+    attempts = list(attempts_among(events))
     ended = cluster.state_at(until.position) if end is None else end
     wait = _last_wait(cluster, kind, key, ended, since, attempts)
     held = sorted(_held(cluster, wait, since, until), key=lambda each: -each.pods.amount)
@@ -83,7 +83,7 @@ def story_of(
     )
 
 
-def _attempts(events: Sequence[StoredEvent]) -> Iterator[AttemptInTime]:
+def attempts_among(events: Sequence[StoredEvent]) -> Iterator[AttemptInTime]:
     """The attempts among the events of an object.
 
     Those of another scheduler are its first binding after a refusal, and its refusals. What it says of many

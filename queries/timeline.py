@@ -5,7 +5,7 @@ kept the totals at most of them (`worker.past_totals`). What it has not kept is 
 """
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import chain, count
 from typing import Final, NamedTuple
 
@@ -114,11 +114,11 @@ def timeline(
     its last one if it does not wait any more. Raises NotFound if it never existed.
     """
     if about is not None:
-        about = _in_log(cluster, *about)
-        since, until = _life(cluster, *about, since, until)
+        about = named_in_log(cluster, *about)
+        since, until = life_of(cluster, *about, since, until)
     span = _span(cluster, since, until)
     begin, end = span.begin, span.end
-    step = _step(begin.now, end.now, points)
+    step = round_step(begin.now, end.now, points)
     times = _round_times(begin.now, end.now, step)
     past = [
         _moment(time, *each) for time, each in zip(times, _totals_at(cluster, times, end, step), strict=True)
@@ -140,10 +140,20 @@ def timeline(
     )
 
 
+def moments_at(cluster: Cluster, times: Sequence[int], step: int) -> list[TimelineMoment]:
+    """The cluster at `times`, which ascend. Only multiples of `step` are looked up in the kept totals."""
+    with cluster.lock:
+        cluster.refresh()
+        head, totals = Moment(cluster.state.position, cluster.state.at), totals_of(cluster.state)
+    past = list(_totals_at(cluster, [time for time in times if time < head.now], head, step))
+    since_head = [(head.position, totals)] * (len(times) - len(past))
+    return [_moment(time, *each) for time, each in zip(times, past + since_head, strict=True)]
+
+
 # The time of an answer
 
 
-def _in_log(cluster: Cluster, kind: Kind, key: str) -> tuple[Kind, str]:
+def named_in_log(cluster: Cluster, kind: Kind, key: str) -> tuple[Kind, str]:
     """The object as the log calls it: there, a gang of another system can be a tree of groups.
 
     Raises NotFound if it never existed.
@@ -155,7 +165,7 @@ def _in_log(cluster: Cluster, kind: Kind, key: str) -> tuple[Kind, str]:
     raise not_found(kind, key.rpartition("/")[2])
 
 
-def _life(
+def life_of(
     cluster: Cluster, kind: Kind, key: str, since: Moment | None, until: Moment | None
 ) -> tuple[Moment, Moment | None]:
     """`since` and `until`, where they are None the first and the last event about an object. The end stays
@@ -196,7 +206,7 @@ def _span(cluster: Cluster, since: Moment | None, until: Moment | None) -> _Span
     return _Span(begin, end, totals, past)
 
 
-def _step(begin: int, end: int, points: int) -> int:
+def round_step(begin: int, end: int, points: int) -> int:
     """The shortest distance with which less than `points` round times are needed, in microseconds."""
     days = (DAY * factor * 10**power for power in count() for factor in (1, 2, 5))
     steps = chain((SECOND * step for step in _STEPS_S), days)
@@ -224,7 +234,9 @@ def _moment(time: int, position: int, totals: Totals) -> TimelineMoment:
     )
 
 
-def _totals_at(cluster: Cluster, times: range, end: Moment, step: int) -> Iterator[tuple[int, Totals]]:
+def _totals_at(
+    cluster: Cluster, times: Sequence[int], end: Moment, step: int
+) -> Iterator[tuple[int, Totals]]:
     """The position and the totals at each of `times`, which are before `end`."""
     if not times:
         return
