@@ -23,6 +23,9 @@ from ganger.queries.moments import FORMS, Moment
 At = Annotated[str | None, BeforeValidator(lambda text: text or None), Query(description=f"as of {FORMS}")]
 """An empty form field means now."""
 
+_OF_CHART = ("from", "to", "resource")
+"""The parameters of the cluster over time, which stay when the moment changes."""
+
 
 class PageRoute(PastRoute):
     """A route whose errors are pages, too. The page of one object needs a slot, since its explanation may
@@ -66,12 +69,17 @@ class PageFrame:
         self.position = state.position
         self.moment = Moment(state.position, now)
         self.now = Links(request, None)
+        self.chosen = _given(request, "at", "level", *_OF_CHART)
         self._values = _frame(request, at) | {"position": state.position, "time": rfc3339(now)}
 
     def follow(self, subjects: Sequence[str]) -> None:
         """Let the open page follow the events about `subjects`, unless it shows the past."""
         if self._values["at"] is None:
             self._values["stream"] = self.now.events(subjects, after=self.position)
+
+    def changed(self, query: Mapping[str, object]) -> str:
+        """The link to this page with other parameters. The rest of those in `chosen` stay."""
+        return self.now.to(self._request.url.path.removeprefix(ROOT), **{**self.chosen, **query})
 
     def html(self, template: str, **values: object) -> Response:
         """The whole page."""
@@ -98,10 +106,15 @@ def _frame(request: Request, at: str | None) -> dict[str, object]:
         "now": Links(request, None),
         "here": Links(request, None).to(request.url.path.removeprefix(ROOT)),
         "at": at,
+        "of_chart": _given(request, *_OF_CHART),
         "kinds": LISTED,
         "position": None,
         "stream": None,
     }
+
+
+def _given(request: Request, *names: str) -> dict[str, str]:
+    return {name: value for name in names if (value := request.query_params.get(name))}
 
 
 async def _error_page(request: Request, error: GangerError) -> Response:

@@ -1,29 +1,36 @@
 """The chart of a cluster over time: a column for each moment, and the attempts of a gang as marks."""
 
 from bisect import bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import Final, NamedTuple
 
+from ganger.api.pages.time_axis import Tick, ticks
+from ganger.api.pages.words import short_time, unit
 from ganger.domain.kube.readable_amounts import readable, scarce_first
-from ganger.domain.kube.times import parse_rfc3339, without_zeros
+from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import so_many
 from ganger.queries.holding import AttemptInTime
 from ganger.queries.moments import Moment
-from ganger.queries.timeline import ResourceInTime, Timeline
+from ganger.queries.time_window import TimeWindow
+from ganger.queries.timeline import ResourceInTime, TimelineMoment, round_step
 
-HEIGHT: Final = 1_000
-"""The height of the chart in its own units, also in `timeline.html`. A column is one unit wide."""
+HEIGHT: Final = 100
+"""The height of the chart in its own units, which are percent. A column is one unit wide."""
+
+_COLUMNS: Final = 160
+"""About the most columns of a chart."""
+
+_SHORT_STEPS: Final = tuple(factor * 10**power for power in range(6) for factor in (1, 2, 5))
+"""Widths of a column below a second, in microseconds. A log from a few commands is that short."""
 
 _NOTHING: Final = ResourceInTime(allocatable=0, in_use=0, waiting=0)
 
 
 class Column(NamedTuple):
-    """The cluster at `time`. What is in use and what waits are heights; `text` has the amounts."""
+    """The cluster at `time`, in microseconds. `text` has the time and the amounts."""
 
-    time: str
-    in_use: int
-    waiting: int
+    time: int
     text: str
 
 
@@ -37,81 +44,99 @@ class AttemptMark(NamedTuple):
 
 
 class Chart(NamedTuple):
-    """One resource over time. `allocatable` is the path of a line, `shown` the column of the page's moment.
+    """One resource over time. `in_use`, `requested` (in use or waiting) and `allocatable` are SVG paths.
 
-    `previous` and `next` are the positions of the attempts before and after this moment.
+    `scale` has amounts, in percent from the top. `shown` is the column of the page's moment, if there is one.
     """
 
     resource: str
+    starts: range
     columns: Sequence[Column]
+    in_use: str
+    requested: str
     allocatable: str
-    shown: int
-    marks: Sequence[AttemptMark]
-    previous: int | None
-    next: int | None
+    scale: Sequence[Tick]
+    ticks: Sequence[Tick]
+    shown: int | None
 
 
-def chart_of(found: Timeline, shown: Moment) -> Chart | None:
-    """The chart of the scarcest resource: GPUs if there are any, else cpu. None if there is no resource."""
-    names = {name for each in found.moments for name, of in each.resources.items() if of != _NOTHING}
-    if not names:
-        return None
-    resource = min(names, key=scarce_first)
-    amounts = [each.resources.get(resource, _NOTHING) for each in found.moments]
-    top = _top(amounts)
-    times = [parse_rfc3339(each.time) for each in found.moments]
-    before = [each.position for each in found.attempts if each.position < shown.position]
-    after = [each.position for each in found.attempts if each.position > shown.position]
+def column_starts(window: TimeWindow) -> range:
+    """Round times at equal distances, just enough to enclose `window`."""
+    short = (step for step in _SHORT_STEPS if window.length < step * _COLUMNS)
+    step = next(short, None) or round_step(*window, _COLUMNS)
+    return range(window.begin - window.begin % step, window.end + -window.end % step + step, step)
+
+
+def resources_in(moments: Iterable[TimelineMoment]) -> list[str]:
+    """The resources that nodes have or Pods request at one of `moments`, GPUs first."""
+    names = {name for each in moments for name, amount in each.resources.items() if amount != _NOTHING}
+    return sorted(names, key=scarce_first)
+
+
+def chart_of(starts: range, moments: Sequence[TimelineMoment], resource: str, shown: Moment) -> Chart:
+    """The chart with one of `moments` for each of `starts`."""
+    amounts = [each.resources.get(resource, _NOTHING) for each in moments]
+    requested = [each.in_use + each.waiting for each in amounts]
+    most = max(each.allocatable for each in amounts)
+    # A long queue would leave no height for what is in use, so the chart ends at twice what nodes have.
+    top = max(most, min(max(requested), 2 * most) if most else max(requested))
+    columns = [_column(each, resource, seconds=starts.step < 60 * SECOND) for each in moments]
+    is_inside = columns[0].time <= shown.now and (
+        shown.now < starts.stop or shown.position == moments[-1].position
+    )
     return Chart(
         resource=resource,
-        columns=[
-            _column(each.time, resource, amount, top)
-            for each, amount in zip(found.moments, amounts, strict=True)
-        ],
-        allocatable=_line(amounts, top),
-        shown=_column_at(times, shown.now),
-        marks=list(_marks(found.attempts, times)),
-        previous=before[-1] if before else None,
-        next=after[0] if after else None,
+        starts=starts,
+        columns=columns,
+        in_use=_path([each.in_use for each in amounts], top),
+        requested=_path(requested, top),
+        allocatable=_path([each.allocatable for each in amounts], top),
+        scale=list(_scale(resource, most, top, is_cut=max(requested) > top)),
+        ticks=ticks(starts.start, starts.stop),
+        shown=_column_at(columns, shown.now) if is_inside else None,
     )
 
 
-def _top(amounts: Sequence[ResourceInTime]) -> int:
-    """The amount at the top of the chart: at most twice what nodes have. What waits above it is cut off."""
-    most = max(each.allocatable for each in amounts)
-    asked = max(each.in_use + each.waiting for each in amounts)
-    return max(most, min(asked, 2 * most) if most else asked)
+def marks_of(chart: Chart, attempts: Iterable[AttemptInTime]) -> Iterator[AttemptMark]:
+    """A mark for each column with attempts."""
+    inside = (each for each in attempts if chart.starts.start <= parse_rfc3339(each.time) < chart.starts.stop)
+    for column, group in groupby(inside, lambda each: _column_at(chart.columns, parse_rfc3339(each.time))):
+        tried = list(group)
+        last = tried[-1]
+        when = short_time(last.time, seconds=True)
+        text = f"{so_many(len(tried), 'attempt')}, the last on {when}: {last.outcome}"
+        yield AttemptMark(column, last.position, last.outcome, text)
 
 
-def _column(time: str, resource: str, amount: ResourceInTime, top: int) -> Column:
-    in_use = min(amount.in_use * HEIGHT // top, HEIGHT)
+def _column(moment: TimelineMoment, resource: str, *, seconds: bool) -> Column:
+    amount = moment.resources.get(resource, _NOTHING)
     used, all_of_it, waiting = (
         readable(resource, each) for each in (amount.in_use, amount.allocatable, amount.waiting)
     )
-    return Column(
-        time=without_zeros(time),
-        in_use=in_use,
-        waiting=min(amount.waiting * HEIGHT // top, HEIGHT - in_use),
-        text=f"{without_zeros(time)}: {used} of {all_of_it} in use, {waiting} waiting",
-    )
+    amounts = f"{used} of {all_of_it} {unit(resource)} in use, {waiting} waiting"
+    return Column(parse_rfc3339(moment.time), f"{short_time(moment.time, seconds=seconds)}: {amounts}")
 
 
-def _line(amounts: Sequence[ResourceInTime], top: int) -> str:
-    """The path of what nodes have, a step where it changes."""
-    heights = [HEIGHT - each.allocatable * HEIGHT // top for each in amounts]
-    steps = "".join(f"V{height}H{end}" for end, height in enumerate(heights, 1))
-    return f"M0 {heights[0]}{steps}"
+def _column_at(columns: Sequence[Column], time: int) -> int:
+    """The last column that does not begin after `time`."""
+    return bisect_right(columns, time, key=lambda each: each.time) - 1
 
 
-def _column_at(times: Sequence[int], at: int) -> int:
-    """The column with the moment `at`: the last that does not begin after it, the first if all do."""
-    return max(bisect_right(times, at) - 1, 0)
+def _path(amounts: Sequence[int], top: int) -> str:
+    """A line from left to right, with a step where the amount changes."""
+    depths = [_depth(each, top) for each in amounts]
+    return f"M0 {depths[0]:g}" + "".join(f"V{depth:g}h{len(list(run))}" for depth, run in groupby(depths))
 
 
-def _marks(attempts: Sequence[AttemptInTime], times: Sequence[int]) -> Iterator[AttemptMark]:
-    """A mark for each column with attempts."""
-    for column, group in groupby(attempts, lambda each: _column_at(times, parse_rfc3339(each.time))):
-        tried = list(group)
-        last = tried[-1]
-        text = f"{so_many(len(tried), 'attempt')}, the last at {without_zeros(last.time)}: {last.outcome}"
-        yield AttemptMark(column, last.position, last.outcome, text)
+def _depth(amount: int, top: int) -> float:
+    """How far below the top of the chart an amount is."""
+    return round(HEIGHT - HEIGHT * min(amount, top) / max(top, 1), 1)
+
+
+def _scale(resource: str, allocatable: int, top: int, *, is_cut: bool) -> Iterator[Tick]:
+    """What nodes have, and the top of the chart if there is room for both labels."""
+    depth = _depth(allocatable, top)
+    if top and depth >= HEIGHT / 5:
+        yield Tick(0, readable(resource, top) + (" or more" if is_cut else ""))
+    if allocatable:
+        yield Tick(depth, f"{readable(resource, allocatable)} {unit(resource)}")

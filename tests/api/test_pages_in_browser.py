@@ -97,21 +97,3 @@ def test_on_a_phone_the_reason_comes_first_then_what_would_help_without_scripts(
         assert len(tops) == len(parts)
         assert tops == sorted(tops)
         assert tops[1] < size["height"]
-
-
-def test_the_cluster_over_time_leads_to_its_moments_by_mouse_and_keyboard(
-    chromium: Browser, url: str
-) -> None:
-    with chromium.new_context(java_script_enabled=False, base_url=url) as context:
-        page = context.new_page()
-        page.goto(f"/clusters/{GANG}/ui")
-        columns = page.locator(".timeline svg a")
-        columns.first.click()
-        first = page.url
-        assert "at=" in first
-        assert columns.first.get_attribute("aria-current") == "time"
-        columns.first.focus()
-        page.keyboard.press("Tab")
-        page.keyboard.press("Enter")
-        page.wait_for_url(lambda shown: shown != first)
-        assert columns.nth(1).get_attribute("aria-current") == "time"
