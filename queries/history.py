@@ -151,12 +151,16 @@ def ends_pod(payload: Payload) -> bool:
     """Whether this event deletes a Pod, or says that it has succeeded or failed."""
     if not isinstance(payload, PodUpdated):
         return isinstance(payload, PodDeleted)
-    phase = "Pending"
+    return phase_in(payload) in TERMINAL_PHASES
+
+
+def phase_in(payload: PodAdded | PodUpdated) -> str | None:
+    """The phase of the Pod; None if this event does not tell it."""
     if payload.object is not UNSET:
-        phase = read_pod(payload.object).status.phase
-    elif payload.status is not UNSET:
-        phase = read_status(payload.status).phase
-    return phase in TERMINAL_PHASES
+        return read_pod(payload.object).status.phase
+    if isinstance(payload, PodUpdated) and payload.status is not UNSET:
+        return read_status(payload.status).phase
+    return None
 
 
 def _attempts_during(log: EventLog, wait: _Wait, *, after: int, until: int | None) -> Iterator[StoredEvent]:
