@@ -4,7 +4,7 @@
 time at which it gave them back.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
@@ -13,8 +13,8 @@ from msgspec.structs import asdict
 from ganger.domain.explaining.explanation import Holder
 from ganger.domain.explaining.waiting.contention import Occupants, holders, overtakers
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.kube.times import SECOND, rfc3339_micro
-from ganger.domain.log.events import PodPlaced, VerdictObserved
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
+from ganger.domain.log.events import PodDeleted, PodPlaced, VerdictObserved
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
@@ -50,19 +50,24 @@ class AttemptInTime(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 class NodesHeld(Holder, frozen=True, kw_only=True):
     """Pods which had nodes that the object waited for, `since` they started `until` they ended.
 
-    `until` is None if they still had them at the end.
+    `until` is None if they still had them at the end. They waited themselves since they were `created`.
     """
 
+    created: str
     until: str | None
 
 
 class Story(NamedTuple):
-    """The newest attempts in order, and the holders, the first to start first; and how many are left out."""
+    """The newest attempts in order, and the holders, the first to start first; and how many are left out.
+
+    `waiting_since` is when the wait began in which they had the nodes.
+    """
 
     attempts: Sequence[AttemptInTime]
     more_attempts: int
     held: Sequence[NodesHeld]
     more_held: int
+    waiting_since: str | None
 
 
 def story_of(
@@ -80,10 +85,19 @@ def story_of(
         more_attempts=max(len(attempts) - MOST_ATTEMPTS, 0),
         held=[_told(each) for each in shown],
         more_held=len(held) - len(shown),
+        waiting_since=None if wait is None else rfc3339_micro(wait.wait.since),
     )
 
 
-def attempts_among(events: Sequence[StoredEvent]) -> Iterator[AttemptInTime]:
+def next_start(cluster: Cluster, kind: Kind, key: str, *, after: int) -> Moment | None:
+    """When an object was first scheduled after a position; None if it was not."""
+    for attempt in attempts_among(events_of(cluster.log, kind, key, after=after)):
+        if attempt.outcome == SCHEDULED:
+            return Moment(attempt.position, parse_rfc3339(attempt.time))
+    return None
+
+
+def attempts_among(events: Iterable[StoredEvent]) -> Iterator[AttemptInTime]:
     """The attempts among the events of an object.
 
     Those of another scheduler are its first binding after a refusal, and its refusals. What it says of many
@@ -156,12 +170,17 @@ def _held(cluster: Cluster, waited: _LastWait | None, since: Moment, until: Mome
 def _last_wait(
     cluster: Cluster, kind: Kind, key: str, end: State, since: Moment, attempts: Sequence[AttemptInTime]
 ) -> _LastWait | None:
-    """The wait of the object at the end; if it does not wait then, that before it was scheduled last."""
-    found = _wait_at(end, kind, key)
-    started = [each.position - 1 for each in attempts if each.outcome == SCHEDULED]
-    if found is not None or not started:
+    """The wait of the object at the end, or else that before it was scheduled or deleted."""
+    last = attempts[-1] if attempts else None
+    is_starting = last is not None and last.outcome == SCHEDULED and last.position == end.position
+    found = None if is_starting else _wait_at(end, kind, key)
+    if found is not None or last is None:
         return found
-    return _wait_at(cluster.state_at(max(started[-1], since.position)), kind, key)
+    if last.outcome != SCHEDULED:  # it was deleted while it waited
+        later = events_of(cluster.log, kind, key, after=last.position, until=end.position)
+        ended = next((each.position for each in later if each.type == PodDeleted.__name__), last.position + 1)
+        return _wait_at(cluster.state_at(ended - 1), kind, key)
+    return _wait_at(cluster.state_at(max(last.position - 1, since.position)), kind, key)
 
 
 def _wait_at(state: State, kind: Kind, key: str) -> _LastWait | None:
@@ -196,4 +215,5 @@ def _together(held: Sequence[_Held]) -> list[_Held]:
 
 def _told(held: _Held) -> NodesHeld:
     until = None if held.until == BEYOND else rfc3339_micro(held.until)
-    return NodesHeld(**asdict(holder_of(held.workload, held.pods, held.resource)), until=until)
+    holder = holder_of(held.workload, held.pods, held.resource)
+    return NodesHeld(**asdict(holder), created=rfc3339_micro(held.pods.created), until=until)

@@ -77,7 +77,7 @@ class Timeline(TimelinePart, frozen=True, kw_only=True):
 
     With `object`, also what happened to a gang or Pod meanwhile: its newest `attempts`, and in `held` which
     jobs had the nodes that it waited for, from when to when. `more_attempts` and `more_held` count those that
-    are left out.
+    are left out. `waiting_since` is when that wait began.
     """
 
     step_seconds: int
@@ -87,6 +87,7 @@ class Timeline(TimelinePart, frozen=True, kw_only=True):
     more_attempts: int = 0
     held: tuple[NodesHeld, ...] = ()
     more_held: int = 0
+    waiting_since: str | None = None
 
 
 class _Span(NamedTuple):
@@ -137,6 +138,7 @@ def timeline(
         more_attempts=story.more_attempts,
         held=tuple(story.held),
         more_held=story.more_held,
+        waiting_since=story.waiting_since,
     )
 
 
