@@ -1,8 +1,7 @@
 """The routes of the pages, under `/ui`."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from functools import cache, partial
-from itertools import groupby
 from typing import Annotated, Final, NamedTuple
 
 from fastapi import APIRouter, Query, Request
@@ -13,18 +12,29 @@ from ganger.api.clusters import Existing, Served
 from ganger.api.errors import bad_value
 from ganger.api.pages import find, static_files
 from ganger.api.pages.frame import At, PageFrame, page_router
+from ganger.api.pages.gantt import gantt_part
+from ganger.api.pages.headline import (
+    figures_of_cluster,
+    figures_of_run,
+    figures_of_wait,
+    headline_of,
+    size_of,
+)
 from ganger.api.pages.links import Links
 from ganger.api.pages.lists import LISTED, listing, members_of
 from ganger.api.pages.live import WHOLE_CLUSTER, followed_subjects
+from ganger.api.pages.overview import overview_part, runs_of
 from ganger.api.pages.slider import chart_part
 from ganger.api.pages.templating import LATER, with_later_parts
 from ganger.api.pages.would_help import help_part
 from ganger.api.queries import state_in
 from ganger.api.subjects import kind_in_path
 from ganger.domain.errors import NotFound
-from ganger.domain.explaining.explanation import LEVELS
+from ganger.domain.explaining.explanation import LEVELS, Explanation
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, not_found
+from ganger.domain.state.totals import totals_of
 from ganger.queries.history import Entry, attempt_of, entries, events_of
+from ganger.queries.job_progress import JobProgress, last_phases, progress_of
 from ganger.queries.queue import queue_of
 from ganger.queries.why import why
 from ganger.store.tables import ATTEMPT
@@ -71,12 +81,23 @@ def queue(request: Request, served: Existing, at: At = None, after: After = 0) -
     """The queue, by lane, without the first `after` entities."""
     with state_in(served.cluster, at) as (state, now):
         every = queue_of(served.cluster, state, now).waiters
+        totals = totals_of(state)
         page = PageFrame(request, at, state, now)
         page.follow(WHOLE_CLUSTER)
     waiters = every[after : after + ROWS]
     more = after + ROWS if len(every) > after + ROWS else None
-    answer = page.html("queue.html", title="Queue", later=LATER, waiters=waiters, total=len(every), more=more)
-    return with_later_parts(answer, partial(chart_part, served.cluster, page))
+    answer = page.html(
+        "queue.html",
+        title="Overview",
+        figures=list(figures_of_cluster(totals)),
+        after=after,
+        later=LATER,
+        waiters=waiters,
+        total=len(every),
+        more=more,
+    )
+    overview = [] if after else [partial(overview_part, served.cluster, page, every)]
+    return with_later_parts(answer, partial(chart_part, served.cluster, page), *overview)
 
 
 @router.get("/decisions")
@@ -136,6 +157,7 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
         page = PageFrame(request, at, state, now)
         page.follow(followed_subjects(state, kind, key))
         members = members_of(state, kind, key, limit=MEMBERS)
+        progress = progress_of(state, subject)
     explain = partial(why, cluster, kind, key, position=None if at is None else page.position, now=now)
     explanation = explain(level=level)
     stored = list(events_of(cluster.log, kind, key, after=after, until=page.position, limit=ROWS + 1))
@@ -152,19 +174,35 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
         answer=explanation,
         level=level,
         after=after,
-        levels=LEVELS[1:],
         members=members,
-        history=_runs(entries(stored[:ROWS], subject, cluster.event)),
+        history=runs_of(entries(stored[:ROWS], subject, cluster.event)),
         more=stored[ROWS - 1].position if len(stored) > ROWS else None,
+        **_top(cluster, explanation, progress),
     )
     chart = [partial(chart_part, cluster, page, (kind, key))] if is_gang else []
+    chart += [partial(gantt_part, cluster, page, explanation)] if is_gang or waits else []
     tips = [partial(help_part, request, page, explain)] if waits else []
     return with_later_parts(answer, *chart, *tips) if chart or tips else answer
 
 
-def _runs(history: Iterable[Entry]) -> list[list[Entry]]:
-    """The entries, with those of one type and one time together, such as the creation of all members."""
-    return [list(run) for _, run in groupby(history, lambda entry: (entry.type, entry.at))]
+def _top(cluster: Cluster, answer: Explanation, progress: JobProgress | None) -> dict[str, object]:
+    """The values for the top of an object's page."""
+    figures = figures_of_wait(answer)
+    if progress is None:
+        phases = (
+            None
+            if answer.waiting_since
+            else last_phases(cluster.log, answer.object.subject, answer.at.position)
+        )
+    else:
+        phases = progress.phases
+        if answer.waiting_since is None:
+            figures = figures_of_run(answer, progress, progress.ended(cluster.log))
+    return {
+        "headline": headline_of(answer, phases),
+        "size": () if progress is None else size_of(progress),
+        "figures": list(figures),
+    }
 
 
 class _Decision(NamedTuple):

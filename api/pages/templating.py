@@ -11,7 +11,7 @@ from markupsafe import Markup
 
 from ganger.api.pages import words
 from ganger.domain.explaining.explanation import title
-from ganger.domain.explaining.waiting.sentences import overtakers_line, tried_when, waiting_line
+from ganger.domain.explaining.waiting.sentences import tried_when, waiting_line
 from ganger.domain.kube.readable_amounts import readable_quantity
 
 STATIC: Final = Path(__file__).with_name("static")
@@ -48,10 +48,10 @@ _environment = Environment(
 )
 _environment.globals["scripts"] = SCRIPTS
 _environment.filters |= {
-    "overtakers": overtakers_line,
     "subject": title,
     "time": words.time_element,
     "length_of_time": words.length_of_time,
+    "name": words.name_of,
     "unit": words.unit,
     "with_gpus": words.with_gpus,
     "with_unit": words.amount_with_unit,

@@ -61,3 +61,8 @@ def with_gpus(text: str) -> str:
 def amount_with_unit(quantity: str, resource: str) -> str:
     """A Kubernetes quantity of `resource`: `8 GPUs`, `1956 GiB memory`."""
     return with_gpus(f"{readable_quantity(resource, quantity)} {resource}")
+
+
+def name_of(subject: str, namespace: str | None = None) -> str:
+    """The name in `Kind/namespace/name`, with its namespace unless that is `namespace`."""
+    return subject.partition("/")[2].removeprefix(f"{namespace}/")

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -17,7 +18,7 @@ from ganger.api.errors import TooManyRequests
 from ganger.api.pages import frame, would_help
 from ganger.api.pages.routes import ROWS
 from ganger.api.pages.templating import SCRIPTS
-from ganger.api.pages.words import short_time, with_times
+from ganger.api.pages.words import short_time, with_gpus, with_times
 from ganger.domain.explaining.explanation import title
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import SECOND
@@ -132,7 +133,8 @@ def test_a_page_says_what_why_and_history_say(rejected: Api) -> None:
     assert told["wouldHelp"]
     (shape,) = told["shapes"]
     said = [
-        f"{told['verdict']} {told['cause']['text']}",
+        told["verdict"],
+        f"Cannot start: {told['cause']['text']}",
         told["summary"],
         told["note"],
         told["proofBy"],
@@ -183,7 +185,8 @@ def _is_on(shown: str, text: str) -> bool:
 
     Its clauses may have lines of their own.
     """
-    forms = [text, title(text), short_time(text), with_times(text).striptags()]
+    forms = [text, title(text), short_time(text), with_times(text).striptags(), with_gpus(text)]
+    forms += [text.rpartition("/")[2]] if re.fullmatch(r"\w*PodGroup/[^ /]+/[^ /]+", text) else []
     with suppress(ValueError):
         forms += [readable_quantity(resource, text) for resource in ("cpu", "memory")]
     return any(" ".join(form.replace("; ", " ").split()) in shown.replace("; ", " ") for form in forms)
@@ -241,7 +244,7 @@ def test_a_gang_that_has_finished_lacks_nothing(rejected: Api) -> None:
         body = rejected.get(f"{PODS}/{name}") | {"status": {"phase": "Succeeded"}}
         assert rejected.client.put(f"{PODS}/{name}/status", json=body).status_code == 200
     page = _page(rejected, f"/ui{GANG}")
-    assert "Scheduled 2 finished" in page.text
+    assert "Finished: all 2 Pods succeeded" in page.text
     assert "Missing" not in page.text
 
 

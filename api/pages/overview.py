@@ -1,0 +1,62 @@
+"""The part of the first page that says which jobs wait longest and why, or else what has happened."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import groupby
+from typing import Final, NamedTuple
+
+from ganger.api.pages.frame import PageFrame
+from ganger.api.pages.headline import Headline, headline_of, size_of
+from ganger.domain.errors import NotFound
+from ganger.domain.explaining.queue_listing import QueuedEntity
+from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.times import parse_rfc3339, rfc3339
+from ganger.queries.history import Entry, entries
+from ganger.queries.job_progress import longest_waits
+from ganger.queries.why import why
+from ganger.worker.cluster import Cluster
+
+JOBS: Final = 8
+"""Rows of each table. Each waiting job costs one explanation."""
+
+_EVENTS: Final = 1_000
+"""The newest events, in which the latest changes are looked for."""
+
+
+class _LongWait(NamedTuple):
+    waiter: QueuedEntity
+    waited: int
+    headline: Headline
+
+
+async def overview_part(cluster: Cluster, page: PageFrame, waiters: Sequence[QueuedEntity]) -> str:
+    """The overview at the moment of the page, at which `waiters` are in the queue."""
+    if not waiters:
+        return await page.later_part("happened.html", lambda: _happened(cluster, page))
+    oldest = sorted(waiters, key=lambda each: (each.since, each.entity))[:JOBS]
+    return await page.later_part(
+        "waiting.html", lambda: {"waits": [_long_wait(cluster, page, each) for each in oldest]}
+    )
+
+
+def runs_of(history: Iterable[Entry]) -> list[list[Entry]]:
+    """The entries, with those of one type and one time together, such as the creation of all members."""
+    return [list(run) for _, run in groupby(history, lambda entry: (entry.type, entry.at))]
+
+
+def _long_wait(cluster: Cluster, page: PageFrame, waiter: QueuedEntity) -> _LongWait:
+    kind, _, key = waiter.entity.partition("/")
+    position, now = page.moment
+    try:
+        headline = headline_of(why(cluster, kind_named(kind), key, position=position, now=now, level=0))
+    except NotFound:  # its Pods name a group that was never created
+        headline = Headline("held", "Not tried yet", waiter.waits_for)
+    return _LongWait(waiter, now - parse_rfc3339(waiter.since), headline)
+
+
+def _happened(cluster: Cluster, page: PageFrame) -> Mapping[str, object]:
+    jobs = longest_waits(cluster.state_at(page.position), JOBS)
+    newest = cluster.log.read(max(page.position - _EVENTS, cluster.log.begins_after()), page.position)
+    return {
+        "jobs": [(each, size_of(each), rfc3339(each.created + each.waited)) for each in jobs],
+        "changes": runs_of(entries(newest, "", cluster.event))[::-1][:JOBS],
+    }
