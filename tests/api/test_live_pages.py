@@ -151,7 +151,8 @@ def test_only_a_page_of_the_present_is_live(api: Api, path: str) -> None:
 
 
 def test_a_pod_follows_the_groups_above_it_even_a_missing_one(api: Api) -> None:
-    tree = [composite("middle", parentCompositePodGroupName="root"), *leaf("g", cpus=[], min_count=1, parent="middle")]
+    middle = composite("middle", parentCompositePodGroupName="root")
+    tree = [middle, *leaf("g", cpus=[], min_count=1, parent="middle")]
     api.served.cluster.apply([*tree, pod("a", group="g"), pod("b", group="none")])
     state = api.served.cluster.state
     assert followed_subjects(state, POD, "default/a") == (
