@@ -184,7 +184,8 @@ def test_why_a_single_pod_was_refused() -> None:
     taint = {"key": "gpu", "effect": "NoSchedule"}
     nodes = [node("n1", cpu="2"), node("n2", taints=[taint]), node("n3", taints=[taint])]
     assert because(MemoryLog(*nodes, pod("solo", cpu="3")).decide(), "Pod/default/solo") == (
-        "it requests 3 cpu, the best node it may use has 2 free; n[2-3] have the taint gpu:NoSchedule"
+        "it requests 3 cpu, the largest node it may use has only 2 in total; "
+        "n[2-3] have the taint gpu:NoSchedule"
     )
 
 

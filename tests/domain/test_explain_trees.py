@@ -164,7 +164,7 @@ def test_anyone_in_a_tree_shows_the_whole_of_it_and_what_decided(subject: str) -
     assert told.cause.path == (TOP, "CompositePodGroup/default/mid", "PodGroup/default/second")
     assert (told.cause.pods, told.cause.resource, told.cause.domain) == (("second-0",), "cpu", None)
     assert told.cause.text == (
-        "it needs 2 Pods, second-0 does not fit: it requests 9 cpu, the best node has 3 free"
+        "it needs 2 Pods, second-0 does not fit: it requests 9 cpu, the largest node has only 4 in total"
     )
 
 
@@ -221,13 +221,14 @@ def test_a_held_tree_shows_the_way_to_what_is_missing() -> None:
         pytest.param(
             [*leaf("third", 2, [1, 9], parent="mid"), *leaf("fourth", 2, [1], parent="mid")],
             ["top", "mid", "third"],
-            "1 of the 2 Pods it needs fits, third-1 does not: it requests 9 cpu, the best node has 1 free",
+            "1 of the 2 Pods it needs fits, third-1 does not: it requests 9 cpu, "
+            "the largest node has only 3 in total",
             id="a group below one that has enough",
         ),
         pytest.param(
             [inner("low", 1, parent="mid"), *leaf("third", 1, [9], parent="low")],
             ["top", "mid", "low", "third"],
-            "it needs 1 Pod, third-0 does not fit: it requests 9 cpu, the best node has 2 free",
+            "it needs 1 Pod, third-0 does not fit: it requests 9 cpu, the largest node has only 3 in total",
             id="further down",
         ),
         pytest.param(

@@ -207,7 +207,9 @@ def test_what_kueue_admits_starts_one_by_one(tmp_path: Path) -> None:
     with observed(tmp_path, objects) as cluster:
         told = why(cluster, POD_GROUP, "default/w")
     assert told.finding.startswith("admitted, but it does not fit: ")
-    assert told.finding.endswith("a does not fit: it requests 2 nvidia.com/gpu, the best node has 1 free")
+    assert told.finding.endswith(
+        "a does not fit: it requests 2 nvidia.com/gpu, the largest node has only 1 in total"
+    )
 
 
 def test_a_gate_of_kueue_without_its_workload(tmp_path: Path) -> None:
@@ -239,7 +241,7 @@ def test_a_group_of_leaderworkerset_is_there_while_its_pods_are(tmp_path: Path) 
     with observed(tmp_path, added(node("n1", 1), *pods)) as cluster:
         assert groups_in(cluster.state) == {"serve-0": ["serve-0"], "serve-1": ["serve-1"]}
         told = why(cluster, POD_GROUP, "default/serve-0")
-    assert "it requests 2 nvidia.com/gpu, the best node has 1 free" in told.finding
+    assert "it requests 2 nvidia.com/gpu, the largest node has only 1 in total" in told.finding
     gone = {"type": "DELETED", "object": pods[0]}
     assert groups_in(_state(tmp_path, [*added(*pods), gone])) == {"serve-1": ["serve-1"]}
 

@@ -96,18 +96,18 @@ class Suitability:
         """How many such Pods each node has enough resources for, 2 standing for more."""
         return self._usage.capacity(self._shape, slice(None), limit=2)
 
+    def largest(self, resource: str) -> int:
+        """The most of `resource` that a node has which the Pod may use, free or not."""
+        column = self._usage.columns.column.get(resource)
+        return 0 if column is None else int(self._usage.allocatable[column][self.allowed].max(initial=0))
+
     def is_offered(self, resource: str) -> bool:
         """Whether a node that the Pod may use has any of `resource`, free or not."""
-        column = self._usage.columns.column.get(resource)
-        return column is not None and bool((self._usage.allocatable[column][self.allowed] > 0).any())
+        return self.largest(resource) > 0
 
     def most_on_one(self, resource: str) -> int:
         """How many such Pods the largest node that the Pod may use could have, as far as `resource` goes."""
-        column = self._usage.columns.column.get(resource)
-        if column is None:
-            return 0
-        largest = self._usage.allocatable[column][self.allowed].max(initial=0)
-        return int(largest) // self._asked[resource]
+        return self.largest(resource) // self._asked[resource]
 
     def left(self, found: ResourceFinding) -> FreeAmounts:
         """What was free of a resource when no Pod like this one fitted any more, as `found` has it, without

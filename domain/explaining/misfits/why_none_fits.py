@@ -124,6 +124,10 @@ def _reason(state: State, shape: ShapeFinding, nodes: Suitability | None, reason
         asked, best = readable_pair(scarce.name, scarce.asked, free)
         if free >= int(scarce.asked):
             return f"{where} {'has' if one else 'have'} less than {asked} {scarce.name} free"
+        if nodes is not None and 0 < nodes.largest(scarce.name) < int(scarce.asked):
+            asked, largest = readable_pair(scarce.name, scarce.asked, nodes.largest(scarce.name))
+            which = "the largest node" if nodes.allowed.all() else "the largest node it may use"
+            return f"it requests {asked} {scarce.name}, {which} has only {largest} in total"
         which = "the best node" if nodes is None or not nodes.fits_elsewhere else "the best node it may use"
         return f"it requests {asked} {scarce.name}, {which} has {best} free"
     plugin = filter_named(reason.filter)
