@@ -22,6 +22,7 @@ MODULES = {
     "audit": ("P25",),
     "clusters": ("P27",),
     "startup": ("P28", "P29"),
+    "pages": ("P30", "P31"),
 }
 """The modules, with the rows that each measures."""
 

@@ -43,7 +43,7 @@ def main() -> int:
         f"fast as recorded, in virtual time, through the SQLite store {STORE}:\n",
         flush=True,
     )
-    summary = _simulate()
+    summary = simulate_trace()
     print("\n".join(summary_lines(summary)))
     if summary.longest is None or summary.first_rejection is None or summary.gangs_started < summary.gangs:
         print("error: a gang never started, or no gang had to wait", file=sys.stderr)
@@ -117,7 +117,8 @@ def _racks() -> bool:
     )
 
 
-def _simulate() -> SimulationSummary:
+def simulate_trace() -> SimulationSummary:
+    """Run the trace into a new store in the current folder."""
     for suffix in ("", "-wal", "-shm"):
         with suppress(FileNotFoundError):
             Path(STORE + suffix).unlink()
