@@ -3,7 +3,7 @@
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help demo test lint format bench soak lock clean force
+.PHONY: help demo test lint format bench soak pictures lock clean force
 
 # No setting of one's own shell or pip sends packages, or Python's eyes, elsewhere than to .venv.
 unexport PYTHONHOME PYTHONPATH PYTHONSAFEPATH PIP_CONSTRAINT PIP_PREFIX PIP_ROOT PIP_TARGET
@@ -44,6 +44,9 @@ bench: .venv/dev ## measure; ONLY=fold measures one thing
 
 soak: .venv/dev ## kill, pause and overload servers for ten minutes; ONLY=kills MINUTES=60 SEED=1
 	@PYTHONPATH=tests $(VENV_PYTHON) -m soak $(ONLY) $(MINUTES:%=--minutes=%) $(SEED:%=--seed=%)
+
+pictures: .venv/dev ## take the pictures of the web page for the docs; needs Chromium
+	@PYTHONPATH=tests $(VENV_PYTHON) -m pictures
 
 lock: .venv/lock ## move the lock files to the newest that pyproject.toml allows
 	$(COMPILE) pyproject.toml --group dev --output-file requirements/dev.lock
