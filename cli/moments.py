@@ -4,12 +4,13 @@ Times without a zone are in that of this machine.
 """
 
 import re
-from datetime import UTC, date, datetime, time, timedelta
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 import click
 
 from ganger.cli.console import note
+from ganger.queries.written_times import local_time
 
 if TYPE_CHECKING:
     from ganger.queries.moments import Moment
@@ -17,9 +18,6 @@ if TYPE_CHECKING:
 
 FORMS = "a position (120), a time (02:00, yesterday 14:30, 2026-12-17, or RFC 3339) or an age (-2h)"
 
-_DAY = r"(?P<day>today|yesterday|\d{4}-\d\d-\d\d)(?:[ T](?=\d)|$)"
-_TIME = r"(?P<time>\d{1,2}:\d\d(?::\d\d)?)"
-_FORM = re.compile(f"(?:{_DAY})?{_TIME}?", re.IGNORECASE)
 _OF_STORES = re.compile(r"\d+|-\d+[smhd]|\d{4}-\d\d-\d\dT\S+")
 """The forms that stores and servers take, too, and check."""
 
@@ -62,33 +60,6 @@ def moment_of(
     except ValueError as error:
         context = click.get_current_context()
         raise click.BadParameter(f"{text!r} {error}", context, param_hint=option) from error
-
-
-def local_time(text: str, now: datetime) -> datetime | None:
-    """The time that `text` names in the local zone, None if it is of another form.
-
-    A time without a day is the last one that was. Raises ValueError for a day or time that does not exist.
-    """
-    found = _FORM.fullmatch(text.strip())
-    if found is None or not (found["day"] or found["time"]):
-        return None
-    today = now.astimezone().date()
-    at = time() if found["time"] is None else time.fromisoformat(found["time"].zfill(5))
-    if found["day"] is None:
-        meant = _local(today, at)
-        return meant if meant <= now else _local(today - timedelta(days=1), at)
-    match found["day"].lower():
-        case "today":
-            day = today
-        case "yesterday":
-            day = today - timedelta(days=1)
-        case written:
-            day = date.fromisoformat(written)
-    return _local(day, at)
-
-
-def _local(day: date, at: time) -> datetime:
-    return datetime.combine(day, at).astimezone()
 
 
 def _written(moment: datetime) -> str:

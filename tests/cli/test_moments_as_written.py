@@ -8,7 +8,8 @@ import click
 import pytest
 
 from cli_world import Ganger, MemoryCluster
-from ganger.cli.moments import MomentText, local_time
+from ganger.cli.moments import MomentText
+from ganger.queries.written_times import local_time
 
 NOW = datetime(2026, 12, 17, 13, 20, tzinfo=UTC)
 
@@ -41,6 +42,14 @@ def zone(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Ite
         pytest.param(
             "Europe/Berlin", "2026-10-25 02:30", "2026-10-25T00:30:00+00:00", id="a time that came twice"
         ),
+        pytest.param("UTC", "2:00:05", "2026-12-17T02:00:05+00:00", id="one digit, and seconds"),
+        pytest.param("UTC", "14 Jan 06:43", "2026-01-14T06:43:00+00:00", id="as on the web page"),
+        pytest.param("UTC", "18 Dec", "2025-12-18T00:00:00+00:00", id="a day that is still to come"),
+        pytest.param("UTC", "March 3, 2024 at 9:00", "2024-03-03T09:00:00+00:00", id="the month first"),
+        pytest.param("Asia/Tokyo", "1 May 2026 06:43:10 UTC", "2026-05-01T06:43:10+00:00", id="in UTC"),
+        pytest.param("UTC", "2 hours ago", "2026-12-17T11:20:00+00:00", id="hours ago"),
+        pytest.param("UTC", "a week ago", "2026-12-10T13:20:00+00:00", id="a week ago"),
+        pytest.param("UTC", "5m ago", "2026-12-17T13:15:00+00:00", id="a short unit"),
         pytest.param("Asia/Kolkata", "2026-12-17 05:30", "2026-12-17T00:00:00+00:00", id="half an hour"),
     ],
     indirect=["zone"],

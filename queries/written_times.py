@@ -1,0 +1,63 @@
+"""Times as people write them: `02:00`, `yesterday 14:30`, `14 Jan 06:43`, `2026-12-17`, `2 hours ago`.
+
+Every command imports this module when it starts, so it needs the standard library only.
+"""
+
+import re
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from typing import Final
+
+_MONTHS: Final = (
+    "january february march april may june july august september october november december".split()
+)
+_MONTH = "|".join(f"{name}|{name[:3]}" for name in _MONTHS)
+_DAY = rf"today|yesterday|\d{{4}}-\d\d-\d\d|(?:\d\d? (?:{_MONTH})|(?:{_MONTH}) \d\d?)(?: \d{{4}})?"
+_TIME = r"(?P<hour>\d\d?):(?P<minute>\d\d)(?::(?P<second>\d\d))?"
+_FORM = re.compile(rf"(?:(?P<day>{_DAY})(?:(?: at |[ t])(?=\d)|$))?(?:{_TIME}(?P<utc> utc)?)?")
+_AGO = re.compile(
+    r"(?P<count>\d{1,4}|an?) ?(?P<unit>[smhdw]|(?:sec|second|min|minute|hour|day|week)s?) ago",
+)
+_UNIT_S: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 7 * 86_400}
+
+
+def local_time(
+    text: str, now: datetime, zone: tzinfo | None = None, *, last_day: date | None = None
+) -> datetime | None:
+    """The time that `text` names in `zone`, or else in that of this machine; None if it is of another form.
+
+    A time without a day is the last one that was. A day without a year is the last one up to `last_day`, or
+    else up to today. Raises ValueError for a day or time that does not exist.
+    """
+    words = " ".join(text.lower().replace(",", " ").split())
+    if ago := _AGO.fullmatch(words):
+        count = int(ago["count"]) if ago["count"].isdecimal() else 1
+        return now.replace(microsecond=0) - timedelta(seconds=count * _UNIT_S[ago["unit"][0]])
+    found = _FORM.fullmatch(words)
+    if found is None or not words:
+        return None
+    zone = UTC if found["utc"] else zone
+    today = now.astimezone(zone).date()
+    at = time(int(found["hour"] or 0), int(found["minute"] or 0), int(found["second"] or 0), tzinfo=zone)
+    if found["day"] is None:
+        meant = _on(today, at)
+        return meant if meant <= now else _on(today - timedelta(days=1), at)
+    return _on(_day(found["day"], today, last_day or today), at)
+
+
+def _on(day: date, at: time) -> datetime:
+    return datetime.combine(day, at).astimezone(at.tzinfo)
+
+
+def _day(text: str, today: date, last_day: date) -> date:
+    match text.split():
+        case ["today"]:
+            return today
+        case ["yesterday"]:
+            return today - timedelta(days=1)
+        case [first, second, *year]:
+            day, name = (int(first), second) if first.isdecimal() else (int(second), first)
+            month = next(number for number, each in enumerate(_MONTHS, 1) if each.startswith(name))
+            is_later = (month, day) > (last_day.month, last_day.day)
+            return date(int(year[0]) if year else last_day.year - is_later, month, day)
+        case _:
+            return date.fromisoformat(text)
