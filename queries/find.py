@@ -90,6 +90,11 @@ class FoundObject(NamedTuple):
     key: str
     asked: str
 
+    @property
+    def subject(self) -> str:
+        """`Kind/namespace/name`."""
+        return f"{self.kind.name}/{self.key}"
+
 
 class _Made(NamedTuple):
     """A Pod or a group with the part of its manifest that says who made it."""
@@ -157,6 +162,22 @@ def made_by(
     return [FoundObject(each_kind, key, asked) for each_kind, key in _as_gangs(state, found)]
 
 
+def owned_like(cluster: Cluster, state: State, part: str) -> list[FoundObject]:
+    """The gangs and single Pods of the workloads with `part` in their name, which may follow `namespace/`."""
+    records: list[Pod | Group] = [*state.composites.values(), *state.groups.values(), *state.pods.values()]
+    found: dict[FoundObject, None] = {}
+    for record, labels, owners in _with_makers(cluster, records):
+        owner = owner_of({"namespace": record.namespace, "labels": labels, "ownerReferences": owners})
+        if owner is not None and part in (owner if "/" in part else owner.rpartition("/")[2]):
+            found[FoundObject(*_whole(state, record), owner)] = None
+    return list(found)
+
+
+def is_workload(word: str) -> bool:
+    """Whether `word` is a well-known kind of workload, in singular, plural or short."""
+    return _singular(word) in {*LABELS, *_SHORT.values()}
+
+
 def _known_workloads(cluster: Cluster, records: Sequence[Pod | Group]) -> set[str]:
     """The kinds of workloads that ganger knows, and those that have made something in this cluster."""
     owners = {owner["kind"].lower() for each in _with_makers(cluster, records) for owner in each.owners}
@@ -188,6 +209,11 @@ def named_like(
     if not elsewhere and (similar := _similar(candidates, text)):
         hint = f"; similar: {_listed(_without_members(state, similar))}"
     raise NotFound(f"nothing {where}has {text!r} in its name{hint}", name=text)
+
+
+def similar_objects(state: State, text: str) -> list[FoundObject]:
+    """Some objects which `text` may mean if it has a typing error."""
+    return _without_members(state, _similar(list(_candidates(state)), text))[:_MOST_LISTED]
 
 
 def _similar(candidates: Sequence[FoundObject], text: str) -> list[FoundObject]:
@@ -253,11 +279,11 @@ def _is_made_by(made: _Made, name: str) -> bool:
 
 def _without_members(state: State, found: Sequence[FoundObject]) -> list[FoundObject]:
     """`found` without what is in a group that is found, too."""
-    subjects = {f"{each.kind.name}/{each.key}" for each in found}
-    return [each for each in found if not subjects & _groups_above(state, each)]
+    subjects = {each.subject for each in found}
+    return [each for each in found if not subjects & groups_above(state, each)]
 
 
-def _groups_above(state: State, found: FoundObject) -> set[str]:
+def groups_above(state: State, found: FoundObject) -> set[str]:
     """The groups that an object is in, as `Kind/namespace/name`."""
     if found.kind is NODE:
         return set()

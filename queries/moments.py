@@ -1,10 +1,12 @@
 """Moments in the log: a position, an RFC 3339 time, or an age such as `-2h`."""
 
 import re
+from datetime import UTC, datetime
 from typing import NamedTuple
 
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, rfc3339_micro, without_zeros
+from ganger.queries.written_times import local_time
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
 
@@ -42,6 +44,35 @@ def moment_of(cluster: Cluster, text: str, *, may_precede: bool = False) -> Mome
     if begins is not None and now < begins:
         raise Expired(f"{text} is before the log begins, at {without_zeros(rfc3339_micro(begins))}")
     return Moment(position, now)
+
+
+def is_moment(text: str) -> bool:
+    """Whether `text` has one of the FORMS."""
+    try:
+        parse_rfc3339(text)
+    except ValueError:
+        return text.isdecimal() or _AGE.fullmatch(text) is not None
+    return True
+
+
+def written_in_utc(cluster: Cluster, text: str) -> str | None:
+    """A time as people write it, in RFC 3339; None if it is of another form. Raises ValueError.
+
+    A day without a year is one of the log if possible, also if the log ended years ago.
+    """
+    now = cluster.clock.now()
+    meant = local_time(text, _utc(now), UTC)
+    if meant is None:
+        return None
+    near_end = _utc(min(now, cluster.log.head().at + 30 * _UNITS["d"]))
+    in_log = local_time(text, _utc(now), UTC, last_day=near_end.date())
+    if in_log is not None and in_log.date() >= _utc(begins_at(cluster.log) or now).date():
+        meant = in_log
+    return meant.isoformat().replace("+00:00", "Z")
+
+
+def _utc(at: int) -> datetime:
+    return datetime.fromisoformat(rfc3339(at))
 
 
 def begins_at(log: EventLog) -> int | None:
