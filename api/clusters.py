@@ -138,7 +138,8 @@ async def _all(request: Request) -> Clusters:
     return cast(Clusters, request.app.state.clusters)
 
 
-async def _existing(request: Request) -> Served:
+async def existing(request: Request) -> Served:
+    """The cluster that the path selects. Raises NotFound."""
     return await _find(request, must_exist=True)
 
 
@@ -156,7 +157,7 @@ async def _find(request: Request, *, must_exist: bool) -> Served:
     return served
 
 
-Existing = Annotated[Served, Depends(_existing)]
+Existing = Annotated[Served, Depends(existing)]
 """The cluster that the path selects; 404 if there is none."""
 
 PerhapsNew = Annotated[Served, Depends(_perhaps_new)]

@@ -1,17 +1,86 @@
-"""The search field of the pages."""
+"""The search field of the pages, and the list of clusters."""
 
-from fastapi import Request
+from typing import Annotated, Final
+
+from fastapi import APIRouter, Query, Request
 from fastapi.responses import RedirectResponse, Response
 
-from ganger.api.clusters import Existing
-from ganger.api.pages.frame import At, page_router
-from ganger.api.pages.links import Links
-from ganger.api.subjects import subject_of
+from ganger.api.clusters import AllClusters, Existing
+from ganger.api.concurrency_limits import Slots, slots_of
+from ganger.api.pages.frame import At, PageFrame, PageRoute, exact_time, page_without_moment
+from ganger.api.pages.links import ROOT, Links
+from ganger.api.queries import state_in
+from ganger.domain.kube.times import rfc3339
+from ganger.queries.find import similar_objects
+from ganger.queries.moments import is_moment
+from ganger.queries.search import search
+from ganger.store.catalog import stream_summaries
+from ganger.store.log import stream_names
+from ganger.worker.cluster import Cluster
 
-router = page_router()
+RESULTS: Final = 50
+"""Most objects that a search lists."""
+
+SearchText = Annotated[str, Query(alias="object", max_length=500)]
+
+
+class _SearchRoute(PageRoute):
+    """A search may read the manifests of all Pods."""
+
+    def slots(self, request: Request) -> Slots | None:
+        return slots_of(request).lists
+
+
+router = APIRouter(prefix=ROOT, include_in_schema=False, route_class=_SearchRoute)
+
+
+@router.get("/clusters")
+def all_clusters(request: Request, clusters: AllClusters) -> Response:
+    """The clusters of the store. None of them is opened."""
+    rows = [(each, rfc3339(each.newest_at_us)) for each in stream_summaries(clusters.store)]
+    return page_without_moment(request, "clusters.html", title="Clusters", rows=rows)
 
 
 @router.get("/find")
-def find(request: Request, served: Existing, object: str = "", at: At = None) -> Response:  # noqa: A002
-    """Redirect to the page of the object in the search field."""
-    return RedirectResponse(Links(request, at).of(subject_of(object.strip())))
+def find(request: Request, served: Existing, text: SearchText = "", at: At = None) -> Response:
+    """Redirect to the object, moment or cluster in the search field, or list what the text may mean."""
+    cluster = served.cluster
+    name, moment = _name_and_moment(cluster, text.split())
+    at = moment or at
+    links = Links(request, at)
+    if not name:
+        return RedirectResponse(links.to())
+    with state_in(cluster, at) as (current, now):
+        state = current.copy()  # the scheduler must not wait for a search
+    results = search(cluster, state, name, limit=RESULTS + 1)
+    clusters = [each for each in stream_names(cluster.log.store) if name in each.lower()]
+    if len(results) == 1 and not clusters and results[0].presence != "created later":
+        return RedirectResponse(links.of(results[0].subject))
+    if len(clusters) == 1 and not results:
+        return RedirectResponse(Links(request, moment).cluster(clusters[0]))
+    if name.isdecimal() and not (results or clusters):
+        return RedirectResponse(links.to(at=name))
+    return PageFrame(request, at, state, now).html(
+        "find.html",
+        title="Find",
+        searched=name,
+        here=Links(request, None).to("/find", object=name),
+        results=results[:RESULTS],
+        more=len(results) > RESULTS,
+        clusters=clusters,
+        similar=[] if results or clusters else similar_objects(state, name.rpartition("/")[2]),
+    )
+
+
+def _name_and_moment(cluster: Cluster, words: list[str]) -> tuple[str, str | None]:
+    """The name, which may be empty, and the moment after or before it. `job llama` is `job/llama`.
+
+    A number alone is a part of a name.
+    """
+    if len(words) == 1 and words[0].isdecimal():
+        return words[0], None
+    for name, rest in (([], words), (words[:1], words[1:]), (words[:2], words[2:]), (words[-1:], words[:-1])):
+        text = " ".join(rest).removeprefix("at ")
+        if moment := text if is_moment(text) else exact_time(cluster, text):
+            return "/".join(name).lower(), moment
+    return "/".join(words).lower(), None

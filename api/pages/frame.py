@@ -5,20 +5,22 @@ from typing import Annotated, Any
 
 from fastapi import APIRouter, Query, Request
 from fastapi.exceptions import RequestValidationError
-from fastapi.responses import Response
+from fastapi.responses import RedirectResponse, Response
 from pydantic import BeforeValidator
 from starlette.concurrency import run_in_threadpool
 
 from ganger.api.cluster_prefix import KEY
+from ganger.api.clusters import existing
 from ganger.api.concurrency_limits import PastRoute, Slots, slots_of
-from ganger.api.errors import bad_parameter, ganger_error
+from ganger.api.errors import bad_parameter, bad_value, ganger_error
 from ganger.api.pages.links import ROOT, Links
 from ganger.api.pages.lists import LISTED
 from ganger.api.pages.templating import PageInParts, html, part
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.state.state import State
-from ganger.queries.moments import FORMS, Moment
+from ganger.queries.moments import FORMS, Moment, is_moment, written_in_utc
+from ganger.worker.cluster import Cluster
 
 At = Annotated[str | None, BeforeValidator(lambda text: text or None), Query(description=f"as of {FORMS}")]
 """An empty form field means now."""
@@ -39,13 +41,32 @@ class PageRoute(PastRoute):
 
         async def page(request: Request) -> Response:
             try:
-                return _as_preferred(request, await answer(request))
+                return await _to_exact_time(request) or _as_preferred(request, await answer(request))
             except RequestValidationError as wrong:
                 return await _error_page(request, bad_parameter(wrong))
             except GangerError as error:
                 return await _error_page(request, error)
 
         return page
+
+
+async def _to_exact_time(request: Request) -> Response | None:
+    """A redirect if `at` is a time such as `yesterday 14:30`, so that the address means the same tomorrow."""
+    at = request.query_params.get("at")
+    if not at or is_moment(at):
+        return None
+    exact = await run_in_threadpool(exact_time, (await existing(request)).cluster, at)
+    if exact is None:
+        raise bad_value("at", at, f"must be a time (yesterday 14:30, 14 Jan 06:43, 2 hours ago), {FORMS}")
+    return RedirectResponse(f"{_here(request)}?{request.url.include_query_params(at=exact).query}")
+
+
+def exact_time(cluster: Cluster, text: str) -> str | None:
+    """As `written_in_utc`. Raises BadRequest for a day or time that does not exist."""
+    try:
+        return written_in_utc(cluster, text)
+    except ValueError as error:
+        raise bad_value("at", text, str(error)) from error
 
 
 def _as_preferred(request: Request, page: Response) -> Response:
@@ -99,12 +120,22 @@ class PageFrame:
         return part(template, self._values | values)
 
 
+def page_without_moment(request: Request, template: str, **values: object) -> Response:
+    """A page which shows no State."""
+    return html(template, _frame(request, None) | values)
+
+
+def _here(request: Request) -> str:
+    return Links(request, None).to(request.url.path.removeprefix(ROOT))
+
+
 def _frame(request: Request, at: str | None) -> dict[str, object]:
     return {
         "cluster": request.scope.get(KEY, request.app.state.clusters.default),
         "links": Links(request, at),
         "now": Links(request, None),
-        "here": Links(request, None).to(request.url.path.removeprefix(ROOT)),
+        "here": _here(request),
+        "searched": "",
         "at": at,
         "of_chart": _given(request, *_OF_CHART),
         "kinds": LISTED,

@@ -16,7 +16,7 @@ class Links:
 
     def __init__(self, request: Request, at: str | None) -> None:
         cluster = request.scope.get(KEY)
-        self._prefix = "" if cluster is None else f"/clusters/{quote(cluster, safe='')}"
+        self._prefix = "" if cluster is None else _prefix_of(cluster)
         self._at = at
 
     def to(self, path: str = "", **query: object) -> str:
@@ -24,6 +24,10 @@ class Links:
         parameters: Mapping[str, object] = {"at": self._at} | query
         given = {name: value for name, value in parameters.items() if value not in (None, "")}
         return f"{self._prefix}{ROOT}{path}" + (f"?{urlencode(given)}" if given else "")
+
+    def cluster(self, name: str) -> str:
+        """The first page of another cluster."""
+        return _prefix_of(name) + self.to().removeprefix(self._prefix)
 
     def of(self, subject: str, **query: object) -> str:
         """The page of the object `Kind/namespace/name`."""
@@ -39,6 +43,10 @@ class Links:
         kind, _, key = subject.partition("/")
         query = "" if self._at is None else f"?{urlencode({'at': self._at})}"
         return f"{self._prefix}/ganger/v1{path_of(kind_named(kind), key)}/{what}{query}"
+
+
+def _prefix_of(cluster: str) -> str:
+    return f"/clusters/{quote(cluster, safe='')}"
 
 
 def path_of(kind: Kind, key: str) -> str:

@@ -8,7 +8,8 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import RedirectResponse, Response
 from pydantic import BaseModel, Field
 
-from ganger.api.clusters import Existing, Served
+from ganger.api.cluster_prefix import KEY
+from ganger.api.clusters import AllClusters, Existing, Served
 from ganger.api.errors import bad_value
 from ganger.api.pages import find, static_files
 from ganger.api.pages.frame import At, PageFrame, page_router
@@ -37,6 +38,7 @@ from ganger.queries.history import Entry, attempt_of, entries, events_of
 from ganger.queries.job_progress import JobProgress, last_phases, progress_of
 from ganger.queries.queue import queue_of
 from ganger.queries.why import why
+from ganger.store.log import stream_names
 from ganger.store.tables import ATTEMPT
 from ganger.worker.cluster import Cluster
 
@@ -71,9 +73,11 @@ ROUTERS: Final = (
 
 
 @front_door.get("/")
-async def home(request: Request) -> Response:
-    """Redirect from `/` to the first page."""
-    return RedirectResponse(Links(request, None).to())
+def home(request: Request, clusters: AllClusters) -> Response:
+    """Redirect from `/` to the first page, or to the list of clusters if only others have events."""
+    names = stream_names(clusters.store)
+    only_others = names and KEY not in request.scope and clusters.default not in names
+    return RedirectResponse(Links(request, None).to("/clusters" if only_others else ""))
 
 
 @router.get("")

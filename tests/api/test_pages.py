@@ -17,7 +17,6 @@ from build import group, node, pod
 from ganger.api.errors import TooManyRequests
 from ganger.api.pages import frame, would_help
 from ganger.api.pages.routes import ROWS
-from ganger.api.pages.templating import SCRIPTS
 from ganger.api.pages.words import short_time, with_gpus, with_times
 from ganger.domain.explaining.explanation import title
 from ganger.domain.kube.readable_amounts import readable_quantity
@@ -65,7 +64,7 @@ def _crawl(api: Api, start: str) -> dict[str, Page]:
 
 def _same_moment(link: str, start: str) -> bool:
     asked, meant = parse_qs(urlsplit(link).query), parse_qs(urlsplit(start).query)
-    is_page = "/ui" in urlsplit(link).path and not link.endswith((".css", ".svg"))
+    is_page = "/ui" in urlsplit(link).path and not link.endswith((".css", ".svg", "/ui/clusters"))
     return is_page and asked.get("at") == meant.get("at") and "level" not in asked
 
 
@@ -387,9 +386,7 @@ def test_a_long_history_goes_on(api: Api) -> None:
         pytest.param("/ui/nodes/n?level=x", 400, "level: Invalid value", id="no number"),
         pytest.param("/ui?at=soon", 400, 'at: Invalid value: "soon"', id="no moment"),
         pytest.param("/ui?at=9", 410, "position 9 is in the future", id="future"),
-        pytest.param(
-            "/ui/find?object=", 404, "the server doesn't have a resource type", id="nothing to find"
-        ),
+        pytest.param("/ui/find?object=g+31+Feb", 400, 'at: Invalid value: "31 Feb"', id="no such day"),
         pytest.param("/clusters/nobody/ui", 404, 'clusters "nobody" not found', id="no such cluster"),
     ],
 )
@@ -403,6 +400,6 @@ def test_what_cannot_be_shown_is_said_on_a_page(api: Api, path: str, code: int, 
 )
 def test_nothing_of_a_request_becomes_markup(api: Api, path: str) -> None:
     reply = api.client.get(path)
-    assert reply.status_code in (400, 404)
+    assert reply.status_code in ((200,) if "find" in path else (400, 404))
     assert not Page(reply.text).tags & {"b", "img"}
-    assert reply.text.count("<script") == len(SCRIPTS)
+    assert "<script>" not in reply.text

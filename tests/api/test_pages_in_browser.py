@@ -27,6 +27,9 @@ PAGES = [
     f"/clusters/{GANG}/ui/namespaces/search/podgroups/embeddings",
     f"/clusters/{GANG}/ui/nodes/a100-1",
     f"/clusters/{GANG}/ui/services",
+    f"/clusters/{GANG}/ui/find?object=e",
+    f"/clusters/{GANG}/ui/find?object=lama-pretain",
+    "/ui/clusters",
 ]
 WAITING = PAGES[5]
 
