@@ -1,0 +1,1 @@
+"""The map of nodes: what a gang or a Pod finds on each node, by rack."""
