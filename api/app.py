@@ -24,6 +24,7 @@ from ganger.api.routers import (
     history,
     kube_events,
     log,
+    node_map,
     objects,
     queue,
     replay,
@@ -78,7 +79,15 @@ def create_app(clusters: Clusters, allowed_hosts: Collection[str] = ()) -> FastA
     load_with(plugin_in_packages)
     app.state.clusters = clusters
     app.state.slots = AllSlots()
-    own = (history.router, why.router, queue.router, config.router, diff.router, whatif.router)
+    own = (
+        history.router,
+        why.router,
+        node_map.router,
+        queue.router,
+        config.router,
+        diff.router,
+        whatif.router,
+    )
     for router in (*own, timeline.router, attempts.router, log.router, state.router, replay.router):
         app.include_router(router, dependencies=[Depends(known_alone)])
     for module in (health, discovery):

@@ -17,6 +17,7 @@ from pydantic.alias_generators import to_camel
 from ganger.api.replies import JSON
 from ganger.domain.explaining.difference import StateDifference
 from ganger.domain.explaining.explanation import Brief, Explanation
+from ganger.domain.explaining.node_map.parts import NodeMap
 from ganger.domain.explaining.queue_listing import QueueListing
 from ganger.domain.log.envelope import Envelope
 from ganger.queries.timeline import Timeline
@@ -170,6 +171,7 @@ _ANSWERS: Final = (
     StateDifference,
     Status,
     Timeline,
+    NodeMap,
     WhatIf,
 )
 

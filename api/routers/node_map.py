@@ -1,0 +1,30 @@
+"""`map`: what a gang or a Pod finds on each node."""
+
+from fastapi import APIRouter
+from fastapi.responses import Response
+
+from ganger.api.clusters import Existing
+from ganger.api.concurrency_limits import SlotRoute
+from ganger.api.queries import At, state_in
+from ganger.api.replies import json_reply
+from ganger.api.schemas import answers
+from ganger.api.subjects import kind_in_path
+from ganger.domain.explaining.node_map.mapping import node_map
+from ganger.domain.explaining.node_map.parts import NodeMap
+from ganger.queries.why import why
+
+router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
+
+
+@router.get(
+    "/namespaces/{namespace}/{kind}/{name}/map",
+    summary="What a gang finds on each node",
+    responses=answers(NodeMap, 400, 404, 410, 429),
+)
+def map_of_nodes(served: Existing, namespace: str, kind: str, name: str, at: At = None) -> Response:
+    """Every node by rack: how many Pods of a group it takes, or why it takes none."""
+    cluster, found = served.cluster, kind_in_path(kind, namespaced=True)
+    with state_in(cluster, at) as (state, now):
+        position = state.position
+    explanation = why(cluster, found, found.key_of(namespace, name), position=position, now=now, level=0)
+    return json_reply(node_map(cluster.state_at(position), explanation))
