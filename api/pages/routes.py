@@ -24,6 +24,7 @@ from ganger.api.pages.headline import (
 from ganger.api.pages.links import Links
 from ganger.api.pages.lists import LISTED, listing, members_of
 from ganger.api.pages.live import WHOLE_CLUSTER, followed_subjects
+from ganger.api.pages.node_map import map_part
 from ganger.api.pages.overview import overview_part, runs_of
 from ganger.api.pages.slider import chart_part
 from ganger.api.pages.templating import LATER, with_later_parts
@@ -184,6 +185,7 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
         **_top(cluster, explanation, progress),
     )
     chart = [partial(chart_part, cluster, page, (kind, key))] if is_gang else []
+    chart += [partial(map_part, cluster, page, explanation)] if is_gang or waits else []
     chart += [partial(gantt_part, cluster, page, explanation)] if is_gang or waits else []
     tips = [partial(help_part, request, page, explain)] if waits else []
     return with_later_parts(answer, *chart, *tips) if chart or tips else answer
