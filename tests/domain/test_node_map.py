@@ -1,15 +1,18 @@
 """What a gang finds on each node, and that the map agrees with the scheduler."""
 
 import re
+from random import Random
 from typing import Any
 
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from books import MemoryCluster
 from build import Manifest, MemoryLog, composite, group, node, pod
 from ganger.domain.explaining.node_map.mapping import node_map
 from ganger.domain.explaining.node_map.parts import MappedNode, NodeFit, NodeMap
+from small_clusters import play
 from trees import inner, leaf, rack
 
 GANG = "PodGroup/default/g"
@@ -69,6 +72,7 @@ def test_each_node_has_its_finding_the_best_first() -> None:
         node("cordoned", gpu=8, unschedulable=True),
         pod("a", node="full", gpu=1),
         pod("b", node="full", gpu=4),
+        pod("d", node="small", gpu=1),
         pod("c", node="no-cpu", cpu="8"),
         group("g", 3),
         *members(3, gpu=4, cpu="1"),
@@ -79,7 +83,7 @@ def test_each_node_has_its_finding_the_best_first() -> None:
         ("free", "fits", 2, "8", "", ()),
         ("full", "full", 0, "3", "Insufficient nvidia.com/gpu", ("Pod/default/b", "Pod/default/a")),
         ("no-cpu", "full", 0, "8", "Insufficient cpu", ("Pod/default/c",)),
-        ("small", "tooSmall", 0, "2", "Insufficient nvidia.com/gpu", ()),
+        ("small", "tooSmall", 0, "1", "Insufficient nvidia.com/gpu", ()),
         ("cordoned", "ruledOut", 0, "8", "is cordoned", ()),
     ]
 
@@ -132,3 +136,17 @@ def test_a_gang_that_runs_shows_where(labels: dict[str, str], expected: str | No
 def test_a_ring_of_groups_has_a_map() -> None:
     ring = inner("top", 2, parent="up", **rack()), inner("up", 1, parent="top")
     assert mapped(MemoryLog(node("n"), *ring, *leaf("g", 1, [1], parent="top")).decide()).fit == 1
+
+
+@given(st.integers(0, 2**32))
+def test_in_any_cluster_each_node_takes_pods_or_has_a_reason(seed: int) -> None:
+    log = MemoryCluster()
+    play(Random(seed), log, scarce=True)
+    state = log.state
+    for subject in [each.subject for kind in (state.groups, state.composites) for each in kind.values()]:
+        found = mapped(log, subject)
+        if found.needed:
+            nodes = nodes_of(found)
+            assert sorted(nodes) == state.nodes.names()
+            assert all(bool(each.takes) != bool(each.reason) for each in nodes.values())
+            assert found.fit <= min(found.needed, sum(each.takes for each in nodes.values()))

@@ -112,6 +112,7 @@ def _nodes(
             running=running[name],
             nominated=nominated[name],
             free=quantity_of(resource, _free(state, name, resource)),
+            allocatable=quantity_of(resource, _allocatable(state, name, resource)),
             reason=each.reason,
             holders=holders.get(name, ()),
         )
@@ -120,8 +121,11 @@ def _nodes(
 
 
 def _free(state: State, node: str, resource: str) -> int:
-    allocatable = int(state.nodes.facts(node).allocatable.get(resource, 0))
-    return max(allocatable - state.nodes.used(node).get(resource, 0), 0)
+    return max(_allocatable(state, node, resource) - state.nodes.used(node).get(resource, 0), 0)
+
+
+def _allocatable(state: State, node: str, resource: str) -> int:
+    return int(state.nodes.facts(node).allocatable.get(resource, 0))
 
 
 def _holders(
@@ -133,6 +137,8 @@ def _holders(
         node = pod.node or pod.nominated
         if node is None or node not in room or pod.terminal:
             continue
+        if room[node].finding in (NodeFit.TOO_SMALL, NodeFit.RULED_OUT):
+            continue  # free resources would not help there
         lacks = room[node].lacks
         amount = _requested(pod, lacks[0] if lacks and resource not in lacks else resource)
         if amount and (job := state.entity_name(pod)) != entity:

@@ -20,8 +20,8 @@ class NodeFit(enum.StrEnum):
 class MappedNode(ExplanationPart, frozen=True, kw_only=True):
     """A node which `takes` so many waiting Pods, or none for a `reason`.
 
-    `running` and `nominated` count the gang's own Pods there. `free` is a quantity of the map's resource.
-    `holders` are the subjects of other jobs which have what is missing there, the largest first.
+    `running` and `nominated` count the gang's own Pods there. `free` and `allocatable` are quantities of the
+    map's resource. `holders` are the other jobs which have what is missing there, the largest first.
     """
 
     name: str
@@ -30,6 +30,7 @@ class MappedNode(ExplanationPart, frozen=True, kw_only=True):
     running: int
     nominated: int
     free: str
+    allocatable: str
     reason: str
     holders: tuple[str, ...]
 
