@@ -26,9 +26,9 @@ async def chart_part(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] 
 
 def _values(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None) -> dict[str, object]:
     gang = None if about is None else gang_in_time(cluster, *about)
-    whole, possible = window_of_log(cluster), until_now(cluster)
+    head, whole, possible = cluster.log.head(), window_of_log(cluster), until_now(cluster)
     usual = whole if gang is None else gang.window
-    if page.position < cluster.log.head().position and "at" in page.chosen:
+    if page.position < head.position and "at" in page.chosen:
         usual = usual.extended_to(whole.nearest(page.moment.now))
     chosen = _chosen_window(cluster, page.chosen, whole, possible)
     window = chosen or usual
@@ -43,6 +43,7 @@ def _values(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None) -
     created = possible.begin if gang is None else gang.created  # before that, a gang has no page
     return {
         "chart": chart,
+        "is_one_moment": head.at == whole.begin,
         "resources": resources,
         "first": min(max((created - starts.start) // starts.step, 0), len(starts)),
         "targets": [page.changed({"at": _written(max(each.time, created))}) for each in chart.columns],

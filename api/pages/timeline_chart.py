@@ -81,9 +81,6 @@ def chart_of(starts: range, moments: Sequence[TimelineMoment], resource: str, sh
     # A long queue would leave no height for what is in use, so the chart ends at twice what nodes have.
     top = max(most, min(max(requested), 2 * most) if most else max(requested))
     columns = [_column(each, resource, seconds=starts.step < 60 * SECOND) for each in moments]
-    is_inside = columns[0].time <= shown.now and (
-        shown.now < starts.stop or shown.position == moments[-1].position
-    )
     return Chart(
         resource=resource,
         starts=starts,
@@ -93,7 +90,7 @@ def chart_of(starts: range, moments: Sequence[TimelineMoment], resource: str, sh
         allocatable=_path([each.allocatable for each in amounts], top),
         scale=list(_scale(resource, most, top, is_cut=max(requested) > top)),
         ticks=ticks(starts.start, starts.stop),
-        shown=_column_at(columns, shown.now) if is_inside else None,
+        shown=_shown_column(starts, columns, shown, moments[-1].position),
     )
 
 
@@ -115,6 +112,17 @@ def _column(moment: TimelineMoment, resource: str, *, seconds: bool) -> Column:
     )
     amounts = f"{used} of {all_of_it} {unit(resource)} in use, {waiting} waiting"
     return Column(parse_rfc3339(moment.time), f"{short_time(moment.time, seconds=seconds)}: {amounts}")
+
+
+def _shown_column(starts: range, columns: Sequence[Column], shown: Moment, last_position: int) -> int | None:
+    """The column of the page's moment, None if the chart ends before it or begins after it.
+
+    The last column can be the present, which is a little later than the page. So it stands for each moment
+    with its position after the column before it.
+    """
+    if shown.position == last_position and shown.now > starts[-1] - starts.step:
+        return len(columns) - 1
+    return _column_at(columns, shown.now) if columns[0].time <= shown.now < starts.stop else None
 
 
 def _column_at(columns: Sequence[Column], time: int) -> int:

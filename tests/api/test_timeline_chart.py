@@ -77,14 +77,19 @@ def test_an_empty_cluster_has_no_chart(api: Api) -> None:
     assert _links(api, "/ui") == ([], [])
 
 
-def test_one_event_is_one_column(api: Api) -> None:
+def test_a_log_of_one_moment_has_its_amounts_and_no_chart(api: Api) -> None:
     api.post(NODES, node("n1", cpu="4"))
 
-    columns, _ = _links(api, "/ui")
+    assert _links(api, "/ui") == ([], [])
+    assert "0 of 4 cpu in use, 0 waiting" in _text(api, "/ui")
 
-    assert [each.text.partition(": ")[2] for each in columns] == ["0 of 4 cpu in use, 0 waiting"]
-    assert columns[0].is_shown
-    assert _links(api, columns[0].to)[0] == columns
+
+def test_the_last_column_stays_marked_while_the_clock_runs(waited: Api) -> None:
+    waited.clock.advance_to(waited.clock.now() + 1_000)
+    present = _links(waited, "/ui")[0][-1]
+    waited.clock.advance_to(waited.clock.now() + 1_000)
+
+    assert _links(waited, present.to)[0][-1].is_shown
 
 
 def _control(api: Api, path: str, name: str) -> str:
