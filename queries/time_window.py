@@ -60,13 +60,12 @@ def until_now(cluster: Cluster) -> TimeWindow:
     return TimeWindow(now if begins is None else begins, now)
 
 
-def window_of_log(cluster: Cluster) -> TimeWindow:
-    """The whole log, and a little of the time since its last event."""
-    possible = until_now(cluster)
+def window_of_log(cluster: Cluster, possible: TimeWindow) -> TimeWindow:
+    """The whole log, and a little of the time since its last event. `possible` is from `until_now`."""
     return _with_outcome(possible.begin, cluster.log.head().at, possible)
 
 
-def gang_in_time(cluster: Cluster, kind: Kind, key: str) -> GangInTime:
+def gang_in_time(cluster: Cluster, kind: Kind, key: str, possible: TimeWindow) -> GangInTime:
     """A gang until it last started, was deleted, or the log ends. Raises NotFound if it never existed."""
     kind, key = named_in_log(cluster, kind, key)
     first, last = life_of(cluster, kind, key, None, None)
@@ -77,7 +76,6 @@ def gang_in_time(cluster: Cluster, kind: Kind, key: str) -> GangInTime:
         end = parse_rfc3339(attempts[-1].time)
     else:
         end = last.now
-    possible = until_now(cluster)
     begin = possible.nearest(first.now - max((end - first.now) // 2, _LEAST_BEFORE))
     return GangInTime(first.now, attempts, _with_outcome(begin, end, possible))
 

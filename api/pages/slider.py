@@ -25,8 +25,9 @@ async def chart_part(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] 
 
 
 def _values(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None) -> dict[str, object]:
-    gang = None if about is None else gang_in_time(cluster, *about)
-    head, whole, possible = cluster.log.head(), window_of_log(cluster), until_now(cluster)
+    head, possible = cluster.log.head(), until_now(cluster)
+    gang = None if about is None else gang_in_time(cluster, *about, possible)
+    whole = window_of_log(cluster, possible)
     usual = whole if gang is None else gang.window
     if page.position < head.position and "at" in page.chosen:
         usual = usual.extended_to(whole.nearest(page.moment.now))
