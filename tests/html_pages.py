@@ -32,7 +32,7 @@ class Page(HTMLParser):
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
         self.tags.add(tag)
         self._goes_on = tag in WITHIN_WORDS
-        if tag in ("a", "link") and not (to := dict(attrs)["href"] or "").startswith("#"):
+        if tag in ("a", "link") and not (to := dict(attrs).get("href") or "#").startswith("#"):
             self.links.append(to)
         if tag == "form" and (action := dict(attrs).get("action")):
             self.forms.append(action)

@@ -51,7 +51,7 @@ def _page(api: Api, path: str, code: int = 200) -> Page:
 
 
 def _crawl(api: Api, start: str) -> dict[str, Page]:
-    """Every page of the same moment that links lead to from `start`, but for deeper levels of the same."""
+    """Every page of the same moment that links lead to from `start`, but for other levels and charts."""
     pages: dict[str, Page] = {}
     left = [start]
     while left:
@@ -65,7 +65,7 @@ def _crawl(api: Api, start: str) -> dict[str, Page]:
 def _same_moment(link: str, start: str) -> bool:
     asked, meant = parse_qs(urlsplit(link).query), parse_qs(urlsplit(start).query)
     is_page = "/ui" in urlsplit(link).path and not link.endswith((".css", ".svg", "/ui/clusters"))
-    return is_page and asked.get("at") == meant.get("at") and "level" not in asked
+    return is_page and asked.get("at") == meant.get("at") and not asked.keys() & {"level", "from", "resource"}
 
 
 def _incident(api: Api, name: str) -> str:
