@@ -10,7 +10,7 @@ from ganger.api.concurrency_limits import Slots, slots_of
 from ganger.api.pages.frame import At, PageFrame, PageRoute, exact_time, page_without_moment
 from ganger.api.pages.links import ROOT, Links
 from ganger.api.queries import state_in
-from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.queries.find import similar_objects
 from ganger.queries.moments import is_moment
 from ganger.queries.search import search
@@ -54,8 +54,12 @@ def find(request: Request, served: Existing, text: SearchText = "", at: At = Non
         state = current.copy()  # the scheduler must not wait for a search
     results = search(cluster, state, name, limit=RESULTS + 1)
     clusters = [each for each in stream_names(cluster.log.store) if name in each.lower()]
-    if len(results) == 1 and not clusters and results[0].presence != "created later":
-        return RedirectResponse(links.of(results[0].subject))
+    if len(results) == 1 and not clusters:
+        subject = results[0].subject
+        if results[0].presence != "created later":
+            return RedirectResponse(links.of(subject))
+        if position := _created_within_a_minute(cluster, subject, now):
+            return RedirectResponse(links.of(subject, at=position))
     if len(clusters) == 1 and not results:
         return RedirectResponse(Links(request, moment).cluster(clusters[0]))
     if name.isdecimal() and not (results or clusters):
@@ -70,6 +74,12 @@ def find(request: Request, served: Existing, text: SearchText = "", at: At = Non
         clusters=clusters,
         similar=[] if results or clusters else similar_objects(state, name.rpartition("/")[2]),
     )
+
+
+def _created_within_a_minute(cluster: Cluster, subject: str, now: int) -> int | None:
+    """The position after the creation of `subject`, if that is just after `now`. Pages omit seconds."""
+    created = next(cluster.log.history(subject, limit=1)).at
+    return cluster.log.position_at(created) if now < created < now + 60 * SECOND else None
 
 
 def _name_and_moment(cluster: Cluster, words: list[str]) -> tuple[str, str | None]:

@@ -90,6 +90,14 @@ def test_an_object_which_is_created_later_links_to_the_present(api: Api) -> None
     assert LLAMA in page.links
 
 
+def test_an_object_is_found_in_the_minute_of_its_creation(api: Api) -> None:
+    api.post(NODES, node("first"))
+    api.clock.advance_to(parse_rfc3339("2026-01-14T06:43:30Z"))
+    api.post(NODES, node("late"))
+    assert _leads_to(api, "/ui/find", object="late 14 Jan 06:43") == "/ui/nodes/late?at=2"
+    assert "created later" in _listed(api, "late 14 Jan 06:42").text
+
+
 def test_a_typing_error_gets_similar_names(api: Api) -> None:
     assert LLAMA in _listed(_filled(api), "llamma").links
 
