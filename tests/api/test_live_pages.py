@@ -76,7 +76,7 @@ def test_a_gang_starts_on_its_open_page_before_the_slow_parts_come(page: Page, c
     held: list[Route] = []
     page.route(page.url, lambda route: route.continue_() if _is_answer(route.request) else held.append(route))
     cluster.apply([node("n2", cpu="1")])
-    expect(page.locator(".Scheduled").first).to_be_visible()
+    expect(page.locator("h1")).to_contain_text("Scheduled")
     expect(page.locator("[slot=help]")).to_have_count(0)
     expect(page.locator("[slot=chart]")).to_be_visible()
     page.unroute(page.url)
