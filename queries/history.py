@@ -158,7 +158,7 @@ def phase_in(payload: PodAdded | PodUpdated) -> str | None:
     """The phase of the Pod; None if this event does not tell it."""
     if payload.object is not UNSET:
         return read_pod(payload.object).status.phase
-    if isinstance(payload, PodUpdated) and payload.status is not UNSET:
+    if payload.status is not UNSET:
         return read_status(payload.status).phase
     return None
 

@@ -39,7 +39,7 @@ class BarRow(NamedTuple):
     own: bool = False
 
 
-class Bar(NamedTuple):
+class PlacedPeriod(NamedTuple):
     """The place of a period, in percent of the axis."""
 
     period: Period
@@ -63,11 +63,11 @@ class BarChart(NamedTuple):
         """Where `time` is on the axis; at its ends if it is outside."""
         return round(min(max((time - self.begin) / max(self.end - self.begin, 1), 0), 1) * 100, 2)
 
-    def bars(self, row: BarRow) -> Iterable[Bar]:
+    def bars(self, row: BarRow) -> Iterable[PlacedPeriod]:
         """The periods of `row` that are on the axis. A job that started at once has no bar for its wait."""
         for period in row.periods:
             end = self.end if period.end is None else period.end
             no_wait = period.kind == "waits" and period.end == period.begin
             if end >= self.begin and period.begin <= self.end and not no_wait:
                 left = min(self.percent(period.begin), 100 - _THINNEST)
-                yield Bar(period, left, round(max(self.percent(end) - left, _THINNEST), 2))
+                yield PlacedPeriod(period, left, round(max(self.percent(end) - left, _THINNEST), 2))

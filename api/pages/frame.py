@@ -20,6 +20,7 @@ from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.state.state import State
 from ganger.queries.moments import FORMS, Moment, is_moment, written_in_utc
+from ganger.queries.timeline import DAY
 from ganger.worker.cluster import Cluster
 
 At = Annotated[str | None, BeforeValidator(lambda text: text or None), Query(description=f"as of {FORMS}")]
@@ -92,6 +93,8 @@ class PageFrame:
         self.now = Links(request, None)
         self.chosen = _given(request, "at", "level", *_OF_CHART)
         self._values = _frame(request, at) | {"position": state.position, "time": rfc3339(now)}
+        is_over = at is None and state.position > 0 and now - state.at > DAY
+        self._values["ended"] = rfc3339(state.at) if is_over else None
 
     def follow(self, subjects: Sequence[str]) -> None:
         """Let the open page follow the events about `subjects`, unless it shows the past."""

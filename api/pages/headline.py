@@ -4,9 +4,11 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final, Literal, NamedTuple
 
-from ganger.api.pages.words import length_of_time, name_of, short_time, unit, with_gpus
-from ganger.domain.explaining.explanation import Explanation, VerdictKind
-from ganger.domain.kube.readable_amounts import readable, scarce_first
+from ganger.api.pages.words import amount_with_unit, length_of_time, name_of, unit, with_gpus
+from ganger.domain.explaining.explanation import Cause, CauseKind, Explanation, VerdictKind
+from ganger.domain.explaining.topology_domains import kind_of_domain
+from ganger.domain.kube.quantities import parse_quantity
+from ganger.domain.kube.readable_amounts import readable, readable_quantity, scarce_first
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import TERMINAL_PHASES
@@ -19,9 +21,9 @@ _LEADS: Final[dict[VerdictKind, tuple[Tone, str]]] = {
     VerdictKind.SCHEDULED: ("good", "Started"),
     VerdictKind.PARTLY_SCHEDULED: ("bad", "Some Pods cannot start"),
     VerdictKind.PENDING: ("held", "Waits"),
-    VerdictKind.GATED: ("held", "Not tried yet"),
+    VerdictKind.GATED: ("held", "Held back"),
     VerdictKind.UNSCHEDULABLE: ("bad", "Cannot start"),
-    VerdictKind.WAITING_ON_PREEMPTION: ("held", "Has preempted other Pods"),
+    VerdictKind.WAITING_ON_PREEMPTION: ("held", "Waits for preemption"),
     VerdictKind.SCHEDULER_ERROR: ("bad", "The attempt failed"),
     VerdictKind.DELETED: ("plain", ""),
     VerdictKind.PRESENT: ("plain", ""),
@@ -37,10 +39,11 @@ class Headline(NamedTuple):
 
 
 class KeyFigure(NamedTuple):
-    """A large `number`, and what it is."""
+    """A large `number`, and what it is. That may end with a `time`."""
 
     number: str
     meaning: str
+    time: str = ""
 
 
 def headline_of(answer: Explanation, phases: Counter[str] | None = None) -> Headline:
@@ -59,7 +62,7 @@ def headline_of(answer: Explanation, phases: Counter[str] | None = None) -> Head
         own, path = answer.object, answer.cause.path
         if len(path) > 1 and path[-1] != own.subject:
             lead += f" because of {name_of(path[-1], own.namespace)}"
-        return Headline(tone, lead, answer.cause.text)
+        return Headline(tone, lead, _in_one_domain(answer, answer.cause) or answer.cause.text)
     if answer.verdict is VerdictKind.PARTLY_SCHEDULED:
         return Headline("held", "Some Pods wait", answer.note)
     if answer.verdict is VerdictKind.GATED:
@@ -67,6 +70,25 @@ def headline_of(answer: Explanation, phases: Counter[str] | None = None) -> Head
     if answer.evicted is not None:
         tone, lead = "bad", "Preempted"
     return Headline(tone, lead, answer.summary or answer.note)
+
+
+def _in_one_domain(answer: Explanation, cause: Cause) -> str:
+    """`cause` with plain words for `0/12 racks fit: …`; empty unless the best rack has too little."""
+    best = next(
+        (
+            each
+            for each in answer.placements
+            if (each.group,) == cause.path[-1:] and each.domain == cause.domain
+        ),
+        None,
+    )
+    if cause.kind is not CauseKind.TOPOLOGY or not (best and best.resource and best.asked and best.free):
+        return ""
+    if parse_quantity(best.free) >= parse_quantity(best.asked):
+        return ""
+    needs = f"it needs {amount_with_unit(best.asked, best.resource)} in one {kind_of_domain(best.key)}"
+    has = f"the best that it may use, {best.domain}, has {readable_quantity(best.resource, best.free)} free"
+    return "; ".join((f"{needs}, and {has}", *cause.text.split("; ")[1:]))
 
 
 def _ended(phases: Counter[str]) -> Headline:
@@ -88,7 +110,7 @@ def figures_of_wait(answer: Explanation) -> Iterator[KeyFigure]:
     if answer.waiting_since is None:
         return
     waited = parse_rfc3339(answer.at.time) - parse_rfc3339(answer.waiting_since)
-    yield KeyFigure(length_of_time(waited), f"waiting, since {short_time(answer.waiting_since)}")
+    yield KeyFigure(length_of_time(waited), "waiting, since", answer.waiting_since)
     yield from _attempts(answer)
     if answer.holders:
         count = len(answer.holders) + answer.more_holders
@@ -106,7 +128,7 @@ def figures_of_run(answer: Explanation, progress: JobProgress, ended: int | None
     """The numbers of an object that has started, and perhaps has `ended` (microseconds)."""
     if progress.started is None:
         return
-    yield KeyFigure(length_of_time(progress.waited), f"waited, until {short_time(rfc3339(progress.started))}")
+    yield KeyFigure(length_of_time(progress.waited), "waited, until", rfc3339(progress.started))
     yield from _attempts(answer)
     nodes = so_many(progress.nodes, "node")
     if ended is not None:

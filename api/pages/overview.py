@@ -49,7 +49,7 @@ def _long_wait(cluster: Cluster, page: PageFrame, waiter: QueuedEntity) -> _Long
     try:
         headline = headline_of(why(cluster, kind_named(kind), key, position=position, now=now, level=0))
     except NotFound:  # its Pods name a group that was never created
-        headline = Headline("held", "Not tried yet", waiter.waits_for)
+        headline = Headline("held", "Held back", waiter.waits_for)
     return _LongWait(waiter, now - parse_rfc3339(waiter.since), headline)
 
 

@@ -129,7 +129,7 @@ def test_the_first_page_says_which_jobs_wait_longest_and_why(waiting: Api) -> No
     waiting.post(PODS, pod("orphan", cpu="1", group="absent"))
     text = _text(waiting, "/ui")
     assert "2 jobs wait" in text
-    assert re.search(r"default/g 5 hours 2 Cannot start: .* default/absent 0 seconds 1 Not tried yet: ", text)
+    assert re.search(r"default/g 5 hours 2 Cannot start: .* default/absent 0 seconds 1 Held back: ", text)
 
 
 def test_the_first_page_says_what_happened_if_nothing_waits(started: Api) -> None:
@@ -160,3 +160,11 @@ def test_a_bar_can_be_seen_and_stays_on_its_axis(begin: int, length: int | None,
     row = BarRow("job", "", "", [Period("runs", begin, None if length is None else begin + length)])
     for bar in BarChart([row], 0, end).bars(row):
         assert 0 <= bar.left < bar.left + bar.width <= 100.01
+
+
+def test_a_page_says_when_its_log_has_had_no_event_for_long(waiting: Api) -> None:
+    said = "The log has had no event since"
+    assert said not in _text(waiting)
+    _later(waiting, 48)
+    assert said in _text(waiting)
+    assert said not in _text(waiting, f"{GANG}?at={waiting.served.cluster.position}")

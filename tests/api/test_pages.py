@@ -92,6 +92,26 @@ def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) ->
     assert {f"{root}/nodes/{key}" for key in state.node_records} <= pages.keys()
 
 
+@pytest.mark.parametrize(
+    ("name", "gang", "said"),
+    [
+        ("too-few-gpus", "research/podgroups/llama-pretrain", "it requests 8 GPUs, the best node has 7 free"),
+        (
+            "full-rack",
+            "vision/podgroups/allreduce",
+            "4 GPUs in one rack, and the best that it may use, rack-1",
+        ),
+        ("part-too-big", "agents/podgroups/ray-head", "Cannot start because of ray-learner:"),
+        ("forgotten-gate", "speech/podgroups/finetune", "scheduling gate of Pod finetune-1"),
+        ("slow-to-end", "prod/podgroups/chat-serving", "it waits for Pod batch/backfill-1 to end"),
+    ],
+)
+def test_the_cause_of_an_incident_is_at_the_top(api: Api, name: str, gang: str, said: str) -> None:
+    text = _page(api, f"{_incident(api, name)}/namespaces/{gang}").text
+    assert text.index(said) < text.index("waiting, since")
+    assert ("ray-learner decided it" in text) == (name == "part-too-big")
+
+
 def test_a_past_moment_is_kept_from_page_to_page(api: Api) -> None:
     root = _incident(api, "part-too-big")
     pages = _crawl(api, f"{root}?at=12")
