@@ -61,6 +61,7 @@ def _gantt(cluster: Cluster, page: PageFrame, answer: Explanation) -> Mapping[st
         "others": chart._replace(rows=[row for each, row in rows.items() if each not in most]),
         "left_out": found.more_held,
         "waited": None if started is None else started - since,
+        "started": last and last.time,
         "refusals": [] if answer.entity else [each for each in found.attempts if each.outcome != SCHEDULED],
         "subject": own.subject,
     }
