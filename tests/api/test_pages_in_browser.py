@@ -30,6 +30,9 @@ PAGES = [
     f"/clusters/{GANG}/ui/find?object=e",
     f"/clusters/{GANG}/ui/find?object=lama-pretain",
     "/ui/clusters",
+    f"/clusters/{GANG}/ui?at=2026-03-02T10:00:00Z",
+    f"/clusters/{GANG}/ui/namespaces/research/pods/llama-pretrain-0",
+    f"/clusters/{GANG}/ui/namespaces/research/podgroups/llama-pretrain/whatif?change=delete",
 ]
 WAITING = PAGES[5]
 
@@ -41,6 +44,8 @@ class Screen(NamedTuple):
 
 
 SCREENS = [Screen(*size, mode) for size in ((1440, 900), (390, 844)) for mode in ("dark", "light")]
+
+UNFOLD = """() => document.querySelectorAll("details").forEach(each => each.open = true)"""
 
 CUT_OFF = """() => [...document.querySelectorAll("body *")]
     .filter(each => each.scrollWidth > each.clientWidth + 1 && getComputedStyle(each).overflowX != "visible")
@@ -72,6 +77,7 @@ def test_every_kind_of_page_can_be_read(chromium: Browser, url: str, screen: Scr
         for path in PAGES:
             reply = page.goto(path)
             assert reply is not None
+            page.evaluate(UNFOLD)
             found = [*said[not reply.ok :], *page.evaluate(CUT_OFF), *_findings(page)]
             said.clear()
             if page.evaluate("document.documentElement.scrollWidth") > screen.width:
@@ -79,6 +85,20 @@ def test_every_kind_of_page_can_be_read(chromium: Browser, url: str, screen: Scr
             if found:
                 wrong[path] = found
     assert wrong == {}
+
+
+def test_every_kind_of_page_is_whole_without_scripts_at_twice_the_size(chromium: Browser, url: str) -> None:
+    size = {"width": 721, "height": 450}  # a desk at 200 %, just too wide for the layout of a phone
+    with chromium.new_context(viewport=size, java_script_enabled=False, base_url=url) as context:
+        page = context.new_page()
+        for path in PAGES:
+            page.goto(path)
+            page.evaluate(UNFOLD)
+            assert page.evaluate(
+                "[...document.querySelectorAll('[slot]')].every(each => each.checkVisibility())"
+            ), path
+            assert page.evaluate(CUT_OFF) == [], path
+            assert page.evaluate("document.documentElement.scrollWidth") <= size["width"], path
 
 
 def _findings(page: Page) -> list[str]:
