@@ -74,10 +74,11 @@ class CandidateChange(msgspec.Struct, frozen=True):
 
 class TriedChange(msgspec.Struct, frozen=True):
     """A change that was tested: it starts the object. For this, the Pods with the keys `evicted` are
-    preempted."""
+    preempted. `victims` names their gangs for the user."""
 
     candidate: CandidateChange
     evicted: tuple[str, ...] = ()
+    victims: str = ""
 
 
 def unchanged(manifest: Manifest) -> None:

@@ -1,5 +1,6 @@
 """Searches changes that would help, cheapest first. Each result was tested on a fork."""
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from itertools import combinations
 from typing import Any, NamedTuple
@@ -23,8 +24,8 @@ from ganger.domain.counterfactuals.search_budget import CutOff
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.smaller_requests import lower_requests
 from ganger.domain.counterfactuals.trials import Prover, TrialFork
-from ganger.domain.explaining.explanation import Explanation, HelpfulChange
-from ganger.domain.kube.wording import named
+from ganger.domain.explaining.explanation import Explanation, HelpfulChange, title
+from ganger.domain.kube.wording import named, so_many
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -79,14 +80,14 @@ def what_helps(
     None for an object that does not wait, or that will start anyway. `stored` returns manifests as admission
     sees them, and `workload_of` what has made a Pod; `fork` tests edits.
     """
-    entity = _entity_of(state, kind, key)
+    entity = waiting_entity(state, kind, key)
     if entity is None:
         return HelpfulChanges()
     context = SearchContext(state, entity, lambda of, name: dict(stored(of, name)), workload_of)
     found: list[TriedChange] = []
     try:
         for proved in _search(context, fork):
-            found.append(proved)
+            found.append(replace(proved, victims=_victims(state, proved.evicted)))
             if len(found) == MOST:
                 break
     except CutOff:
@@ -94,7 +95,19 @@ def what_helps(
     return HelpfulChanges(tuple(found))
 
 
-def _entity_of(state: State, kind: str, key: str) -> Entity | None:
+def _victims(state: State, evicted: tuple[str, ...]) -> str:
+    """The gangs and single Pods that lose Pods, most first: `PodGroup default/train, 128 Pods`."""
+    jobs = Counter(
+        state.entity_name(state.pods[key]) if key in state.pods else f"Pod/{key}" for key in evicted
+    )
+    names = named(title(job) for job, _ in jobs.most_common())
+    if all(job.startswith("Pod/") for job in jobs):
+        return names
+    return f"{names}, {so_many(len(evicted), 'Pod')}{' in all' if len(jobs) > 1 else ''}"
+
+
+def waiting_entity(state: State, kind: str, key: str) -> Entity | None:
+    """The entry of the queue with which an object waits; None if it does not wait."""
     if kind != "Pod":
         return state.entity_with(kind, key)
     pod: Pod | None = state.pods.get(key)
@@ -173,7 +186,7 @@ def with_help(explanation: Explanation, found: HelpfulChanges) -> Explanation:
 
 def _change(proved: TriedChange) -> HelpfulChange:
     candidate = proved.candidate
-    evicting = f" (preempts {named(f'Pod {key}' for key in proved.evicted)})" if proved.evicted else ""
+    evicting = f" (preempts {proved.victims})" if proved.evicted else ""
     return HelpfulChange(
         change=f"{candidate.text}{evicting}",
         proved=True,
