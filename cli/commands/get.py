@@ -90,7 +90,7 @@ def _names_one(targets: Sequence[NamedObject]) -> bool:
 
 
 def _print_manifests(found: Sequence[Shown], output: str, *, one: bool) -> None:
-    from ganger.cli.dumping import dump
+    from ganger.queries.dumping import dump
 
     body = found[0] if one else {"apiVersion": "v1", "kind": "List", "items": list(found)}
     sys.stdout.write(dump(body, output))

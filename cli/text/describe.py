@@ -4,11 +4,11 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ganger.cli.console import align
-from ganger.cli.dumping import dump
 from ganger.cli.source.objects import Shown, labels_of
 from ganger.domain.kube.ages import age
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.resources import effective_requests, quantity_of
+from ganger.queries.dumping import dump
 from ganger.queries.history import Entry
 from ganger.queries.printer_columns import allocatable_of
 from ganger.queries.status_words import (
