@@ -49,7 +49,7 @@ from ganger.queries.second_opinion import Opinion, SecondOpinion, entity_of, gro
 from ganger.queries.unjudged_reasons import kind_of_reason, unjudged_reasons
 from ganger.queries.unread_objects import lacks_other_namespaces, unread_nodes, was_read
 from ganger.queries.wait import wait_in, with_wait
-from ganger.queries.why import PastCluster
+from ganger.queries.why import HelpSearch, PastCluster, search_with
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
@@ -62,7 +62,7 @@ def why_observed(
     *,
     now: int,
     level: int,
-    budget: SearchBudget | None,
+    budget: SearchBudget | HelpSearch | None,
 ) -> Explanation:
     """Why the object is where it is in `state`, which belongs to the caller, at `now` (microseconds).
 
@@ -125,7 +125,9 @@ class _Question:
         self.refusal = refusal_of(cluster, state, record)
         self.message = "" if self.refusal is None else self.refusal.words.message
 
-    def answered(self, told: Explanation, level: int, budget: SearchBudget | None) -> Explanation:
+    def answered(
+        self, told: Explanation, level: int, budget: SearchBudget | HelpSearch | None
+    ) -> Explanation:
         """`told` with both voices; from level 1 on and with a `budget` also with what would help."""
         holder = self._holder()
         if self.entity is None and holder is None:
@@ -158,10 +160,8 @@ class _Question:
             )
         if budget is None or not level:
             return told
-        from ganger.queries.trial_fork import help_for
-
         kind, key = self.record.subject.split("/", 1)
-        return with_help(told, help_for(self.cluster, opinion.after, kind, key, now=self.now, budget=budget))
+        return with_help(told, search_with(self.cluster, budget)(opinion.after, kind, key, self.now))
 
     # What other systems say
 

@@ -227,13 +227,18 @@ def _moment(time: int, position: int, totals: Totals) -> TimelineMoment:
     return TimelineMoment(
         position=position,
         time=rfc3339_micro(time),
-        resources={
-            name: ResourceInTime(allocatable=each.allocatable, in_use=each.in_use, waiting=each.waiting)
-            for name, each in totals.resources.items()
-        },
+        resources=resources_in(totals),
         gangs=RunningAndWaiting(running=totals.gangs_running, waiting=totals.gangs_waiting),
         pods=RunningAndWaiting(running=totals.pods_running, waiting=totals.pods_waiting),
     )
+
+
+def resources_in(totals: Totals) -> dict[str, ResourceInTime]:
+    """The resources of `totals`, as answers have them."""
+    return {
+        name: ResourceInTime(allocatable=each.allocatable, in_use=each.in_use, waiting=each.waiting)
+        for name, each in totals.resources.items()
+    }
 
 
 def _totals_at(

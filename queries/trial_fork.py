@@ -4,7 +4,7 @@ State.
 These forks are States in memory without a log. They cost a tenth of those in `replay.forks`.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from copy import deepcopy
 from functools import cache
 from itertools import count
@@ -12,6 +12,7 @@ from typing import Any, TypeAlias
 
 import msgspec
 from msgspec import UNSET
+from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.changes import (
     ChangeObject,
@@ -80,6 +81,20 @@ def help_for(
     return what_helps(state, kind, key, stored=stored, workload_of=workload_of, fork=fork)
 
 
+def written_out(cluster: Cluster, state: State, found: HelpfulChanges, *, now: int) -> HelpfulChanges:
+    """`found` with whole manifests in place of each Rewrite. They can be shown, and refer to no State."""
+    changes = []
+    for tried in found.changes:
+        batch = Batch(state, cluster.manifest_at, now=now, new_uid=_uids().__next__)
+        edits = tuple(plain for edit in tried.candidate.edits for plain in make(batch, edit))
+        changes.append(replace(tried, candidate=replace(tried.candidate, edits=edits)))
+    return found._replace(changes=tuple(changes))
+
+
+def _uids() -> Iterator[str]:
+    return (f"00000000-0000-4000-9000-{number:012x}" for number in count(1))
+
+
 class _Fork:
     """A State that runs in virtual time. Running Pods do not end by themselves.
 
@@ -93,7 +108,7 @@ class _Fork:
         self._budget = budget
         self._made: dict[int, Mapping[str, Any]] = {}
         self._evicted: list[str] = []
-        self._uids = count(1)
+        self._uids = _uids()
         for pod in self._state.pods.values():
             pod.run_us = None
         self._kubelet = Kubelet(self._state)
@@ -138,10 +153,7 @@ class _Fork:
         return earliest(self._kubelet.next_due(self._state), self._state.queue.next_due())
 
     def _batch(self) -> Batch:
-        return Batch(self._state, self._manifest, now=self._now, new_uid=self._new_uid)
-
-    def _new_uid(self) -> str:
-        return f"00000000-0000-4000-9000-{next(self._uids):012x}"
+        return Batch(self._state, self._manifest, now=self._now, new_uid=self._uids.__next__)
 
     def _manifest(self, position: int) -> Mapping[str, Any]:
         return self._made[position] if position in self._made else self._manifest_at(position)
@@ -159,8 +171,11 @@ class _Fork:
         self._kubelet.observe(self._state, events)
 
 
-def make(batch: Batch, edit: Edit) -> None:
-    """Make an edit on `batch` like a request of a user. Raises a Refused if it is not admitted."""
+def make(batch: Batch, edit: Edit) -> list[Edit]:
+    """Make an edit on `batch` like a request of a user. Raises a Refused if it is not admitted.
+
+    Returns edits that do the same without a Rewrite.
+    """
     match edit:
         case PutObject(manifest):
             batch.apply(manifest, namespace=None)
@@ -169,14 +184,15 @@ def make(batch: Batch, edit: Edit) -> None:
         case DeleteObject(kind, key):
             batch.delete(kind_named(kind), key)
         case ChangeObject(kind, key, rewrite):
-            _apply(batch, deepcopy(_stored(batch, kind, key)), rewrite)
+            return [_apply(batch, deepcopy(_stored(batch, kind, key)), rewrite)]
         case RecreateObjects(pods, groups, rewrite):
             members = [("Pod", key) for key in pods]
             made = [as_asked(_stored(batch, *each)) for each in (*groups, *members)]
-            for kind, key in (*members, *reversed(groups)):
-                batch.delete(kind_named(kind), key)
-            for manifest in made:
-                _apply(batch, manifest, rewrite)
+            deletions = [DeleteObject(*each) for each in (*members, *reversed(groups))]
+            for deletion in deletions:
+                make(batch, deletion)
+            return [*deletions, *(_apply(batch, manifest, rewrite) for manifest in made)]
+    return [edit]
 
 
 def _stored(batch: Batch, kind: str, key: str) -> Manifest:
@@ -186,6 +202,7 @@ def _stored(batch: Batch, kind: str, key: str) -> Manifest:
     return dict(stored)
 
 
-def _apply(batch: Batch, manifest: Manifest, rewrite: Rewrite) -> None:
+def _apply(batch: Batch, manifest: Manifest, rewrite: Rewrite) -> PutObject:
     rewrite(manifest)
     batch.apply(manifest, namespace=None)
+    return PutObject(manifest)

@@ -3,11 +3,12 @@
 import time
 from collections.abc import Callable, Iterator
 from itertools import takewhile
+from typing import TypeAlias
 
 from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.counterfactuals.would_help import with_help
+from ganger.domain.counterfactuals.would_help import HelpfulChanges, with_help
 from ganger.domain.errors import NotFound, PluginError
 from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt, tells_more
 from ganger.domain.explaining.detail.levels import decided_again, eviction_in_detail
@@ -30,6 +31,9 @@ from ganger.store.tables import ATTEMPT
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import Record, SystemClass, record_of, visible_of
 
+HelpSearch: TypeAlias = Callable[[State, str, str, int], HelpfulChanges]
+"""A search with a budget of its own. It gets a State, kind and key of an object that waits, and the time."""
+
 
 def why(
     cluster: Cluster,
@@ -39,7 +43,7 @@ def why(
     position: int | None = None,
     now: int | None = None,
     level: int = 1,
-    budget: SearchBudget | None = None,
+    budget: SearchBudget | HelpSearch | None = None,
 ) -> Explanation:
     """Why the object is placed, waits or is deleted, as of `position` (None: the newest).
 
@@ -74,13 +78,20 @@ def why(
         explanation = _again(cluster, explanation, level)
         if budget is None or not level or explanation.entity is None:
             return explanation
-        from ganger.queries.trial_fork import help_for
-
-        return with_help(explanation, help_for(cluster, state, kind.name, key, now=past.now, budget=budget))
+        return with_help(explanation, search_with(cluster, budget)(state, kind.name, key, past.now))
     except PluginError as error:
         if level > 1:
             raise
         return replace(explanation, plugin_error=str(error))
+
+
+def search_with(cluster: Cluster, budget: SearchBudget | HelpSearch) -> HelpSearch:
+    """The search for what would help in `cluster` that keeps to `budget`."""
+    from ganger.queries.trial_fork import help_for
+
+    if isinstance(budget, SearchBudget):
+        return lambda state, kind, key, now: help_for(cluster, state, kind, key, now=now, budget=budget)
+    return budget
 
 
 def until(deadline: float, unwanted: Callable[[], bool] = lambda: False) -> SearchBudget | None:

@@ -9,6 +9,15 @@ DECISIONS: Final = 4_000
 DEADLINE_S: Final = 2.0
 """The default limit in seconds. The caller, which has a clock, enforces it."""
 
+_OBJECTS_IN_ALL_DECISIONS: Final = 10_000_000
+_OVERHEAD: Final = 5_000
+"""A decision in an empty cluster takes about as long as so many objects add to it."""
+
+
+def decisions_for(objects: int) -> int:
+    """The decisions for a search without a deadline. Each takes longer with more Pods and nodes."""
+    return _OBJECTS_IN_ALL_DECISIONS // (objects + _OVERHEAD)
+
 
 class CutOff(Exception):
     """The search has used its budget."""

@@ -1,0 +1,107 @@
+"""What would help, the same every time: the search has a number of tries, and its result is kept."""
+
+import threading
+import time
+from collections import OrderedDict
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from typing import Final, Generic, NamedTuple, TypeVar
+
+from ganger.domain.counterfactuals.search_budget import SearchBudget, decisions_for
+from ganger.domain.counterfactuals.would_help import HelpfulChanges
+from ganger.domain.explaining.explanation import Explanation, HelpfulChange
+from ganger.domain.kube.kinds import Kind
+from ganger.domain.state.state import State
+from ganger.queries.moments import Moment
+from ganger.queries.trial_fork import help_for, written_out
+from ganger.queries.why import why
+from ganger.worker.cluster import Cluster
+
+MOST_KEPT: Final = 32
+
+LONGEST_S: Final = 50.0
+"""Protects a server from tries that are very slow. What ends for this reason is not kept."""
+
+T = TypeVar("T")
+
+
+class KeptAnswers(Generic[T]):
+    """The MOST_KEPT answers that were used last. Threads can share it."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._answers: OrderedDict[Hashable, T] = OrderedDict()
+
+    def get(
+        self, key: Hashable | None, find: Callable[[Callable[[], bool]], T], unwanted: Callable[[], bool]
+    ) -> T:
+        """The answer that is kept for `key`, or else that of `find`. Nothing is kept for the key None.
+
+        `find` gets a function that tells it to stop: after LONGEST_S, or when the answer is `unwanted`. Such
+        an answer is not kept.
+        """
+        with self._lock:
+            if key in self._answers:
+                self._answers.move_to_end(key)
+                return self._answers[key]
+        end = time.monotonic() + LONGEST_S
+
+        def stop() -> bool:
+            return time.monotonic() >= end or unwanted()
+
+        answer = find(stop)
+        if key is not None and not stop():
+            with self._lock:
+                self._answers[key] = answer
+                if len(self._answers) > MOST_KEPT:
+                    self._answers.popitem(last=False)
+        return answer
+
+
+class HelpQuestion(NamedTuple):
+    """An object at a moment; None is now."""
+
+    kind: Kind
+    key: str
+    at: Moment | None
+
+
+class FoundHelp(NamedTuple):
+    """An explanation, and the edits of the changes in it that are proved."""
+
+    explanation: Explanation
+    found: HelpfulChanges
+
+
+class KeptHelp:
+    """Explains the objects of `cluster`, and keeps what would have helped them at past moments."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self._kept: KeptAnswers[HelpfulChanges] = KeptAnswers()
+
+    def why(self, question: HelpQuestion, unwanted: Callable[[], bool], level: int = 1) -> FoundHelp:
+        """The explanation with what would help. The search ends if it is `unwanted`. Raises as `why`."""
+        found = HelpfulChanges()
+
+        def search(state: State, kind: str, key: str, now: int) -> HelpfulChanges:
+            def find(stop: Callable[[], bool]) -> HelpfulChanges:
+                budget = SearchBudget(decisions_for(len(state.node_records) + len(state.pods)), stop)
+                changes = help_for(self.cluster, state, kind, key, now=now, budget=budget)
+                return written_out(self.cluster, state, changes, now=now)
+
+            nonlocal found
+            found = self._kept.get(question.at and (kind, key, question.at), find, unwanted)
+            return found
+
+        kind, key, at = question
+        position, now = at or (None, None)
+        explanation = why(self.cluster, kind, key, position=position, now=now, level=level, budget=search)
+        return FoundHelp(explanation, found)
+
+
+def change_names(changes: Sequence[HelpfulChange]) -> Iterator[str]:
+    """What each change is called in a URL: its kind, and `delete.2` for the second one of a kind."""
+    kinds = [each.kind for each in changes]
+    for index, kind in enumerate(kinds):
+        earlier = kinds[:index].count(kind)
+        yield f"{kind}.{earlier + 1}" if earlier else kind
