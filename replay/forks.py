@@ -138,6 +138,7 @@ def advance_together(
     pace: Pace | None = None,
     until: int | None = None,
     late: Callable[[], bool] = lambda: False,
+    enough: Callable[[], bool] = lambda: False,
 ) -> bool:
     """Run `forks`, whose clocks are equal, from one due step to the next until nothing is due.
 
@@ -146,7 +147,8 @@ def advance_together(
     or stopped. The other forks then wait, too.
 
     Ends at `until` (microseconds) if that comes first. Returns False if `late` returned True before. It is
-    called between steps, so all forks have then reached the same time.
+    called between steps, so all forks have then reached the same time. `enough` is called whenever all
+    that is due at one time is done, and ends the run if it returns True.
     """
     while True:
         moved = _step(forks, pace)
@@ -154,6 +156,8 @@ def advance_together(
             return False
         if moved:
             continue
+        if enough():
+            return True
         due = _next_due(forks, pace)
         target = due if until is None else until if due is None else min(due, until)
         if target is None:

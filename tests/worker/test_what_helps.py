@@ -10,7 +10,11 @@ from hypothesis import strategies as st
 from build import Manifest, composite, group, node, pod
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.counterfactuals.would_help import HelpfulChanges
+from ganger.domain.kube.kinds import kind_named
+from ganger.queries.kept_help import HelpQuestion, KeptHelp, change_names
+from ganger.queries.moments import Moment
 from ganger.queries.trial_fork import help_for
+from ganger.replay.tried_help import HelpTrials
 from ganger.store.engine import Store, open_store
 from helping import starts
 from live_cluster import Live
@@ -414,6 +418,24 @@ def test_what_is_offered(store: Store, make: Make, subject: str, expected: list[
     for proved in help_.changes:
         again = a_cluster(store, make)
         assert starts(again.cluster, again.clock, kind, key, proved), proved.candidate.text
+
+
+@pytest.mark.parametrize("past", [False, True], ids=["now", "past"])
+@pytest.mark.parametrize(("make", "subject"), [pytest.param(*case.values[:2], id=case.id) for case in CASES])
+def test_each_change_can_be_tried(store: Store, make: Make, subject: str, past: bool) -> None:
+    live = a_cluster(store, make)
+    kind, _, key = subject.partition("/")
+    question = HelpQuestion(kind_named(kind), key, Moment(live.position, live.clock.now()) if past else None)
+    if past:
+        live.wait(60).apply(priority_class("later", 7))
+    kept = KeptHelp(live.cluster)
+    changes = kept.why(question, lambda: False).explanation.would_help
+    assert changes
+    for change, name in zip(changes, change_names(changes), strict=True):
+        tried = HelpTrials(kept).tried(question, name, lambda: False)
+        assert (tried.change, tried.complete, tried.start_without) == (change, True, None)
+        assert tried.start_with is not None, change.change
+        assert tried.apply or tried.delete or tried.configuration
 
 
 @pytest.mark.parametrize("change", ["lowerRequest", "dropConstraint", "raisePriority"])
