@@ -16,6 +16,8 @@ from ganger.api.kubernetes.watch_stream import Broadcast
 from ganger.api.log_stream import Tail
 from ganger.api.metrics import Metrics
 from ganger.domain.errors import NotFound
+from ganger.queries.kept_help import KeptHelp
+from ganger.replay.tried_help import HelpTrials
 from ganger.store.engine import Store
 from ganger.store.errors import StoreUnavailable
 from ganger.store.health import Health, check_writable
@@ -36,12 +38,14 @@ OPENERS: Final = 4
 
 @dataclass(frozen=True)
 class Served:
-    """An open cluster, with the queue of its requests and the followers of its log."""
+    """An open cluster, with the queue of its requests, the followers of its log, and its kept answers."""
 
     cluster: Cluster
     requests: Requests
     tail: Tail
     broadcast: Broadcast
+    help: KeptHelp
+    trials: HelpTrials
 
     def close(self) -> None:
         """Answer the requests that were accepted, then close the cluster."""
@@ -121,7 +125,10 @@ class Clusters:
             raise bad_value("cluster", name, CLUSTER_NAME_RULE)
         self.metrics.watch(cluster)
         tail = Tail(self.store, name)
-        return Served(cluster, Requests(cluster, self._writers), tail, Broadcast(cluster, tail))
+        kept = KeptHelp(cluster)
+        return Served(
+            cluster, Requests(cluster, self._writers), tail, Broadcast(cluster, tail), kept, HelpTrials(kept)
+        )
 
     def _check_open(self, _position: int) -> None:
         """Raise StoreUnavailable once the server ends, so that it need not wait for the check of a long

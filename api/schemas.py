@@ -22,6 +22,7 @@ from ganger.domain.explaining.queue_listing import QueueListing
 from ganger.domain.log.envelope import Envelope
 from ganger.queries.timeline import Timeline
 from ganger.replay.replay import ReplayResult
+from ganger.replay.tried_help import TriedHelp
 from ganger.replay.whatif import WhatIf
 
 _REFERENCE = "#/components/schemas/{name}"
@@ -172,6 +173,7 @@ _ANSWERS: Final = (
     Status,
     Timeline,
     NodeMap,
+    TriedHelp,
     WhatIf,
 )
 

@@ -1,22 +1,24 @@
 """`why`: the explanation of an object."""
 
+from functools import partial
 from typing import Annotated, Any
 
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
-from ganger.api.clusters import Existing
+from ganger.api.clusters import Existing, Served
 from ganger.api.concurrency_limits import SlotRoute, has_left
 from ganger.api.errors import bad_value
 from ganger.api.queries import At, moment
 from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
 from ganger.api.subjects import kind_in_path
-from ganger.domain.counterfactuals.search_budget import DEADLINE_S, SearchBudget
+from ganger.domain.counterfactuals.search_budget import DEADLINE_S
 from ganger.domain.explaining.explanation import LEVELS, Brief, Explanation, at_level
 from ganger.domain.kube.kinds import Kind
+from ganger.queries.kept_help import HelpQuestion
 from ganger.queries.why import until, why
-from ganger.worker.cluster import Cluster
+from ganger.replay.tried_help import TriedHelp
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 
@@ -28,8 +30,16 @@ Level = Annotated[
     ),
 ]
 Deadline = Annotated[
-    float,
-    Query(ge=0, le=50, description="seconds to search for changes that would help; 0: no search"),
+    float | None,
+    Query(
+        ge=0,
+        le=50,
+        description="seconds to search for changes that would help; 0: no search; "
+        f"if left out: {DEADLINE_S:g}, but with `at` a number of tries with a repeatable result",
+    ),
+]
+ChangeName = Annotated[
+    str, Query(description="the `kind` of a change in `wouldHelp`; `delete.2` for the second one of a kind")
 ]
 
 _WHY: dict[str, Any] = {
@@ -47,12 +57,12 @@ def why_it_is(
     name: str,
     at: At = None,
     level: Level = 1,
-    deadline: Deadline = DEADLINE_S,
+    deadline: Deadline = None,
 ) -> Response:
     """Why it is scheduled, pending, gated, unschedulable or deleted, now or at a past moment."""
     found = kind_in_path(kind, namespaced=True)
-    budget = until(deadline, lambda: has_left(request))
-    return _why(served.cluster, found, found.key_of(namespace, name), at, level, budget)
+    question = _question(served, found, found.key_of(namespace, name), at)
+    return _why(request, served, question, level, deadline)
 
 
 @router.get("/{kind}/{name}/why", **_WHY)
@@ -63,20 +73,47 @@ def why_it_is_cluster_wide(
     name: str,
     at: At = None,
     level: Level = 1,
-    deadline: Deadline = DEADLINE_S,
+    deadline: Deadline = None,
 ) -> Response:
     """The same for nodes and other kinds that are in no namespace."""
-    budget = until(deadline, lambda: has_left(request))
-    return _why(served.cluster, kind_in_path(kind, namespaced=False), name, at, level, budget)
+    question = _question(served, kind_in_path(kind, namespaced=False), name, at)
+    return _why(request, served, question, level, deadline)
+
+
+@router.get(
+    "/namespaces/{namespace}/{kind}/{name}/whatif",
+    summary="Effects of a change that would help",
+    responses=answers(TriedHelp, 400, 404, 410, 429),
+)
+def what_if_helped(
+    request: Request,
+    served: Existing,
+    namespace: str,
+    kind: str,
+    name: str,
+    change: ChangeName,
+    at: At = None,
+) -> Response:
+    """When the object starts without and with a change from `wouldHelp`, and which jobs gain and lose."""
+    found = kind_in_path(kind, namespaced=True)
+    question = _question(served, found, found.key_of(namespace, name), at)
+    return json_reply(served.trials.tried(question, change, partial(has_left, request)))
+
+
+def _question(served: Served, kind: Kind, key: str, at: str | None) -> HelpQuestion:
+    return HelpQuestion(kind, key, None if at is None else moment(served.cluster, at))
 
 
 def _why(
-    cluster: Cluster, kind: Kind, key: str, at: str | None, level: int, budget: SearchBudget | None
+    request: Request, served: Served, question: HelpQuestion, level: int, deadline: float | None
 ) -> Response:
     if level not in LEVELS:
         raise bad_value("level", level, f"must be one of {', '.join(map(str, LEVELS))}")
-    if at is None:
-        return json_reply(at_level(why(cluster, kind, key, level=level, budget=budget), level))
-    then = moment(cluster, at)
-    explanation = why(cluster, kind, key, position=then.position, now=then.now, level=level, budget=budget)
+    unwanted = partial(has_left, request)
+    if deadline is None and question.at is not None:
+        return json_reply(at_level(served.help.why(question, unwanted, level).explanation, level))
+    kind, key, at = question
+    position, now = at or (None, None)
+    budget = until(DEADLINE_S if deadline is None else deadline, unwanted)
+    explanation = why(served.cluster, kind, key, position=position, now=now, level=level, budget=budget)
     return json_reply(at_level(explanation, level))
