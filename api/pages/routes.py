@@ -11,7 +11,7 @@ from pydantic import BaseModel, Field
 from ganger.api.cluster_prefix import KEY
 from ganger.api.clusters import AllClusters, Existing, Served
 from ganger.api.errors import bad_value
-from ganger.api.pages import find, static_files
+from ganger.api.pages import find, static_files, would_help
 from ganger.api.pages.frame import At, PageFrame, page_router
 from ganger.api.pages.gantt import gantt_part
 from ganger.api.pages.headline import (
@@ -37,6 +37,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, K
 from ganger.domain.state.totals import totals_of
 from ganger.queries.history import Entry, attempt_of, entries, events_of
 from ganger.queries.job_progress import JobProgress, last_phases, progress_of
+from ganger.queries.kept_help import HelpQuestion
 from ganger.queries.queue import queue_of
 from ganger.queries.why import why
 from ganger.store.log import stream_names
@@ -69,6 +70,7 @@ ROUTERS: Final = (
     front_door,
     static_files.router,
     find.router,
+    would_help.router,
     router,  # last, since `/{kind}` matches every name
 )
 
@@ -163,8 +165,9 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
         page.follow(followed_subjects(state, kind, key))
         members = members_of(state, kind, key, limit=MEMBERS)
         progress = progress_of(state, subject)
-    explain = partial(why, cluster, kind, key, position=None if at is None else page.position, now=now)
-    explanation = explain(level=level)
+    explanation = why(
+        cluster, kind, key, position=None if at is None else page.position, now=now, level=level
+    )
     stored = list(events_of(cluster.log, kind, key, after=after, until=page.position, limit=ROWS + 1))
     if not stored and after == 0:
         raise not_found(kind, key.rpartition("/")[2])
@@ -187,7 +190,8 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
     chart = [partial(chart_part, cluster, page, (kind, key))] if is_gang else []
     chart += [partial(map_part, cluster, page, explanation)] if is_gang or waits else []
     chart += [partial(gantt_part, cluster, page, explanation)] if is_gang or waits else []
-    tips = [partial(help_part, request, page, explain)] if waits else []
+    question = HelpQuestion(kind, key, None if at is None else page.moment)
+    tips = [partial(help_part, request, served, page, question)] if waits else []
     return with_later_parts(answer, *chart, *tips) if chart or tips else answer
 
 

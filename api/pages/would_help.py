@@ -1,17 +1,58 @@
-"""The part of a page that says what would help."""
+"""The part of a page that says what would help, and the page on which such a change is tried."""
 
-from collections.abc import Callable
+from functools import partial
 
 from fastapi import Request
+from fastapi.responses import Response
 
+from ganger.api.clusters import Existing, Served
 from ganger.api.concurrency_limits import has_left
-from ganger.api.pages.frame import PageFrame
-from ganger.domain.counterfactuals.search_budget import DEADLINE_S
-from ganger.domain.explaining.explanation import Explanation
-from ganger.queries.why import until
+from ganger.api.pages.comparison import TrialView
+from ganger.api.pages.frame import At, PageFrame, page_router
+from ganger.api.pages.links import Links, path_of
+from ganger.api.pages.templating import LATER, with_later_parts
+from ganger.api.queries import state_in
+from ganger.api.subjects import kind_in_path
+from ganger.queries.kept_help import HelpQuestion, change_names
+from ganger.queries.why import why
+
+router = page_router()
 
 
-async def help_part(request: Request, page: PageFrame, explain: Callable[..., Explanation]) -> str:
+async def help_part(request: Request, served: Served, page: PageFrame, question: HelpQuestion) -> str:
     """What would help an object, which takes longer to find than all the rest of its page."""
-    budget = until(DEADLINE_S, lambda: has_left(request))
-    return await page.later_part("help.html", lambda: {"answer": explain(budget=budget)})
+
+    def find() -> dict[str, object]:
+        answer = served.help.why(question, partial(has_left, request)).explanation
+        path = f"{path_of(question.kind, question.key)}/whatif"
+        return {"answer": answer, "path": path, "names": list(change_names(answer.would_help))}
+
+    return await page.later_part("help.html", find)
+
+
+@router.get("/namespaces/{namespace}/{kind}/{name}/whatif")
+def what_if(
+    request: Request, served: Existing, namespace: str, kind: str, name: str, change: str, at: At = None
+) -> Response:
+    """The cluster without and with a `change` that would help an object."""
+    found = kind_in_path(kind, namespaced=True)
+    key = found.key_of(namespace, name)
+    with state_in(served.cluster, at) as (state, now):
+        page = PageFrame(request, at, state, now)
+    question = HelpQuestion(found, key, None if at is None else page.moment)
+    told = why(served.cluster, found, key, position=None if at is None else page.position, level=0)
+
+    def find() -> dict[str, object]:
+        tried = served.trials.tried(question, change, partial(has_left, request))
+        view = TrialView(tried, Links(request, at))
+        return {"tried": tried, "view": view, "change": change, "is_observed": served.cluster.is_observed}
+
+    answer = page.html(
+        "whatif.html",
+        title=f"What if: {told.object.title}",
+        about=f"{found.name}/{key}",
+        change=change,
+        here=page.now.to(f"{path_of(found, key)}/whatif", change=change),
+        later=LATER,
+    )
+    return with_later_parts(answer, partial(page.later_part, "comparison.html", find))

@@ -15,7 +15,7 @@ from starlette.types import Message
 from api_world import BOOK, GROUPS, NODES, PODS, Api
 from build import group, node, pod
 from ganger.api.errors import TooManyRequests
-from ganger.api.pages import frame, would_help
+from ganger.api.pages import frame
 from ganger.api.pages.routes import ROWS
 from ganger.api.pages.words import short_time, with_gpus, with_times
 from ganger.domain.explaining.explanation import title
@@ -33,12 +33,6 @@ from observed import recorded
 LONG_S = 50
 HOST = (b"host", b"localhost")
 INCIDENTS = Path(__file__).parents[2] / "examples" / "incidents"
-
-
-@pytest.fixture(autouse=True)
-def patient(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What would help is looked for until it is found, however slow the machine is."""
-    monkeypatch.setattr(would_help, "DEADLINE_S", LONG_S)
 
 
 def _page(api: Api, path: str, code: int = 200) -> Page:

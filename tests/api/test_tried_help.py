@@ -1,0 +1,126 @@
+"""What would help is kept, and each change can be tried: as JSON and as a page."""
+
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+
+from api_world import BOOK, GROUPS, NODES, PODS, Api
+from build import group, node, pod
+from ganger.api.pages.links import path_of
+from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.times import SECOND
+from ganger.live.files import Tally, opened_source
+from ganger.live.following import follow
+from ganger.queries import kept_help
+from ganger.queries.kept_help import MOST_KEPT, KeptAnswers
+from ganger.queries.trial_fork import help_for
+from ganger.replay import tried_help
+from ganger.worker.loop import Worker
+from html_pages import Page
+
+CLUSTERS = Path(__file__).parents[2] / "examples" / "clusters"
+GANG = "/namespaces/default/podgroups/train"
+
+
+@pytest.fixture
+def at(api: Api) -> int:
+    """Three gangs run one after the other, three hours each. Returns where the second one was refused."""
+    api.post(NODES, node("n1", gpu=8))
+    positions = []
+    for name in ("first", "train", "last"):
+        api.post(GROUPS, group(name, min_count=2))
+        ends = {"ganger.dev/run-seconds": "10800"}
+        api.post(PODS, *(pod(f"{name}-{each}", gpu=4, group=name, annotations=ends) for each in "ab"))
+        Worker(api.served.cluster).advance(api.clock, api.clock.now() + 1800 * SECOND)
+        positions.append(api.served.cluster.position)
+    api.settle()
+    return positions[1]
+
+
+def _tried(api: Api, path: str) -> dict[str, str]:
+    """The texts of the what-if pages to which a page links, by the name of the change."""
+    links = [link for link in Page(api.client.get(path).text).links if "/whatif?" in link]
+    return {link.partition("change=")[2]: Page(api.client.get(link).text).text for link in links}
+
+
+def test_both_courses_as_json(api: Api, at: int) -> None:
+    head = api.served.cluster.log.head()
+    tried = api.get(f"{BOOK}{GANG}/whatif?at={at}&change=raisePriority")
+    assert tried["change"]["change"].endswith("(preempts PodGroup default/first, 2 Pods)")
+    assert [tried[each]["afterUs"] / SECOND for each in ("startWithout", "startWith")] == [9000, 30]
+    (loses,), (gains,) = tried["losses"], tried["gains"]
+    assert (loses["job"], loses["with"]["preemptedPods"]) == ("PodGroup/default/first", 2)
+    assert gains["without"]["waitedUs"] - gains["with"]["waitedUs"] == 8970 * SECOND
+    soon = tried["moments"][1]
+    assert [soon[each][tried["resource"]]["waiting"] for each in ("without", "with")] == [8, 0]
+    assert [each["kind"] for each in tried["apply"]] == ["PriorityClass", "PodGroup", "Pod", "Pod"]
+    assert api.served.cluster.log.head() == head
+
+
+def test_each_change_is_a_link_to_its_effects(api: Api, at: int) -> None:
+    pages = _tried(api, f"/ui{GANG}?at={at}")
+    assert "train starts after 30 seconds instead of after 2.5 hours." in pages["raisePriority"]
+    assert "2 Pods preempted" in pages["raisePriority"]
+    assert "2 Pods deleted" in pages["delete"]
+    for text in ("No other job loses. 1 other job gains.", "waits 3 hours less", "kind: Node"):
+        assert text in pages["addNodes"]
+
+
+@pytest.mark.parametrize(
+    "name", ["native", "kai", "scheduler-plugins", "jobset", "kueue-admitted", "leaderworkerset"]
+)
+@pytest.mark.parametrize("past", [False, True], ids=["now", "past"])
+def test_changes_of_an_observed_cluster_can_be_tried(api: Api, name: str, past: bool) -> None:
+    cluster = api.served.cluster
+    with opened_source(CLUSTERS / f"{name}.json", name, Tally()) as source:
+        follow(cluster, api.clock, [source])
+    pages: list[str] = []
+    for entity in cluster.state.queue.entities.values():
+        path = path_of(kind_named(entity.kind), entity.key)
+        pages += _tried(api, f"/ui{path}?at={cluster.position if past else ''}").values()
+    assert pages
+    for text in pages:
+        assert "Without the change it does not start." in text, text[:600]
+        assert "ganger schedules in both" in text
+
+
+def test_a_change_that_does_not_help(api: Api, at: int) -> None:
+    path = f"{GANG}/whatif?at={at}&change=uncordon"
+    code, _, message = api.refused("GET", f"{BOOK}{path}")
+    assert code == 404
+    assert "these do: " in message
+    assert message in Page(api.client.get(f"/ui{path}").text).text
+
+
+def test_a_simulation_has_a_limit(api: Api, at: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tried_help, "MOST_EVENTS", 10)
+    text = _tried(api, f"/ui{GANG}?at={at}")["addNodes"]
+    assert "does not start within" in text
+    assert "reached its limit" in text
+
+
+def test_pages_and_api_share_one_search(api: Api, at: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    search = Mock(wraps=help_for)
+    monkeypatch.setattr(kept_help, "help_for", search)
+    changes = api.get(f"{BOOK}{GANG}/why?at={at}")["wouldHelp"]
+    assert search.call_count == 1
+    assert len(_tried(api, f"/ui{GANG}?at={at}")) == len(changes)
+    assert search.call_count == 1
+
+
+@pytest.mark.parametrize(
+    ("key", "abandoned", "others", "expected"),
+    [
+        pytest.param("past", False, MOST_KEPT - 1, "old", id="kept"),
+        pytest.param("past", False, MOST_KEPT, "new", id="too many others"),
+        pytest.param("past", True, 0, "new", id="abandoned"),
+        pytest.param(None, False, 0, "new", id="the present"),
+    ],
+)
+def test_what_is_kept(key: str | None, abandoned: bool, others: int, expected: str) -> None:
+    kept: KeptAnswers[str] = KeptAnswers()
+    kept.get(key, lambda _: "old", lambda: abandoned)
+    for other in range(others):
+        kept.get(other, lambda _: "other", lambda: False)
+    assert kept.get(key, lambda _: "new", lambda: False) == expected
