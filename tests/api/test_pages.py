@@ -59,7 +59,11 @@ def _crawl(api: Api, start: str) -> dict[str, Page]:
 def _same_moment(link: str, start: str) -> bool:
     asked, meant = parse_qs(urlsplit(link).query), parse_qs(urlsplit(start).query)
     is_page = "/ui" in urlsplit(link).path and not link.endswith((".css", ".svg", "/ui/clusters"))
-    return is_page and asked.get("at") == meant.get("at") and not asked.keys() & {"level", "from", "resource"}
+    return (
+        is_page
+        and asked.get("at") == meant.get("at")
+        and not asked.keys() & {"level", "from", "resource", "change"}
+    )
 
 
 def _incident(api: Api, name: str) -> str:
