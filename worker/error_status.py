@@ -10,6 +10,7 @@ from ganger.store.errors import StoreError, StreamNotEmpty
 
 _CODES = {
     "BadRequest": 400,
+    "Unauthorized": 401,
     "Forbidden": 403,
     "NotFound": 404,
     "MethodNotAllowed": 405,

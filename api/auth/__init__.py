@@ -1,0 +1,1 @@
+"""Who may ask what: tokens, rights, and the check before every request."""

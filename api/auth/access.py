@@ -1,0 +1,115 @@
+"""What the user of one request may do and see."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Final, Protocol, cast
+
+from ganger.api.auth.rights import ResourceRight, Right, right_to_see
+from ganger.domain.errors import Forbidden, Refused
+
+ACCESS: Final = "ganger.access"
+"""The key in a request's scope for its UserAccess."""
+
+
+class Unauthorized(Refused):
+    """The request has no valid token."""
+
+    reason = "Unauthorized"
+
+    def __init__(self, message: str = "the token has expired, or is not one for this server") -> None:
+        super().__init__(message)
+
+
+class Account(Protocol):
+    """The owner of a token."""
+
+    @property
+    def user(self) -> str: ...
+
+    def has(self, right: Right) -> bool:
+        """Whether the user has `right`. Raises ServiceUnavailable if that is not known."""
+
+    def opens(self, cluster: str) -> bool:
+        """Whether the user's rights hold in this cluster of the store."""
+
+
+class Authority(Protocol):
+    """Knows tokens and rights."""
+
+    def account_of(self, token: str) -> Account:
+        """The owner of `token`. Raises Unauthorized, or ServiceUnavailable if that is not known."""
+
+
+@dataclass(frozen=True)
+class AccessPolicy:
+    """Who may use a server. Without an `authority`, it asks for no token."""
+
+    authority: Authority | None = None
+    read_only: bool = False
+
+    def check_writable(self) -> None:
+        """Raise Forbidden if the server must not write."""
+        if self.read_only:
+            raise Forbidden("forbidden: this server changes nothing: it runs with --read-only")
+
+
+class UserAccess:
+    """The rights of `account` during one request; None has all rights.
+
+    Each question has one answer for the whole request. Its first answer may have to wait for the API server.
+    So ask in a thread, and not with a lock. `user`, `sees_all` and `opens` never wait.
+    """
+
+    def __init__(self, account: Account | None) -> None:
+        self._account = account
+        self._answers: dict[Right, bool] = {}
+        self.user = None if account is None else account.user
+        self.sees_all = self.has(right_to_see())
+
+    def has(self, right: Right) -> bool:
+        """Whether the user has `right`. Raises ServiceUnavailable if that is not known."""
+        if self._account is None:
+            return True
+        if right not in self._answers:
+            self._answers[right] = self._account.has(right)
+        return self._answers[right]
+
+    def may(self, verb: str, resource: str, namespace: str = "", **more: str) -> bool:
+        """As `has`, with the fields of a ResourceRight."""
+        return self.has(ResourceRight(verb, resource, namespace, **more))
+
+    def sees(self, namespace: str) -> bool:
+        """Whether answers may name `namespace` and its objects."""
+        return self.sees_all or self.has(right_to_see(namespace))
+
+    def opens(self, cluster: str) -> bool:
+        """Whether the user may use this cluster of the store, and learn its name."""
+        return self._account is None or self._account.opens(cluster)
+
+    def require(self, *rights: Right) -> None:
+        """Raise Forbidden, in Kubernetes' words, for the first of `rights` that is missing."""
+        for right in rights:
+            if not self.has(right):
+                raise Forbidden(f'forbidden: User "{self.user}" cannot {right}')
+
+    def require_cluster(self, cluster: str) -> None:
+        """Raise Forbidden unless the user may use `cluster`. The text does not say whether it exists."""
+        if not self.opens(cluster):
+            raise Forbidden(f'forbidden: User "{self.user}" has no rights in the cluster "{cluster}"')
+
+    def granted(self) -> list[Right]:
+        """The rights on which the answer to the request relies so far."""
+        return [right for right, has in self._answers.copy().items() if has]
+
+
+UNRESTRICTED: Final = UserAccess(None)
+
+
+def access_of(request: Mapping[str, Any]) -> UserAccess:
+    """The access of a request, or of its scope. A route that needs no token has none."""
+    return cast(UserAccess, request[ACCESS])
+
+
+def policy_of(request: Mapping[str, Any]) -> AccessPolicy:
+    """The policy of the server that a request, or its scope, has come to."""
+    return cast(AccessPolicy, request["app"].state.policy)
