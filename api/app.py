@@ -5,6 +5,8 @@ from typing import Any
 
 from fastapi import Depends, FastAPI
 
+from ganger.api.auth.access import AccessPolicy
+from ganger.api.auth.guard import Guard
 from ganger.api.cluster_prefix import ClusterPrefix
 from ganger.api.clusters import Clusters
 from ganger.api.compression import Compression
@@ -62,10 +64,13 @@ class Application(FastAPI):
         return super().openapi()
 
 
-def create_app(clusters: Clusters, allowed_hosts: Collection[str] = ()) -> FastAPI:
+def create_app(
+    clusters: Clusters, allowed_hosts: Collection[str] = (), policy: AccessPolicy | None = None
+) -> FastAPI:
     """The application that serves `clusters`, which the caller closes.
 
-    The `Host` of a request must be localhost, an IP address or in `allowed_hosts`.
+    The `Host` of a request must be localhost, an IP address or in `allowed_hosts`. Without a `policy`,
+    every request is allowed.
     """
     app = Application(
         title="ganger",
@@ -78,6 +83,7 @@ def create_app(clusters: Clusters, allowed_hosts: Collection[str] = ()) -> FastA
     )
     load_with(plugin_in_packages)
     app.state.clusters = clusters
+    app.state.policy = policy or AccessPolicy()
     app.state.slots = AllSlots()
     own = (
         history.router,
@@ -99,6 +105,7 @@ def create_app(clusters: Clusters, allowed_hosts: Collection[str] = ()) -> FastA
         app.include_router(router)
     add_error_handlers(app)
     app.add_middleware(Shortcut)
+    app.add_middleware(Guard, routes=app.routes)
     app.add_middleware(ClusterPrefix)
     app.add_middleware(Compression)
     app.add_middleware(CrossSite, names=allowed_hosts)

@@ -90,6 +90,11 @@ def no_such_route() -> NotFound:
     return NotFound(_NO_ROUTE)
 
 
+def no_such_method() -> MethodNotAllowed:
+    """The refusal of a method that a path does not have."""
+    return MethodNotAllowed(_NO_METHOD)
+
+
 def add_error_handlers(app: FastAPI) -> None:
     """Answer every error with a Status."""
     app.add_exception_handler(GangerError, ganger_error)
@@ -103,6 +108,8 @@ def status_reply(error: GangerError) -> Response:
     reply = json_reply(status_body(error), code=status_code(error))
     if isinstance(error, TooManyRequests):
         reply.headers["Retry-After"] = str(RETRY_AFTER_S)
+    if reply.status_code == 401:
+        reply.headers["WWW-Authenticate"] = "Bearer"
     return reply
 
 
@@ -123,7 +130,7 @@ async def _http_error(request: Request, error: Exception) -> Response:
         case 404:
             return status_reply(no_such_route())
         case 405:
-            reply = status_reply(MethodNotAllowed(_NO_METHOD))
+            reply = status_reply(no_such_method())
             reply.headers.update(error.headers or {})
             return reply
         case _:

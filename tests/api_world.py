@@ -9,6 +9,7 @@ from fastapi.testclient import TestClient
 
 from build import START
 from ganger.api.app import create_app
+from ganger.api.auth.access import AccessPolicy
 from ganger.api.clusters import Clusters, Served
 from ganger.api.concurrency_limits import AllSlots
 from ganger.store.engine import Store
@@ -32,6 +33,7 @@ class Api:
         self.clusters.metrics.fresh_s, self.clusters.metrics.patience_s = 0, 60
         self.app = _app()
         self.app.state.clusters = self.clusters
+        self.app.state.policy = AccessPolicy()
         self.app.state.slots = AllSlots()
         self.client = TestClient(self.app, base_url="http://localhost", raise_server_exceptions=False)
 

@@ -1,0 +1,84 @@
+"""The check before every request: a valid token, the cluster, and the rights that the route needs.
+
+The guard finds the route with the application's own patterns, in their order. So no spelling of a path is
+checked as one route and answered by another. It stands before the fast path, and before a cluster is opened.
+"""
+
+from collections.abc import Sequence
+
+from fastapi.routing import iter_route_contexts
+from starlette.concurrency import run_in_threadpool
+from starlette.requests import Request
+from starlette.routing import BaseRoute
+from starlette.types import ASGIApp, Receive, Scope, Send
+
+from ganger.api.auth.access import ACCESS, UNRESTRICTED, Authority, Unauthorized, UserAccess, policy_of
+from ganger.api.auth.rules import OPEN_PATHS, QUESTIONS_BY_POST, access_rules
+from ganger.api.cluster_prefix import KEY
+from ganger.api.errors import no_such_method, no_such_route, status_reply
+from ganger.domain.errors import Forbidden, Refused
+
+
+class Guard:
+    """Passes to `app`, which has `routes`, the requests that the server's AccessPolicy allows."""
+
+    def __init__(self, app: ASGIApp, routes: Sequence[BaseRoute]) -> None:
+        self._app = app
+        self._rules = access_rules()
+        self._routes = [
+            (route.path_regex, route.methods or (), route.path) for route in iter_route_contexts(routes)
+        ]
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] == "http":
+            try:
+                await self._admit(scope)
+            except Refused as refusal:
+                await status_reply(refusal)(scope, receive, send)
+                return
+        await self._app(scope, receive, send)
+
+    async def _admit(self, scope: Scope) -> None:
+        """Put the user's access into `scope`, or raise a Refused."""
+        policy = policy_of(scope)
+        if policy.authority is None:
+            scope[ACCESS] = UNRESTRICTED
+        else:
+            path, parameters = self._route_of(scope)
+            if path in OPEN_PATHS:
+                return
+            request = Request({**scope, "path_params": parameters})
+            scope[ACCESS] = await run_in_threadpool(self._authorize, policy.authority, request, path)
+        if scope["method"] not in ("GET", "HEAD") and scope["path"] not in QUESTIONS_BY_POST:
+            policy.check_writable()
+
+    def _route_of(self, scope: Scope) -> tuple[str, dict[str, str]]:
+        """The path of the route that would answer, and the values of its parameters."""
+        is_known = False
+        for pattern, methods, path in self._routes:
+            if path and (match := pattern.match(scope["path"])):
+                if scope["method"] in methods:
+                    return path, match.groupdict()
+                is_known = True
+        raise no_such_method() if is_known else no_such_route()
+
+    def _authorize(self, authority: Authority, request: Request, path: str) -> UserAccess:
+        access = _access_by(authority, request)
+        route = f"{'GET' if request.method == 'HEAD' else request.method} {path}"
+        if route not in self._rules:
+            raise Forbidden(f"forbidden: there is no right for {route}")
+        access.require(*self._rules[route](request))
+        return access
+
+
+def _access_by(authority: Authority, request: Request) -> UserAccess:
+    access = UserAccess(authority.account_of(_token_of(request)))
+    access.require_cluster(request.scope.get(KEY, request.app.state.clusters.default))
+    return access
+
+
+def _token_of(request: Request) -> str:
+    scheme, _, token = request.headers.get("authorization", "").partition(" ")
+    if scheme.lower() != "bearer" or not token.strip():
+        raise Unauthorized("this server needs a token")
+    return token.strip()

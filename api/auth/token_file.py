@@ -1,0 +1,123 @@
+"""Tokens and their rights from a YAML file, for a server without a Kubernetes."""
+
+import hashlib
+import logging
+from collections.abc import Callable
+from datetime import datetime
+from pathlib import Path
+from typing import Annotated, Final
+
+import msgspec
+import yaml
+from msgspec import Meta, structs
+
+from ganger.api.auth.access import Account, Unauthorized
+from ganger.api.auth.rights import PathRight, Right
+from ganger.api.auth.rules import QUESTIONS_BY_POST, READER_PATHS
+from ganger.api.errors import ServiceUnavailable
+from ganger.domain.errors import GangerError
+from ganger.domain.kube.kinds import NAMESPACE, NODE, PRIORITY_CLASS
+from ganger.worker.clocks import wall_us
+
+_ALL: Final = "*"
+_SHARED: Final = (NODE.plural, PRIORITY_CLASS.plural)
+"""What readers of any namespace may read."""
+
+_Name = Annotated[str, Meta(pattern=r"^[^\x00-\x1f]+\Z")]
+
+log = logging.getLogger("ganger.auth")
+
+
+class BadTokenFile(GangerError):
+    """The file of tokens cannot be read, or is not valid."""
+
+
+class _TokenEntry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """An Account as the file has it."""
+
+    user: _Name
+    token: Annotated[str, Meta(min_length=16, pattern=r"^[!-~]+\Z")]
+    namespaces: frozenset[_Name]
+    write: bool = False
+    expires: Annotated[datetime, Meta(tz=True)] | None = None
+    clusters: Annotated[frozenset[_Name], Meta(min_length=1)] = frozenset()
+
+    def has(self, right: Right) -> bool:
+        reads = _only_reads(right)
+        if not reads and not self.write:
+            return False
+        if _ALL in self.namespaces:
+            return True
+        if isinstance(right, PathRight):
+            return reads and right.path in READER_PATHS
+        if right.resource in _SHARED:
+            return reads
+        return right.namespace in self.namespaces and (reads or right.resource != NAMESPACE.plural)
+
+    def opens(self, cluster: str) -> bool:
+        return cluster in self.clusters or _ALL in self.clusters
+
+
+class _TokenList(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    tokens: list[_TokenEntry]
+
+
+class TokenFile:
+    """The Authority in the file at `path`, for a server of `cluster`. Raises BadTokenFile.
+
+    A change of the file holds from the next request on. While the file is not valid, no token is accepted.
+    """
+
+    def __init__(self, path: Path, cluster: str, now_us: Callable[[], int] = wall_us) -> None:
+        self._path = path
+        self._cluster = cluster
+        self._now_us = now_us
+        self._parsed: tuple[bytes | None, dict[bytes, _TokenEntry]] = (None, {})
+        self._entries()
+
+    def account_of(self, token: str) -> Account:
+        try:
+            entry = self._entries().get(digest_of_token(token))
+        except BadTokenFile as error:
+            log.warning("%s", error)
+            raise ServiceUnavailable("tokens cannot be checked now; see the server's log") from error
+        if entry is None or (entry.expires and entry.expires.timestamp() * 1_000_000 <= self._now_us()):
+            raise Unauthorized
+        return entry
+
+    def _entries(self) -> dict[bytes, _TokenEntry]:
+        known, entries = self._parsed
+        try:
+            content = self._path.read_bytes()
+            if content != known:
+                entries = self._parse(content)
+                self._parsed = content, entries
+        except OSError as error:
+            raise BadTokenFile(f"{self._path}: cannot read the file of tokens: {error.strerror}") from error
+        except yaml.YAMLError as error:  # its text would quote a token
+            mark = error.problem_mark if isinstance(error, yaml.MarkedYAMLError) else None
+            line = "" if mark is None else f", line {mark.line + 1}"
+            raise BadTokenFile(f"{self._path}{line}: must be valid YAML") from None
+        except (msgspec.ValidationError, ValueError) as error:
+            raise BadTokenFile(f"{self._path}: {error}") from error
+        return entries
+
+    def _parse(self, content: bytes) -> dict[bytes, _TokenEntry]:
+        entries = {}
+        for index, entry in enumerate(msgspec.convert(yaml.safe_load(content), _TokenList).tokens):
+            digest = digest_of_token(entry.token)
+            if digest in entries:
+                raise BadTokenFile(f"{self._path}: tokens[{index}].token: must differ from all other tokens")
+            entries[digest] = structs.replace(entry, clusters=entry.clusters or frozenset([self._cluster]))
+        return entries
+
+
+def digest_of_token(token: str) -> bytes:
+    """The key by which a token is looked up, so that the time of a comparison says nothing about tokens."""
+    return hashlib.sha256(token.encode()).digest()
+
+
+def _only_reads(right: Right) -> bool:
+    if isinstance(right, PathRight):
+        return right.verb == "get" or right.path in QUESTIONS_BY_POST
+    return right.verb in ("get", "list", "watch") or right.subresource == "whatif"
