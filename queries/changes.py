@@ -128,7 +128,7 @@ def concerns(state: State, event: ev.Event) -> list[tuple[str, str]]:
             found = [(POD, pod)]
         case ev.VerdictObserved(subject=subject):
             found = [_split(subject)]
-        case ev.SchedulerConfigured() | ev.ClusterObserved() | ev.NotUnderstood():
+        case ev.SchedulerConfigured() | ev.ClusterObserved() | ev.Advised() | ev.NotUnderstood():
             found = []
         case fact:
             kind = ev.kind_of(fact)

@@ -7,9 +7,9 @@ Nothing is written, nothing is bound, and no Pod ends that has not ended there.
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
+from ganger.domain.explaining.event_summaries import room_on
 from ganger.domain.explaining.findings import RecordedAttempt
 from ganger.domain.kube.times import SECOND
-from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log.events import Event, NodeDeleted, PodAdded, PodBound
 from ganger.domain.scheduling.cycle import Decision, decide_for
 from ganger.domain.state.objects import Group, Pod
@@ -51,10 +51,7 @@ class Opinion(NamedTuple):
     @property
     def room(self) -> str:
         """For how many Pods there is room, and on which nodes."""
-        number, waiting = len(self.placed), len(self.decision.pods)
-        pods = so_many(number, "Pod") if number == waiting else f"{number} of {waiting} Pods"
-        nodes = sorted({payload.node for payload in self.placed})
-        return f"{pods} {number_of(number, 'fits', 'fit')} on {named(nodes)}"
+        return room_on([payload.node for payload in self.placed], len(self.decision.pods))
 
 
 class SecondOpinion:

@@ -9,6 +9,7 @@ from ganger.domain.explaining.explanation import VerdictKind
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import (
     Added,
+    Advised,
     BindingFailed,
     ClusterObserved,
     Deleted,
@@ -163,6 +164,7 @@ class OutcomeTracker:
                     | ClusterObserved()
                     | PodPlaced()
                     | VerdictObserved()
+                    | Advised()
                     | NotUnderstood()
                 ):
                     pass

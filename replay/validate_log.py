@@ -20,6 +20,7 @@ from ganger.domain.kube.times import LATEST
 from ganger.domain.log.envelope import Envelope, decode_line
 from ganger.domain.log.events import (
     Added,
+    Advised,
     BindingFailed,
     ClusterObserved,
     Deleted,
@@ -173,6 +174,7 @@ class _Validation:
                 | ClusterObserved()
                 | PodPlaced()
                 | VerdictObserved()
+                | Advised()
                 | NotUnderstood()
             ):
                 pass
@@ -235,6 +237,7 @@ def _attempt_before(event: Event, envelope: Envelope) -> int | None:
             | ClusterObserved()
             | PodPlaced()
             | VerdictObserved()
+            | Advised()
             | NotUnderstood()
         ):
             return None

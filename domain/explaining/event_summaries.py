@@ -7,6 +7,7 @@ from msgspec import UNSET
 
 from ganger.domain.explaining.findings import shape_outcomes
 from ganger.domain.kube.resources import quantity_of
+from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log import events as ev
 from ganger.domain.state.stored_manifests import read_group, read_node, read_status
 
@@ -33,6 +34,8 @@ def summary_of(
     match payload:
         case ev.GroupAttempted():
             return _attempted(payload, subject, findings or payload)
+        case ev.Advised():
+            return f"ganger finds: {finding_in(payload)}{_compared(payload)}"
         case ev.PodAdded() | ev.PodUpdated() | ev.PodDeleted():
             return _named("Pod", payload.key, subject, _pod_changed(payload, changed))
         case ev.PodBound() | ev.PodNominated() | ev.PodEvicted() | ev.BindingFailed():
@@ -143,3 +146,27 @@ def _attempted(attempt: ev.GroupAttempted, subject: str, findings: ev.GroupAttem
     if subject.startswith("Pod/") and attempt.outcome in ("unschedulable", "waitingOnPreemption"):
         return f"{text}; {shape_outcomes(findings, subject.partition('/')[2])}"
     return text
+
+
+def finding_in(advice: ev.Advised) -> str:
+    """What ganger found, in one line."""
+    if advice.binding is not None:
+        return f"it does not fit on {advice.binding.node}: {advice.message}"
+    if advice.outcome == ev.WOULD_START:
+        left = {pod for shape in advice.shapes for pod in shape.pods}
+        return room_on([place.node for place in advice.places], len(advice.places) + len(left))
+    texts = [*(group.message for group in advice.groups[:1]), *(shape.message for shape in advice.shapes[:1])]
+    return "; ".join(filter(None, (advice.message, *texts)))
+
+
+def room_on(nodes: Sequence[str], waiting: int) -> str:
+    """For how many of the `waiting` Pods there is room. `nodes` has the node of each that fits."""
+    number = len(nodes)
+    pods = so_many(number, "Pod") if number == waiting else f"{number} of {waiting} Pods"
+    return f"{pods} {number_of(number, 'fits', 'fit')} on {named(sorted(set(nodes)))}"
+
+
+def _compared(advice: ev.Advised) -> str:
+    if advice.not_judged:
+        return f" (not judged: {', '.join(advice.not_judged)})"
+    return " (its scheduler decided otherwise)" if advice.agreement == ev.DIFFERS else ""

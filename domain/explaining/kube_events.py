@@ -15,6 +15,7 @@ from ganger.domain.kube.messages import GATED_MESSAGE, preempted_by, skipped, su
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import (
     Added,
+    Advised,
     BindingFailed,
     ClusterObserved,
     Deleted,
@@ -156,7 +157,7 @@ def occurrences(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
         case VerdictObserved(subject=subject, message=message, status="False"):
             if (pod := world.pod(subject.removeprefix("Pod/"))) is not None:
                 yield Occurrence(position, at, pod, FAILED, cut(message))
-        case VerdictObserved() | ClusterObserved() | NotUnderstood():
+        case VerdictObserved() | ClusterObserved() | Advised() | NotUnderstood():
             return
 
 
@@ -307,7 +308,7 @@ class OnePod:
                     self._refused = None
             case Added() | Updated() | Deleted() | SchedulerConfigured():
                 return
-            case ClusterObserved() | NotUnderstood():
+            case ClusterObserved() | Advised() | NotUnderstood():
                 return
 
     def _tried(self, findings: GroupAttempted, position: int) -> None:

@@ -424,7 +424,53 @@ class NotUnderstood(Fact, frozen=True, kw_only=True):
     kind: str
 
 
-ObservedPayload: TypeAlias = ClusterObserved | PodPlaced | VerdictObserved | NotUnderstood
+class PodOnNode(Fact, frozen=True, kw_only=True):
+    """A Pod and a node for it."""
+
+    node: str
+    pod: str
+
+
+class Advised(Fact, frozen=True, kw_only=True):
+    """What ganger finds for an entity of a cluster that another scheduler runs. It changes nothing.
+
+    The fields that GroupAttempted has, too, mean the same. `uid` is that of the entity.
+
+    - `outcome` is never `scheduled`. It can be `wouldStart`, on `places`; `incomplete`, if members or groups
+      are missing; or `wouldNotBind`, if a filter refuses the `binding` that follows `snapshot`. `message` has
+      the reason for the last two.
+    - `agreement` compares it with the other scheduler: `agrees`, `differs` or `notJudged`. `not_judged` names
+      what may decide and ganger does not model.
+    - `listed` is whether the refusal was found in a list, so that the State of its moment is not known.
+    """
+
+    agreement: str
+    at: int
+    binding: PodOnNode | None = None
+    entity: str
+    fault: str | None = None
+    groups: tuple[GroupFinding, ...] = ()
+    listed: bool = False
+    message: str = ""
+    not_judged: tuple[str, ...] = ()
+    outcome: str
+    places: tuple[PodOnNode, ...] = ()
+    preemption: PreemptionFinding | None = None
+    scheduler: str
+    shapes: tuple[ShapeFinding, ...] = ()
+    skipped: tuple[str, ...] = ()
+    snapshot: int
+    uid: str
+    victims: tuple[str, ...] = ()
+
+
+AGREES, DIFFERS, NOT_JUDGED = "agrees", "differs", "notJudged"
+WOULD_START, INCOMPLETE, WOULD_NOT_BIND = "wouldStart", "incomplete", "wouldNotBind"
+
+ALL_ADVICE, DIFFERING_ADVICE = "Advice", "Disagreement"
+"""Subjects that are no objects. Advice is found by them without reading the whole log."""
+
+ObservedPayload: TypeAlias = ClusterObserved | PodPlaced | VerdictObserved | Advised | NotUnderstood
 ObjectPayload: TypeAlias = (
     NodeAdded
     | NodeUpdated
@@ -500,6 +546,9 @@ def subjects(payload: Payload) -> tuple[str, ...]:
             return _pod_subjects(payload.key, payload.group, payload.node)
         case GroupAttempted():
             return tuple(sorted({payload.entity, *(finding.group for finding in payload.groups)}))
+        case Advised():
+            lists = (ALL_ADVICE, DIFFERING_ADVICE) if payload.agreement == DIFFERS else (ALL_ADVICE,)
+            return tuple(sorted({*lists, payload.entity, *(finding.group for finding in payload.groups)}))
         case SchedulerConfigured():
             return ("Scheduler",)
         case ClusterObserved():

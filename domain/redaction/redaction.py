@@ -7,7 +7,7 @@ no answer, such as commands and environments, are removed.
 
 import re
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 from msgspec import UNSET
@@ -19,6 +19,8 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.redaction.pseudonyms import Pseudonyms
 from ganger.domain.state.stored_manifests import RUN_SECONDS, SYSTEM
+
+_Findings = TypeVar("_Findings", ev.GroupAttempted, ev.Advised)
 
 REDACTED = "(redacted)"
 """Replaces a text that another program wrote."""
@@ -159,6 +161,8 @@ class Redactor:
         match payload:
             case ev.GroupAttempted():
                 return self._attempt(payload)
+            case ev.Advised():
+                return self._advice(payload)
             case ev.SchedulerConfigured():
                 return self._configured(payload)
             case ev.PodAdded() | ev.PodUpdated() | ev.PodDeleted():
@@ -227,7 +231,18 @@ class Redactor:
             ),
         )
 
-    def _attempt(self, attempt: ev.GroupAttempted) -> ev.GroupAttempted:
+    def _advice(self, advice: ev.Advised) -> ev.Advised:
+        return msgspec.structs.replace(
+            self._attempt(advice),
+            binding=None if advice.binding is None else self._pod_on_node(advice.binding),
+            places=tuple(map(self._pod_on_node, advice.places)),
+            uid=self.name(advice.uid) if advice.uid else "",
+        )
+
+    def _pod_on_node(self, place: ev.PodOnNode) -> ev.PodOnNode:
+        return ev.PodOnNode(node=self.name(place.node), pod=self.name(place.pod))
+
+    def _attempt(self, attempt: _Findings) -> _Findings:
         return msgspec.structs.replace(
             attempt,
             entity=self.subject(attempt.entity),
@@ -384,7 +399,10 @@ def without_texts(payload: ev.Payload) -> ev.Payload:
             return replace(payload, lacks=tuple(map(_hidden, payload.lacks)), source=_word(payload.source))
         case ev.NotUnderstood():
             return replace(payload, error=REDACTED, kind=_word(payload.kind))
-        case ev.GroupAttempted():
+        case ev.GroupAttempted() | ev.Advised():
+            if isinstance(payload, ev.Advised):
+                not_judged = tuple(map(_word, payload.not_judged))
+                payload = replace(payload, message=_hidden(payload.message), not_judged=not_judged)
             answer = payload.preemption
             return replace(
                 payload,

@@ -39,7 +39,7 @@ def still_holds(decision: "Decision", event: ev.Event, state: State) -> bool:
             return bound.node not in decision.nodes and bound.pod not in decision.pods
         case ev.PodNominated() | ev.PodEvicted() | ev.BindingFailed() | ev.PodPlaced() as changed:
             return not _concerns(decision, changed.pod, changed.group, changed.node)
-        case ev.ClusterObserved() | ev.VerdictObserved() | ev.NotUnderstood():
+        case ev.ClusterObserved() | ev.VerdictObserved() | ev.Advised() | ev.NotUnderstood():
             return False  # nothing is decided for a cluster that another scheduler runs
         case (
             ev.PodDisruptionBudgetAdded() | ev.PodDisruptionBudgetUpdated() | ev.PodDisruptionBudgetDeleted()
@@ -128,6 +128,7 @@ def _brings_rules(payload: ev.Payload, state: State) -> bool:
             | ev.ClusterObserved()
             | ev.PodPlaced()
             | ev.VerdictObserved()
+            | ev.Advised()
             | ev.NotUnderstood()
         ):
             return False
@@ -167,6 +168,7 @@ def _matters_to_rules(payload: ev.Payload) -> bool:
             | ev.GroupAttempted()
             | ev.ClusterObserved()
             | ev.VerdictObserved()
+            | ev.Advised()
             | ev.NotUnderstood()
         ):
             return False

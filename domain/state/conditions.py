@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from ganger.domain.kube.messages import FITTED_PREFIX
-from ganger.domain.log.events import GroupAttempted
+from ganger.domain.log.events import Advised, GroupAttempted
 from ganger.domain.state.objects import Condition
 from ganger.domain.state.state import State
 
@@ -12,7 +12,7 @@ UNSCHEDULABLE: Final = "Unschedulable"
 SCHEDULER_ERROR: Final = "SchedulerError"
 
 
-def pod_messages(findings: GroupAttempted) -> Iterator[tuple[tuple[str, ...], str, str]]:
+def pod_messages(findings: GroupAttempted | Advised) -> Iterator[tuple[tuple[str, ...], str, str]]:
     """Keys of Pods, each time with the reason and the message of their condition. Skipped Pods get none."""
     prefix = "" if findings.outcome == "waitingOnPreemption" else FITTED_PREFIX
     for found in findings.groups:

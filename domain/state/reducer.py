@@ -756,6 +756,12 @@ def _not_understood(state: State, unread: ev.NotUnderstood, position: int, _: in
     """What cannot be read changes nothing; the log says that it was there."""
 
 
+def _advised(state: State, advice: ev.Advised, position: int, _: int) -> None:
+    """Advice binds nothing and evicts nothing."""
+    if not 0 <= advice.snapshot < position:
+        raise CorruptLog(f"advice cannot be based on position {advice.snapshot}")
+
+
 def _configured(state: State, config: ev.SchedulerConfigured, position: int, at: int) -> None:
     before = [(pod, state.stage_of(pod)) for pod in state.pods.values()]
     for pod, _ in before:
@@ -865,6 +871,7 @@ REDUCERS: Mapping[type[ev.Fact], _Reducer] = {
     ev.PodEvicted: _pod_evicted,
     ev.ClusterObserved: _cluster_observed,
     ev.PodPlaced: _pod_placed,
+    ev.Advised: _advised,
     ev.VerdictObserved: _verdict_observed,
     ev.NotUnderstood: _not_understood,
 }
