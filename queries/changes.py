@@ -128,7 +128,13 @@ def concerns(state: State, event: ev.Event) -> list[tuple[str, str]]:
             found = [(POD, pod)]
         case ev.VerdictObserved(subject=subject):
             found = [_split(subject)]
-        case ev.SchedulerConfigured() | ev.ClusterObserved() | ev.Advised() | ev.NotUnderstood():
+        case (
+            ev.SchedulerConfigured()
+            | ev.ClusterObserved()
+            | ev.Advised()
+            | ev.NotUnderstood()
+            | ev.NotWatched()
+        ):
             found = []
         case fact:
             kind = ev.kind_of(fact)

@@ -18,6 +18,7 @@ from ganger.domain.log.events import (
     NodeAdded,
     NodeDeleted,
     NotUnderstood,
+    NotWatched,
     PodAdded,
     PodBound,
     PodDeleted,
@@ -166,6 +167,7 @@ class OutcomeTracker:
                     | VerdictObserved()
                     | Advised()
                     | NotUnderstood()
+                    | NotWatched()
                 ):
                     pass
 

@@ -100,7 +100,14 @@ def _ask(batch: Batch, state: State, payload: Payload) -> bool:
             return True
         case ev.GroupAttempted() | ev.PodBound() | ev.PodNominated() | ev.PodEvicted():
             return False  # a decision of another scheduler
-        case ev.PodPlaced() | ev.VerdictObserved() | ev.ClusterObserved() | ev.Advised() | ev.NotUnderstood():
+        case (
+            ev.PodPlaced()
+            | ev.VerdictObserved()
+            | ev.ClusterObserved()
+            | ev.Advised()
+            | ev.NotUnderstood()
+            | ev.NotWatched()
+        ):
             return False  # observed in another cluster, not requested
         case unknown:
             assert_never(unknown)

@@ -27,6 +27,7 @@ from ganger.domain.log.events import (
     Event,
     GroupAttempted,
     NotUnderstood,
+    NotWatched,
     PodAdded,
     PodBound,
     PodDeleted,
@@ -176,6 +177,7 @@ class _Validation:
                 | VerdictObserved()
                 | Advised()
                 | NotUnderstood()
+                | NotWatched()
             ):
                 pass
             case unknown:
@@ -239,6 +241,7 @@ def _attempt_before(event: Event, envelope: Envelope) -> int | None:
             | VerdictObserved()
             | Advised()
             | NotUnderstood()
+            | NotWatched()
         ):
             return None
         case unknown:

@@ -6,6 +6,7 @@ import msgspec
 from msgspec import UNSET
 
 from ganger.domain.explaining.findings import shape_outcomes
+from ganger.domain.explaining.waiting.not_watched import gap_sentence
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log import events as ev
@@ -49,6 +50,8 @@ def summary_of(
             return f"{payload.scheduler} says{_of(kind, key, subject)}: {told}"
         case ev.ClusterObserved():
             return "the log begins to follow a cluster"
+        case ev.NotWatched():
+            return gap_sentence(payload)
         case ev.NotUnderstood():
             return _named(payload.kind, payload.key, subject, f"cannot be read: {payload.error}")
         case ev.SchedulerConfigured():

@@ -22,6 +22,7 @@ from ganger.domain.log.events import (
     Event,
     GroupAttempted,
     NotUnderstood,
+    NotWatched,
     PodAdded,
     PodBound,
     PodDeleted,
@@ -157,7 +158,7 @@ def occurrences(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
         case VerdictObserved(subject=subject, message=message, status="False"):
             if (pod := world.pod(subject.removeprefix("Pod/"))) is not None:
                 yield Occurrence(position, at, pod, FAILED, cut(message))
-        case VerdictObserved() | ClusterObserved() | Advised() | NotUnderstood():
+        case VerdictObserved() | ClusterObserved() | Advised() | NotUnderstood() | NotWatched():
             return
 
 
@@ -308,7 +309,7 @@ class OnePod:
                     self._refused = None
             case Added() | Updated() | Deleted() | SchedulerConfigured():
                 return
-            case ClusterObserved() | Advised() | NotUnderstood():
+            case ClusterObserved() | Advised() | NotUnderstood() | NotWatched():
                 return
 
     def _tried(self, findings: GroupAttempted, position: int) -> None:

@@ -7,7 +7,7 @@ needs of it.
 """
 
 from functools import lru_cache
-from typing import TypeAlias, get_args
+from typing import Literal, TypeAlias, get_args
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -470,7 +470,40 @@ WOULD_START, INCOMPLETE, WOULD_NOT_BIND = "wouldStart", "incomplete", "wouldNotB
 ALL_ADVICE, DIFFERING_ADVICE = "Advice", "Disagreement"
 """Subjects that are no objects. Advice is found by them without reading the whole log."""
 
-ObservedPayload: TypeAlias = ClusterObserved | PodPlaced | VerdictObserved | Advised | NotUnderstood
+GapCause: TypeAlias = Literal[
+    "expired",
+    "forbidden",
+    "listing",
+    "paused",
+    "restored",
+    "silent",
+    "stopped",
+    "store",
+    "unauthorized",
+    "unreachable",
+]
+
+
+class NotWatched(Fact, frozen=True, kw_only=True):
+    """The log did not follow `kinds`, such as `pods`, between two times in microseconds.
+
+    Without `until` the gap lasts: a later event with the same `since` ends it. The changes of that time are
+    in the log with a later time. If they were `lost`, only their result is.
+    """
+
+    cause: GapCause
+    kinds: tuple[str, ...]
+    lost: bool = False
+    since: int
+    until: int | None = None
+
+
+CLUSTER = "Cluster"
+"""The subject of events about an observed cluster as a whole."""
+
+ObservedPayload: TypeAlias = (
+    ClusterObserved | PodPlaced | VerdictObserved | NotUnderstood | NotWatched | Advised
+)
 ObjectPayload: TypeAlias = (
     NodeAdded
     | NodeUpdated
@@ -551,8 +584,8 @@ def subjects(payload: Payload) -> tuple[str, ...]:
             return tuple(sorted({*lists, payload.entity, *(finding.group for finding in payload.groups)}))
         case SchedulerConfigured():
             return ("Scheduler",)
-        case ClusterObserved():
-            return ("Cluster",)
+        case ClusterObserved() | NotWatched():
+            return (CLUSTER,)
         case VerdictObserved(group=str(group)):
             return tuple(sorted({payload.subject, f"PodGroup/{group}"}))
         case VerdictObserved():

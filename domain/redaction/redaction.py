@@ -177,6 +177,8 @@ class Redactor:
                     "scheduler": self._scheduler(payload.scheduler),
                     "group": None if payload.group is None else self.name(payload.group),
                 }
+            case ev.NotWatched():
+                changed = {}
             case ev.NotUnderstood():
                 changed = {"key": self._key(payload.kind, payload.key)}
             case ev.Added() | ev.Updated() | ev.Deleted():
@@ -399,6 +401,8 @@ def without_texts(payload: ev.Payload) -> ev.Payload:
             return replace(payload, lacks=tuple(map(_hidden, payload.lacks)), source=_word(payload.source))
         case ev.NotUnderstood():
             return replace(payload, error=REDACTED, kind=_word(payload.kind))
+        case ev.NotWatched():
+            return payload
         case ev.GroupAttempted() | ev.Advised():
             if isinstance(payload, ev.Advised):
                 not_judged = tuple(map(_word, payload.not_judged))

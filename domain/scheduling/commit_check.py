@@ -39,7 +39,9 @@ def still_holds(decision: "Decision", event: ev.Event, state: State) -> bool:
             return bound.node not in decision.nodes and bound.pod not in decision.pods
         case ev.PodNominated() | ev.PodEvicted() | ev.BindingFailed() | ev.PodPlaced() as changed:
             return not _concerns(decision, changed.pod, changed.group, changed.node)
-        case ev.ClusterObserved() | ev.VerdictObserved() | ev.Advised() | ev.NotUnderstood():
+        case (
+            ev.ClusterObserved() | ev.VerdictObserved() | ev.Advised() | ev.NotUnderstood() | ev.NotWatched()
+        ):
             return False  # nothing is decided for a cluster that another scheduler runs
         case (
             ev.PodDisruptionBudgetAdded() | ev.PodDisruptionBudgetUpdated() | ev.PodDisruptionBudgetDeleted()
@@ -130,6 +132,7 @@ def _brings_rules(payload: ev.Payload, state: State) -> bool:
             | ev.VerdictObserved()
             | ev.Advised()
             | ev.NotUnderstood()
+            | ev.NotWatched()
         ):
             return False
         case unknown:
@@ -170,6 +173,7 @@ def _matters_to_rules(payload: ev.Payload) -> bool:
             | ev.VerdictObserved()
             | ev.Advised()
             | ev.NotUnderstood()
+            | ev.NotWatched()
         ):
             return False
         case unknown:

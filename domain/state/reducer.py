@@ -762,6 +762,10 @@ def _advised(state: State, advice: ev.Advised, position: int, _: int) -> None:
         raise CorruptLog(f"advice cannot be based on position {advice.snapshot}")
 
 
+def _not_watched(state: State, gap: ev.NotWatched, position: int, _: int) -> None:
+    """A gap changes nothing; answers read it from the log."""
+
+
 def _configured(state: State, config: ev.SchedulerConfigured, position: int, at: int) -> None:
     before = [(pod, state.stage_of(pod)) for pod in state.pods.values()]
     for pod, _ in before:
@@ -874,6 +878,7 @@ REDUCERS: Mapping[type[ev.Fact], _Reducer] = {
     ev.Advised: _advised,
     ev.VerdictObserved: _verdict_observed,
     ev.NotUnderstood: _not_understood,
+    ev.NotWatched: _not_watched,
 }
 """The reducer of each type of event, called with State, payload, position and time. A test checks that none
 is missing."""

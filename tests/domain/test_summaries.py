@@ -123,6 +123,12 @@ CASES = [
         id="NotUnderstood",
     ),
     pytest.param(
+        ev.NotWatched(cause="stopped", kinds=("nodes", "pods"), since=0),
+        POD,
+        "pods, nodes have not been watched since 1970-01-01T00:00:00Z: the recorder did not run",
+        id="NotWatched",
+    ),
+    pytest.param(
         ev.Advised(
             agreement=ev.DIFFERS,
             at=0,

@@ -1,0 +1,30 @@
+"""The times in which a recorder did not watch its cluster."""
+
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.log.events import CLUSTER, NotWatched
+from ganger.domain.log.upcasters import CURRENT
+from ganger.store.chain import StoredEvent
+from ganger.store.log import EventLog
+
+
+class LoggedGap(NamedTuple):
+    """A gap as it is known last, and the first event about it."""
+
+    first: StoredEvent
+    gap: NotWatched
+
+
+def gaps_by_kind(log: EventLog) -> list[LoggedGap]:
+    """All gaps of the log, each of one kind, by their beginning."""
+    found: dict[tuple[int, str], LoggedGap] = {}
+    for stored in log.history(CLUSTER):
+        fact = CURRENT.event(stored.type, stored.line).payload
+        if isinstance(fact, NotWatched):
+            for kind in fact.kinds:
+                known = found.get((fact.since, kind))
+                first = stored if known is None else known.first
+                found[fact.since, kind] = LoggedGap(first, replace(fact, kinds=(kind,)))
+    return [found[key] for key in sorted(found)]
