@@ -10,10 +10,10 @@ import socket
 import ssl
 import threading
 from base64 import b64decode
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, BinaryIO, NamedTuple
 from urllib.parse import parse_qsl, urlsplit
 
 import yaml
@@ -38,6 +38,7 @@ class Request(NamedTuple):
     path: str
     query: dict[str, str]
     headers: dict[str, str]
+    body: bytes = b""
 
 
 def recordings() -> list[str]:
@@ -173,18 +174,19 @@ class ScriptedApiServer:
         return reply(request) if callable(reply) else reply
 
 
-def _request(lines: Iterable[bytes]) -> Request | None:
-    """The next request of a connection; None at its end, or if it is no GET."""
+def _request(lines: BinaryIO) -> Request | None:
+    """The next request of a connection; None at its end, or if it is no GET or POST."""
     head = []
     for line in lines:
         if not line.strip():
             break
         head.append(line.decode(errors="replace").strip())
-    if not head or not head[0].startswith("GET "):
+    if not head or not head[0].startswith(("GET ", "POST ")):
         return None
     url = urlsplit(head[0].split()[1])
     headers = {name.lower(): value for name, _, value in (line.partition(": ") for line in head[1:])}
-    return Request(url.path, dict(parse_qsl(url.query)), headers)
+    body = lines.read(int(headers.get("content-length", 0)))
+    return Request(url.path, dict(parse_qsl(url.query)), headers, body)
 
 
 Entries = Mapping[str, Any]

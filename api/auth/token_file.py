@@ -77,7 +77,7 @@ class TokenFile:
 
     def account_of(self, token: str) -> Account:
         try:
-            entry = self._entries().get(digest_of_token(token))
+            entry = self._entries().get(_digest(token))
         except BadTokenFile as error:
             log.warning("%s", error)
             raise ServiceUnavailable("tokens cannot be checked now; see the server's log") from error
@@ -105,14 +105,14 @@ class TokenFile:
     def _parse(self, content: bytes) -> dict[bytes, _TokenEntry]:
         entries = {}
         for index, entry in enumerate(msgspec.convert(yaml.safe_load(content), _TokenList).tokens):
-            digest = digest_of_token(entry.token)
+            digest = _digest(entry.token)
             if digest in entries:
                 raise BadTokenFile(f"{self._path}: tokens[{index}].token: must differ from all other tokens")
             entries[digest] = structs.replace(entry, clusters=entry.clusters or frozenset([self._cluster]))
         return entries
 
 
-def digest_of_token(token: str) -> bytes:
+def _digest(token: str) -> bytes:
     """The key by which a token is looked up, so that the time of a comparison says nothing about tokens."""
     return hashlib.sha256(token.encode()).digest()
 

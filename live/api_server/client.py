@@ -142,7 +142,22 @@ class ApiClient:
             self._pause(again_in)
         raise AssertionError("the last try returns or raises")
 
-    def _exchange(self, target: str, accept: str) -> tuple[HTTPResponse, bytes]:
+    def review(self, path: str, document: bytes, form: type[Body]) -> Body:
+        """The answer to the POST of a review, which stores nothing. Raises as `get`, but does not wait for a
+        busy server."""
+        try:
+            response, body = self._exchange(self._prefix + path, _JSON, document)
+        except IncompleteRead as error:
+            raise Unreachable(f"{self.who} closed the connection in the middle of an answer") from error
+        if response.status == HTTPStatus.UNAUTHORIZED and self._credentials.renew():
+            self.close()
+        if response.status not in (HTTPStatus.OK, HTTPStatus.CREATED):
+            raise self._refusal(response, body, path)
+        return self.decoded(body, form, path)
+
+    def _exchange(
+        self, target: str, accept: str, document: bytes | None = None
+    ) -> tuple[HTTPResponse, bytes]:
         """Send a request and read its answer. Raises IncompleteRead for half an answer, else as `get`."""
         headers = [("Accept", accept), ("Accept-Encoding", "gzip"), ("User-Agent", "ganger")]
         headers += self._credentials.headers()
@@ -150,13 +165,13 @@ class ApiClient:
         began = time.monotonic()
         try:
             try:
-                response = self._connection.ask(target, headers)
+                response = self._connection.ask(target, headers, document)
             except (ConnectionError, HTTPException):
                 # A server may close an idle connection just when it is asked, and says so at once.
                 if not reused or time.monotonic() - began > SOON_S:
                     raise
                 self.close()
-                response = self._connection.ask(target, headers)
+                response = self._connection.ask(target, headers, document)
             try:
                 body = response.read()
             except ConnectionError as error:

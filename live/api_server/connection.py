@@ -46,12 +46,15 @@ class ApiConnection(HTTPConnection):
         connection.settimeout(self._patience_s)
         self.sock = connection
 
-    def ask(self, target: str, headers: list[tuple[str, str]]) -> HTTPResponse:
-        """Send a GET; the answer, of which only the head has been read."""
-        self.putrequest("GET", target, skip_accept_encoding=True)
+    def ask(self, target: str, headers: list[tuple[str, str]], document: bytes | None = None) -> HTTPResponse:
+        """Send a GET, or POST a JSON `document`; the answer, of which only the head has been read."""
+        self.putrequest("GET" if document is None else "POST", target, skip_accept_encoding=True)
         for name, value in headers:
             self.putheader(name, value)
-        self.endheaders()
+        if document is not None:
+            self.putheader("Content-Type", "application/json")
+            self.putheader("Content-Length", str(len(document)))
+        self.endheaders(document)
         return self.getresponse()
 
 

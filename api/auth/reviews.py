@@ -1,0 +1,136 @@
+"""Asks Kubernetes whose a token is (TokenReview), and what that user may do (SubjectAccessReview).
+
+Answers are kept for some seconds. Without an answer, a request is refused: an older one is never used.
+Source: the delegated authentication and authorization of k8s.io/apiserver.
+"""
+
+import logging
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from hashlib import sha256
+from http import HTTPStatus
+from queue import Empty, LifoQueue
+from typing import Any, Final
+
+import msgspec
+
+from ganger.api.auth.access import Account, Unauthorized
+from ganger.api.auth.recent_answers import RecentAnswers
+from ganger.api.auth.rights import PathRight, Right, right_to_see
+from ganger.api.errors import ServiceUnavailable
+from ganger.live.api_server.client import ApiClient
+from ganger.live.api_server.errors import ClusterError, RequestRefused
+from ganger.live.api_server.kubeconfig import Access
+from ganger.worker.clocks import steady_us
+
+KEEP_US: Final = 10_000_000
+MOST_TOKENS: Final = 4096
+MOST_RIGHTS: Final = 32_768
+CONNECTIONS: Final = 8
+PATIENCE_S: Final = 5
+"""Seconds to wait for a free connection, and then for the answer."""
+
+TOKEN_REVIEWS: Final = "/apis/authentication.k8s.io/v1/tokenreviews"
+ACCESS_REVIEWS: Final = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
+
+log = logging.getLogger("ganger.auth")
+
+
+class _UserInfo(msgspec.Struct, frozen=True):
+    username: str = ""
+    uid: str = ""
+    groups: tuple[str, ...] = ()
+    extra: dict[str, list[str]] = {}
+
+
+class _ReviewStatus(msgspec.Struct, frozen=True):
+    authenticated: bool = False
+    user: _UserInfo = _UserInfo()
+    allowed: bool = False
+
+
+class _ReviewBody(msgspec.Struct, frozen=True):
+    status: _ReviewStatus
+
+
+@dataclass(frozen=True)
+class _ReviewedAccount:
+    user: str
+    cluster: str
+    ask: Callable[[Right], bool]
+
+    def has(self, right: Right) -> bool:
+        return self.ask(right)
+
+    def opens(self, cluster: str) -> bool:
+        return cluster == self.cluster
+
+
+class Reviews:
+    """The API server of `access` as an Authority. Its rights hold only in `cluster`: a namespace of the same
+    name in another cluster of the store may have other owners."""
+
+    def __init__(self, access: Access, cluster: str, now_us: Callable[[], int] = steady_us) -> None:
+        self._cluster = cluster
+        self._tokens = RecentAnswers[_ReviewStatus](MOST_TOKENS, KEEP_US, now_us)
+        self._rights = RecentAnswers[_ReviewStatus](MOST_RIGHTS, KEEP_US, now_us)
+        self._clients = [ApiClient(access, patience_s=PATIENCE_S) for _ in range(CONNECTIONS)]
+        self._free: LifoQueue[ApiClient] = LifoQueue()
+        for client in self._clients:
+            self._free.put(client)
+
+    def check(self) -> None:
+        """Raise ClusterError unless the API server answers both questions."""
+        try:
+            self._post(TOKEN_REVIEWS, _token_review("none"))
+            self._post(ACCESS_REVIEWS, _access_review(_UserInfo("system:anonymous"), right_to_see()))
+        except RequestRefused as error:
+            if error.code != HTTPStatus.FORBIDDEN:
+                raise
+            raise ClusterError(f"{error}: bind this user to the ClusterRole system:auth-delegator") from error
+
+    def close(self) -> None:
+        """Close the connections."""
+        for client in self._clients:
+            client.close()
+
+    def account_of(self, token: str) -> Account:
+        status = self._status(self._tokens, TOKEN_REVIEWS, _token_review(token))
+        if not status.authenticated or not status.user.username:
+            raise Unauthorized
+        return _ReviewedAccount(status.user.username, self._cluster, partial(self._allows, status.user))
+
+    def _allows(self, user: _UserInfo, right: Right) -> bool:
+        return self._status(self._rights, ACCESS_REVIEWS, _access_review(user, right)).allowed
+
+    def _status(self, recent: RecentAnswers[_ReviewStatus], path: str, review: bytes) -> _ReviewStatus:
+        try:  # a digest as the key has a fixed size, and holds no token
+            return recent.answer(sha256(review).digest(), partial(self._post, path, review))
+        except ClusterError as error:
+            log.warning("%s", error)
+            raise ServiceUnavailable("rights cannot be checked now; see the server's log") from error
+
+    def _post(self, path: str, review: bytes) -> _ReviewStatus:
+        try:
+            client = self._free.get(timeout=PATIENCE_S)
+        except Empty:
+            raise ClusterError(f"all {CONNECTIONS} connections to the API server are busy") from None
+        try:
+            return client.review(path, review, _ReviewBody).status
+        finally:
+            self._free.put(client)
+
+
+def _token_review(token: str) -> bytes:
+    return _encoded("authentication.k8s.io/v1", "TokenReview", {"token": token})
+
+
+def _access_review(user: _UserInfo, right: Right) -> bytes:
+    field = "nonResourceAttributes" if isinstance(right, PathRight) else "resourceAttributes"
+    spec = {"user": user.username, "uid": user.uid, "groups": user.groups, "extra": user.extra, field: right}
+    return _encoded("authorization.k8s.io/v1", "SubjectAccessReview", spec)
+
+
+def _encoded(api_version: str, kind: str, spec: dict[str, Any]) -> bytes:
+    return msgspec.json.encode({"apiVersion": api_version, "kind": kind, "spec": spec})
