@@ -6,7 +6,7 @@ import logging
 import resource
 import signal
 import socket
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 from types import FrameType
@@ -16,6 +16,9 @@ import uvicorn
 import uvloop
 
 from ganger.api.app import create_app
+from ganger.api.auth.access import AccessPolicy
+from ganger.api.auth.securing import check_exposure, open_policy
+from ganger.api.auth.server_options import ServerOptions
 from ganger.api.clusters import Clusters
 from ganger.api.idle_connections import Connection, Idle
 from ganger.domain.errors import GangerError
@@ -36,35 +39,27 @@ class CannotListen(GangerError):
     """The address is in use, or is not one of this machine."""
 
 
-def serve(
-    store_url: str,
-    cluster_name: str,
-    host: str,
-    port: int,
-    *,
-    worker: bool,
-    allowed_hosts: Collection[str] = (),
-) -> int:
-    """Serve until SIGTERM or SIGINT, and return the exit code 0. `allowed_hosts` is as for `create_app`.
+def serve(store_url: str, cluster_name: str, options: ServerOptions, *, worker: bool) -> int:
+    """Serve until SIGTERM or SIGINT, and return the exit code 0.
 
     First the whole log of `cluster_name` is checked: raises CorruptLog with the position of the first damaged
-    event, StoreError, and CannotListen. With port 0 the server uses a free port and logs it.
+    event, StoreError, CannotListen, and as `open_policy`. With port 0 it uses a free port and logs it.
     """
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     logging.getLogger("alembic").setLevel(logging.WARNING)
     _allow_connections()
-    store = open_store(store_url, create=True)
-    try:
-        with _listening(host, port) as listener:
-            clusters = Clusters(store, cluster_name, clock=SystemClock, work=worker)
-            with _stoppable(), closing(clusters):
-                log.info("serving cluster %s of %s at %s", cluster_name, store.where, _url(listener))
-                server = _Server(clusters, allowed_hosts)
-                _freeze_present_objects()
-                with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-                    runner.run(server.serve(sockets=[listener]))
-    finally:
-        store.close()
+    with (
+        _listening(options) as listener,
+        open_policy(options, cluster_name) as policy,
+        closing(open_store(store_url, create=not options.read_only)) as store,
+    ):
+        clusters = Clusters(store, cluster_name, clock=SystemClock, work=worker and not options.read_only)
+        with _stoppable(), closing(clusters):
+            log.info("serving cluster %s of %s at %s", cluster_name, store.where, _url(listener, options))
+            server = _Server(clusters, options, policy)
+            _freeze_present_objects()
+            with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+                runner.run(server.serve(sockets=[listener]))
     log.info("stopped")
     return 0
 
@@ -72,11 +67,13 @@ def serve(
 class _Server(uvicorn.Server):
     """uvicorn, except that answers which follow a log are ended first: they would never end by themselves."""
 
-    def __init__(self, clusters: Clusters, allowed_hosts: Collection[str]) -> None:
+    def __init__(self, clusters: Clusters, options: ServerOptions, policy: AccessPolicy) -> None:
         self._clusters = clusters
         super().__init__(
             uvicorn.Config(
-                create_app(clusters, allowed_hosts),
+                create_app(clusters, options.allowed_hosts, policy),
+                ssl_certfile=options.tls_cert,
+                ssl_keyfile=options.tls_key,
                 http=cast(type[asyncio.Protocol], partial(Connection, idle=Idle())),
                 log_config=None,
                 access_log=False,
@@ -107,20 +104,21 @@ def _freeze_present_objects() -> None:
     gc.set_threshold(_GARBAGE_LIMIT)
 
 
-@contextmanager
-def _listening(host: str, port: int) -> Iterator[socket.socket]:
+def _listening(options: ServerOptions) -> socket.socket:
+    host, port = options.host, options.port
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     try:
-        listener = socket.create_server((host, port), family=family, backlog=2048)
+        *_, address = socket.getaddrinfo(host or None, port, family, flags=socket.AI_PASSIVE)[0]
+        check_exposure(options, str(address[0]))
+        return socket.create_server(address, family=family, backlog=2048)
     except OSError as error:
         raise CannotListen(f"cannot listen on {host}:{port}: {error.strerror}") from error
-    with listener:
-        yield listener
 
 
-def _url(listener: socket.socket) -> str:
+def _url(listener: socket.socket, options: ServerOptions) -> str:
     address, port = listener.getsockname()[:2]
-    return f"http://[{address}]:{port}" if ":" in address else f"http://{address}:{port}"
+    scheme = "http" if options.tls_cert is None else "https"
+    return f"{scheme}://[{address}]:{port}" if ":" in address else f"{scheme}://{address}:{port}"
 
 
 @contextmanager

@@ -86,7 +86,7 @@ def serving(
     reading.start()
     try:
         assert listening.wait(TIMEOUT_S)
-        url = next((line.split()[-1] for line in told if "http://" in line), None)
+        url = next((line.split()[-1] for line in told if " at http" in line), None)
         assert url is not None, "".join(told)
         server = Server(process, url, told)
         with server.client:
@@ -102,6 +102,6 @@ def _read(lines: Iterable[str], told: list[str], listening: threading.Event) -> 
     """Keep what a server logs; `listening` is set once it has an address, or has ended without one."""
     for line in lines:
         told.append(line)
-        if "http://" in line:
+        if " at http" in line:
             listening.set()
     listening.set()

@@ -1,34 +1,77 @@
-"""`ganger serve`."""
+"""`ganger serve`, and the options of every command that serves."""
+
+from dataclasses import fields
+from functools import wraps
+from pathlib import Path
+from typing import Any, cast
 
 import click
 
+from ganger.api.auth.server_options import KUBERNETES, ServerOptions
 from ganger.cli import options
+from ganger.cli.options import Command
 from ganger.cli.settings import Settings, pass_settings
+
+_FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
+
+_OPTIONS = (
+    click.option(
+        "--host", metavar="ADDRESS", default="127.0.0.1", show_default=True, help="Address to listen on."
+    ),
+    click.option(
+        "--port",
+        type=options.WholeNumber(0, 65535),
+        metavar="PORT",
+        default=8470,
+        show_default=True,
+        help="Port to listen on; 0: any free port.",
+    ),
+    click.option(
+        "--allowed-host",
+        "allowed_hosts",
+        type=options.HostName(),
+        metavar="NAME",
+        multiple=True,
+        help="A host name that clients use, besides localhost and IP addresses; can be repeated.",
+    ),
+    click.option(
+        "--auth",
+        metavar="kubernetes|FILE|none",
+        help="What checks tokens and rights. Needed unless the address is loopback.",
+    ),
+    click.option("--tls-cert", type=_FILE, metavar="FILE", help="Serve HTTPS with this certificate, in PEM."),
+    click.option("--tls-key", type=_FILE, metavar="FILE", help="Private key of the certificate, in PEM."),
+    click.option("--read-only", is_flag=True, help="Refuse all changes over HTTP, and run no scheduler."),
+)
+
+
+def serve_options(command: Command) -> Command:
+    """Adds the options of a server, and passes them as `serving`, a ServerOptions.
+
+    `command` must have its own `--context` and `--kubeconfig`. `--auth kubernetes` asks that cluster.
+    """
+
+    @wraps(command)
+    def collect(*args: object, **given: Any) -> object:
+        serving = ServerOptions(**{field.name: given.pop(field.name) for field in fields(ServerOptions)})
+        return command(
+            *args, serving=serving, context=serving.context, kubeconfig=serving.kubeconfig, **given
+        )
+
+    for option in reversed(_OPTIONS):
+        collect = option(collect)
+    return cast(Command, collect)
 
 
 @click.command()
-@click.option(
-    "--host", metavar="ADDRESS", default="127.0.0.1", show_default=True, help="Address to listen on."
-)
-@click.option(
-    "--port",
-    type=options.WholeNumber(0, 65535),
-    metavar="PORT",
-    default=8470,
-    show_default=True,
-    help="Port to listen on; 0: any free port.",
-)
-@click.option(
-    "--allowed-host",
-    "allowed_hosts",
-    type=options.HostName(),
-    metavar="NAME",
-    multiple=True,
-    help="A host name that clients use, besides localhost and IP addresses; can be repeated.",
-)
+@serve_options
+@click.option("--context", metavar="NAME", help="The kubeconfig context that --auth kubernetes asks.")
+@options.kubeconfig_option
 @click.option("--no-worker", is_flag=True, help="Do not run the scheduler; another process does.")
 @pass_settings
-def command(settings: Settings, host: str, port: int, allowed_hosts: tuple[str, ...], no_worker: bool) -> int:
+def command(
+    settings: Settings, serving: ServerOptions, context: str | None, kubeconfig: Path | None, no_worker: bool
+) -> int:
     """Serve the HTTP API and the web page, and run the scheduler.
 
     kubectl works with this server. /ganger/v1 has the API of ganger, /docs describes all paths, /ui is the
@@ -36,6 +79,6 @@ def command(settings: Settings, host: str, port: int, allowed_hosts: tuple[str, 
     """
     from ganger.api.server import serve
 
-    return serve(
-        settings.store, settings.cluster, host, port, worker=not no_worker, allowed_hosts=allowed_hosts
-    )
+    if (context or kubeconfig) and serving.auth != KUBERNETES:
+        raise click.UsageError("--context and --kubeconfig are only for --auth kubernetes")
+    return serve(settings.store, settings.cluster, serving, worker=not no_worker)

@@ -1,0 +1,64 @@
+"""From a server's options to its policy. What is unsafe or cannot work is refused at the start."""
+
+import logging
+import ssl
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from ipaddress import ip_address
+from pathlib import Path
+
+from ganger.api.auth.access import AccessPolicy
+from ganger.api.auth.reviews import Reviews
+from ganger.api.auth.server_options import KUBERNETES, NO_AUTH, ServerOptions
+from ganger.api.auth.token_file import TokenFile
+from ganger.domain.errors import GangerError
+from ganger.live.api_server.opening import find_access
+
+log = logging.getLogger("ganger.auth")
+
+
+class BadServerOptions(GangerError):
+    """The options would make a server that is unsafe, or cannot work."""
+
+
+@contextmanager
+def open_policy(options: ServerOptions, cluster: str) -> Iterator[AccessPolicy]:
+    """The policy for a server of `cluster`. Raises BadServerOptions, BadTokenFile and ClusterError."""
+    _check_tls(options.tls_cert, options.tls_key)
+    if options.auth is None or options.auth == NO_AUTH:
+        yield AccessPolicy(None, options.read_only)
+    elif options.auth == KUBERNETES:
+        with closing(Reviews(find_access(options.context, options.kubeconfig), cluster)) as reviews:
+            reviews.check()
+            yield AccessPolicy(reviews, options.read_only)
+    else:
+        yield AccessPolicy(TokenFile(Path(options.auth), cluster), options.read_only)
+
+
+def check_exposure(options: ServerOptions, address: str) -> None:
+    """Raise BadServerOptions if other machines reach the IP `address`, and `options` have no `auth`."""
+    if ip_address(address).is_loopback:
+        return
+    if options.auth is None:
+        raise BadServerOptions(
+            f'--host "{options.host}": other machines can reach this address: '
+            "give --auth kubernetes, --auth FILE, or --auth none to allow everything to everyone"
+        )
+    if options.auth == NO_AUTH:
+        log.warning("--auth none: everyone who reaches this server has all rights")
+    elif options.tls_cert is None:
+        log.warning("without --tls-cert, tokens reach this server in plain text")
+
+
+def _check_tls(certificate: Path | None, key: Path | None) -> None:
+    if (certificate is None) != (key is None):
+        raise BadServerOptions("give both --tls-cert and --tls-key")
+    if certificate is None:
+        return
+    try:
+        ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(certificate, key, password="")
+    except OSError as error:
+        raise BadServerOptions(
+            f"--tls-cert {certificate}, --tls-key {key}: must be a certificate and its private key, "
+            f"in PEM and without a password: {error.strerror}"
+        ) from error

@@ -1,0 +1,27 @@
+"""Where a server listens, and who may use it."""
+
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+KUBERNETES: Final = "kubernetes"
+NO_AUTH: Final = "none"
+
+
+@dataclass(frozen=True, kw_only=True)
+class ServerOptions:
+    """The options of `ganger serve`.
+
+    `auth` is KUBERNETES, NO_AUTH or the path of a file of tokens; None is allowed only on loopback.
+    `context` and `kubeconfig` select the Kubernetes, as for kubectl.
+    """
+
+    host: str
+    port: int
+    allowed_hosts: tuple[str, ...] = ()
+    auth: str | None = None
+    context: str | None = None
+    kubeconfig: Path | None = None
+    tls_cert: Path | None = None
+    tls_key: Path | None = None
+    read_only: bool = False
