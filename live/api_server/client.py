@@ -7,12 +7,15 @@ come again. All of that is waited for here. What is raised is final, and says wh
 
 import gzip
 import os
+import socket
 import ssl
 import time
 import zlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
+from functools import partial
 from http import HTTPStatus
 from http.client import HTTPException, HTTPResponse, IncompleteRead
 from typing import Final, NamedTuple, TypeVar
@@ -27,6 +30,7 @@ from ganger.live.api_server.errors import (
     ClusterError,
     CredentialsFailed,
     RequestRefused,
+    Silent,
     Unreachable,
 )
 from ganger.live.api_server.kubeconfig import Access
@@ -40,6 +44,7 @@ CUT_TRIES: Final = 3
 """How often an answer may end in its middle."""
 SOON_S: Final = 1.0
 
+_PIECE_BYTES: Final = 1 << 16
 _JSON: Final = "application/json"
 _NO_QUERY: Final[Mapping[str, str | int]] = {}
 
@@ -72,6 +77,7 @@ class ApiClient:
         environment: Mapping[str, str] = os.environ,
         pause: Callable[[float], None] = time.sleep,
         patience_s: float = READ_TIMEOUT_S,
+        credentials: Credentials | None = None,
     ) -> None:
         server = access.cluster.server
         url = urlsplit(server if "://" in server else f"http://{server}")
@@ -80,7 +86,9 @@ class ApiClient:
         self.access = access
         self.who = f"the API server {server} (context {access.name!r})"
         """What messages call it."""
-        self._credentials = Credentials(access)
+        self._credentials = credentials or Credentials(access)
+        self._alike = partial(ApiClient, access, environment=environment, pause=pause, patience_s=patience_s)
+        self._is_aborted = False
         self._pause = pause
         self._prefix = url.path.rstrip("/")
         self._connection = ApiConnection(
@@ -99,16 +107,27 @@ class ApiClient:
         """Close the connection."""
         self._connection.close()
 
+    def another(self) -> "ApiClient":
+        """A client for another thread: the same credentials, and a connection of its own."""
+        return self._alike(credentials=self._credentials)
+
+    def abort(self) -> None:
+        """Make the current request and all later ones fail. For any thread."""
+        self._is_aborted = True
+        if (connection := self._connection.sock) is not None:
+            with suppress(OSError):  # it has just been closed
+                socket.socket.shutdown(connection, socket.SHUT_RDWR)  # below TLS, which another thread uses
+
     def read(self, path: str, form: type[Body], query: Mapping[str, str | int] = _NO_QUERY) -> Body:
         """The answer to a GET as `form`. Raises as `get`."""
         return self.decoded(self.get(path, query).body, form, path)
 
-    def decoded(self, body: bytes, form: type[Body], path: str) -> Body:
+    def decoded(self, body: bytes | msgspec.Raw, form: type[Body], path: str) -> Body:
         """`body`, which answered a request for `path`, as `form`. Raises RequestRefused."""
         try:
             return msgspec.json.decode(body, type=form)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            begin = " ".join(body[:60].decode(errors="replace").split())
+            begin = " ".join(bytes(body)[:60].decode(errors="replace").split())
             raise RequestRefused(
                 f"{self.who} answered {path} with something else than Kubernetes does ({begin!r}): "
                 "check the server's URL in the kubeconfig",
@@ -117,21 +136,47 @@ class ApiClient:
 
     def get(self, path: str, query: Mapping[str, str | int] = _NO_QUERY, *, accept: str = _JSON) -> Reply:
         """The answer to a GET. Raises RequestRefused, CredentialsFailed or Unreachable."""
+        response, body = self._accepted(path, query, accept)
+        return Reply(body, _time_of(response))
+
+    def stream(self, path: str, query: Mapping[str, str | int]) -> Iterator[bytes]:
+        """The whole lines of the answer to a GET, as they come. Returns when the answer has begun.
+
+        Raises as `get`, then Unreachable or Silent. Call `close` after reading only some of the lines.
+        """
+        return self._lines(self._accepted(path, query, _JSON, streams=True)[0])
+
+    def _lines(self, response: HTTPResponse) -> Iterator[bytes]:
+        rest = b""
+        try:
+            with response:
+                while piece := response.read1(_PIECE_BYTES):
+                    *lines, rest = (rest + piece).split(b"\n")
+                    yield from filter(None, lines)
+        except TimeoutError as error:
+            raise Silent(f"{self.who} has stopped sending: check the proxies on the way") from error
+        except (OSError, HTTPException, ValueError) as error:
+            raise Unreachable(f"{self.who} closed the connection in the middle of a watch") from error
+
+    def _accepted(
+        self, path: str, query: Mapping[str, str | int], accept: str, *, streams: bool = False
+    ) -> tuple[HTTPResponse, bytes]:
+        """The first answer with 200, and its body unless the caller `streams` it."""
         target = self._prefix + path + (f"?{urlencode(query)}" if query else "")
         cut, renewed = 0, False
         for tries_left in reversed(range(TRIES)):
             try:
-                response, body = self._exchange(target, accept)
+                response, body = self._exchange(target, accept, streams=streams)
             except IncompleteRead as error:
                 cut += 1
-                if cut < CUT_TRIES:
+                if cut < CUT_TRIES and tries_left:
                     continue
                 raise Unreachable(
                     f"{self.who} closed the connection {cut} times in the middle of an answer: "
                     "check the proxies and load balancers on the way"
                 ) from error
             if response.status == HTTPStatus.OK:
-                return Reply(body, _time_of(response))
+                return response, body
             if response.status == HTTPStatus.UNAUTHORIZED and not renewed and self._credentials.renew():
                 renewed = True
                 self.close()  # a client certificate belongs to the connection
@@ -156,10 +201,13 @@ class ApiClient:
         return self.decoded(body, form, path)
 
     def _exchange(
-        self, target: str, accept: str, document: bytes | None = None
+        self, target: str, accept: str, document: bytes | None = None, *, streams: bool = False
     ) -> tuple[HTTPResponse, bytes]:
         """Send a request and read its answer. Raises IncompleteRead for half an answer, else as `get`."""
-        headers = [("Accept", accept), ("Accept-Encoding", "gzip"), ("User-Agent", "ganger")]
+        if self._is_aborted:
+            raise Unreachable(f"{self.who} is not asked any more")
+        encoding = "identity" if streams else "gzip"
+        headers = [("Accept", accept), ("Accept-Encoding", encoding), ("User-Agent", "ganger")]
         headers += self._credentials.headers()
         reused = self._connection.sock is not None
         began = time.monotonic()
@@ -168,10 +216,12 @@ class ApiClient:
                 response = self._connection.ask(target, headers, document)
             except (ConnectionError, HTTPException):
                 # A server may close an idle connection just when it is asked, and says so at once.
-                if not reused or time.monotonic() - began > SOON_S:
+                if self._is_aborted or not reused or time.monotonic() - began > SOON_S:
                     raise
                 self.close()
                 response = self._connection.ask(target, headers, document)
+            if streams and response.status == HTTPStatus.OK:
+                return response, b""
             try:
                 body = response.read()
             except ConnectionError as error:

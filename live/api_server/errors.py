@@ -23,6 +23,10 @@ class Unreachable(ClusterError):
     """There is no connection to the API server, or no answer on it."""
 
 
+class Silent(Unreachable):
+    """An answer has begun, and then nothing came for too long."""
+
+
 class RequestRefused(ClusterError):
     """The API server answered, but not with what was asked for; `code` is the HTTP status."""
 

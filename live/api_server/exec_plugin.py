@@ -8,6 +8,7 @@ import subprocess
 import sys
 from collections.abc import Callable
 from datetime import UTC, datetime
+from threading import Lock
 from typing import Any, Final
 
 import msgspec
@@ -55,16 +56,18 @@ class ExecPlugin:
         self._access = access
         self._now = now
         self._credential: Credential | None = None
+        self._lock = Lock()  # threads share one run of the command, which may ask the user to log in
 
     def credential(self) -> Credential:
         """What the command printed, if that has not expired. Raises CredentialsFailed."""
-        known = self._credential
-        if known is not None:
-            expires = known.expiration_timestamp
-            if expires is None or expires > self._now():
-                return known
-        self._credential = self._printed()
-        return self._credential
+        with self._lock:
+            known = self._credential
+            if known is not None:
+                expires = known.expiration_timestamp
+                if expires is None or expires > self._now():
+                    return known
+            known = self._credential = self._printed()
+            return known
 
     def forget(self) -> None:
         """Run the command again for the next request: the API server does not accept what it printed."""
