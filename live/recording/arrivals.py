@@ -1,0 +1,86 @@
+"""What the threads that read an API server pass to the thread that writes the log."""
+
+from collections.abc import Sequence
+from typing import NamedTuple, TypeAlias
+
+from ganger.domain.log.events import GapCause
+from ganger.live.api_server.lists import Collection
+from ganger.live.observer import Observation
+
+
+class Scope(NamedTuple):
+    """What one watch covers: a resource such as `pods`, in one namespace or everywhere (None)."""
+
+    resource: str
+    kind: str
+    namespace: str | None = None
+
+    @classmethod
+    def of(cls, collection: Collection) -> "Scope":
+        """The scope of `collection`. It is the same for each API version of a kind."""
+        return cls(collection.kind.resource, collection.kind.name, collection.namespace)
+
+    @classmethod
+    def named(cls, name: str) -> "Scope":
+        """The scope that has this `name`."""
+        resource, kind, namespace = name.split("/")
+        return cls(resource, kind, namespace or None)
+
+    @property
+    def name(self) -> str:
+        """The name under which the store has its resourceVersion."""
+        return f"{self.resource}/{self.kind}/{self.namespace or ''}"
+
+    @property
+    def api_group(self) -> str:
+        """Empty for the core API."""
+        return self.resource.partition(".")[2]
+
+
+class Changed(NamedTuple):
+    """A watch has reached `version`, by a change of `size` bytes or by a bookmark (None)."""
+
+    scope: Scope
+    version: str
+    seen: Observation | None
+    size: int = 0
+
+
+class ListBegan(NamedTuple):
+    """All objects follow. A list that has not ended is given up."""
+
+    scope: Scope
+
+
+class ListPart(NamedTuple):
+    """Some objects of a list, which have `size` bytes."""
+
+    scope: Scope
+    seen: Sequence[Observation]
+    size: int
+
+
+class ListEnded(NamedTuple):
+    """The list is complete as of `version`, which is empty if the kind is not served any more."""
+
+    scope: Scope
+    version: str
+
+
+class WatchBegan(NamedTuple):
+    """The server has accepted a watch, at a time in microseconds."""
+
+    scope: Scope
+    at: int
+
+
+class WatchBroke(NamedTuple):
+    """There is no watch since a time in microseconds. `problem` is a sentence for the operator."""
+
+    scope: Scope
+    since: int
+    cause: GapCause
+    problem: str = ""
+
+
+Arrival: TypeAlias = Changed | ListBegan | ListPart | ListEnded | WatchBegan | WatchBroke
