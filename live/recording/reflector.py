@@ -1,0 +1,202 @@
+"""Follows one kind: a list, then one watch after the other, each from the last version that was seen.
+
+A dead connection and a quiet kind look the same, and bookmarks are not promised. So each watch asks to be
+ended after less than a minute. A connection without a byte for longer than the client's patience is dead.
+
+A server accepts a watch with the version of another or a restored cluster, and then sends nothing. So the
+cluster's uid is compared before each watch. The version is compared too, unless the last watch was healthy.
+"""
+
+import random
+from collections.abc import Callable, Iterator
+from http import HTTPStatus
+from typing import Final
+
+from ganger.domain.errors import GangerError
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import GapCause
+from ganger.live.api_server.client import ApiClient
+from ganger.live.api_server.errors import ClusterError, CredentialsFailed, RequestRefused, Silent
+from ganger.live.api_server.identity import uid_of_cluster
+from ganger.live.api_server.lists import PAGE, Collection, page_of
+from ganger.live.api_server.watches import WatchEvent, newest_version, number_of_version, watch, watch_list
+from ganger.live.observer import Observation
+from ganger.live.recording.arrivals import (
+    Arrival,
+    Changed,
+    ListBegan,
+    ListEnded,
+    ListPart,
+    Scope,
+    WatchBegan,
+    WatchBroke,
+)
+
+WATCH_TIMEOUTS_S: Final = range(45, 60)
+"""Below the client's patience, and below the minute after which load balancers close idle connections."""
+FIRST_PAUSE_S: Final = 0.02
+LONGEST_PAUSE_S: Final = 15.0
+
+
+class ClusterReplaced(GangerError):
+    """Another cluster answers at the address of the recorded one."""
+
+
+class Reflector:
+    """Passes what happens in `collection` after `version` to `put`; without a version, a list first.
+
+    `identity` is the uid of kube-system, empty if it is not known. `now` is the time in microseconds.
+    """
+
+    def __init__(
+        self,
+        client: ApiClient,
+        collection: Collection,
+        put: Callable[[Arrival], None],
+        *,
+        identity: str,
+        now: Callable[[], int],
+        version: str = "",
+    ) -> None:
+        self.client = client
+        self.collection = collection
+        self.version = version
+        self._scope = Scope.of(collection)
+        self._put = put
+        self._identity = identity
+        self._now = now
+        self._heard_at = now()
+        self._is_version_trusted = False
+        self._has_watch_list = True
+        self._pause_s = 0.0
+
+    def step(self) -> float:
+        """Make one list or one watch; the seconds to wait before the next step. Raises ClusterReplaced."""
+        began = self._now()
+        self._pause_s = min(max(2 * self._pause_s, FIRST_PAUSE_S), LONGEST_PAUSE_S)
+        try:
+            self._check_identity()
+            if not self.version:
+                self._list()
+                return 0  # the pause is kept: a server that refuses each watch is not listed in a loop
+            self._watch()
+        except ClusterError as error:
+            self.client.close()
+            self._is_version_trusted = False
+            self._put(self._broken_by(error))
+        if self._now() - began > LONGEST_PAUSE_S * SECOND:
+            self._pause_s = 0
+        return self._pause_s * random.uniform(0.5, 1)
+
+    def _check_identity(self) -> None:
+        if not self._identity:
+            return
+        found = uid_of_cluster(self.client)
+        if not found:
+            raise ClusterError(
+                f"{self.client.who} does not show the namespace kube-system, which identifies the cluster: "
+                "allow `list` on `namespaces`"
+            )
+        if found != self._identity:
+            raise ClusterReplaced(
+                f"{self.client.who} is now another cluster (kube-system has the uid {found}, "
+                f"not {self._identity}): record it under another name, with `--cluster NAME`"
+            )
+
+    def _broken_by(self, error: ClusterError) -> WatchBroke:
+        cause: GapCause = "unreachable"
+        since, problem = self._now(), str(error)
+        match error:
+            case Silent():
+                cause, since = "silent", self._heard_at
+            case CredentialsFailed():
+                cause = "unauthorized"
+            case RequestRefused(code=HTTPStatus.FORBIDDEN):
+                cause, problem = "forbidden", _missing_rule(self.collection)
+            case RequestRefused(code=HTTPStatus.GONE):
+                cause, self.version = "expired", ""
+            case RequestRefused(code=HTTPStatus.OK):
+                self.version = ""  # the next watch would have the same line that cannot be read
+        return WatchBroke(self._scope, since, cause, problem)
+
+    # Watches
+
+    def _watch(self) -> None:
+        reached = number_of_version(self.version)
+        if not self._is_version_trusted and self._is_before(reached):
+            self.version = ""
+            self._put(WatchBroke(self._scope, self._now(), "restored"))
+            return
+        events = watch(self.client, self.collection, self.version, random.choice(WATCH_TIMEOUTS_S))
+        self._heard_at, self._is_version_trusted = self._now(), False
+        self._put(WatchBegan(self._scope, self._heard_at))
+        for event in events:
+            self._heard_at = self._now()
+            number = number_of_version(event.version)
+            if 0 < number <= reached:
+                continue  # from a server that is behind the one which was asked before
+            reached, self.version = number, event.version
+            self._is_version_trusted, self._pause_s = True, 0
+            self._put(Changed(self._scope, event.version, event.seen, event.size))
+        self._put(WatchBroke(self._scope, self._now(), "unreachable"))
+
+    def _is_before(self, version: int) -> bool:
+        """Whether the cluster has not reached `version`: its etcd was restored from a backup."""
+        return 0 < number_of_version(newest_version(self.client, self.collection)) < version
+
+    # Lists
+
+    def _list(self) -> None:
+        self.version = (self._has_watch_list and self._list_by_watch()) or self._list_by_pages()
+        self._heard_at, self._is_version_trusted = self._now(), True
+        self._put(ListEnded(self._scope, self.version))
+
+    def _list_by_watch(self) -> str:
+        """The version of the list; empty if WatchList does not work. After a failure, pages are used."""
+        self._has_watch_list = False
+        try:
+            version = self._put_initial_events(watch_list(self.client, self.collection))
+        except RequestRefused as error:
+            if error.code == HTTPStatus.FORBIDDEN:
+                self._has_watch_list = True
+                raise
+            return ""
+        finally:
+            self.client.close()
+        self._has_watch_list = bool(version)
+        return version
+
+    def _put_initial_events(self, events: Iterator[WatchEvent]) -> str:
+        self._put(ListBegan(self._scope))
+        part: list[Observation] = []
+        size = 0
+        for event in events:
+            if event.ends_list:
+                self._put(ListPart(self._scope, part, size))
+                return event.version
+            if event.seen is None or event.seen.change != "ADDED":
+                break  # an ordinary watch: something on the way has dropped sendInitialEvents
+            part.append(event.seen)
+            size += event.size
+            if len(part) == PAGE:
+                self._put(ListPart(self._scope, part, size))
+                part, size = [], 0
+        return ""
+
+    def _list_by_pages(self) -> str:
+        kind, page = self.collection.kind, page_of(self.client, self.collection)
+        if not page.version:
+            raise ClusterError(f"{self.client.who} lists {kind.resource} without a resourceVersion")
+        self._put(ListBegan(self._scope))
+        while True:
+            seen = [Observation("ADDED", kind.group, kind.name, each) for each in page.objects]
+            self._put(ListPart(self._scope, seen, sum(map(len, page.objects))))
+            if not page.rest:
+                return page.version
+            page = page_of(self.client, self.collection, page.rest)
+
+
+def _missing_rule(collection: Collection) -> str:
+    kind, namespace = collection
+    role = "a ClusterRole" if namespace is None else f"a Role of namespace {namespace}"
+    return f'missing in {role}: `list` and `watch` on `{kind.plural}` in API group "{kind.group}"'

@@ -1,0 +1,150 @@
+"""A thread with a reflector for each kind that the cluster serves, also for kinds that come later."""
+
+import logging
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
+from threading import Event, Thread
+from typing import Final, NamedTuple
+
+from ganger.live.api_server.client import ApiClient
+from ganger.live.api_server.discovery import served_kinds
+from ganger.live.api_server.errors import ClusterError
+from ganger.live.api_server.lists import Collection
+from ganger.live.needed_kinds import GROUPS, needed_kinds
+from ganger.live.recording.arrivals import Arrival, ListBegan, ListEnded, Scope, WatchBroke
+from ganger.live.recording.reflector import Reflector
+
+DISCOVER_EVERY_S: Final = 30.0
+TURN_S: Final = 30.0
+"""How long a first list waits for the one before it. Nodes and groups come before the Pods that name them."""
+STOP_S: Final = 0.2
+"""How long a stop waits for a thread. One that is connecting cannot be interrupted, and ends later."""
+
+log = logging.getLogger("ganger.recorder")
+
+
+def collections_of(client: ApiClient, namespaces: Sequence[str]) -> list[Collection]:
+    """What there is to follow, in `namespaces` or, without any, everywhere. Raises ClusterError."""
+    return [
+        Collection(kind, namespace)
+        for kind in needed_kinds(served_kinds(client, GROUPS))
+        for namespace in (namespaces if kind.namespaced and namespaces else [None])
+    ]
+
+
+class _Running(NamedTuple):
+    reflector: Reflector
+    thread: Thread
+    stopped: Event
+
+
+class Reflectors:
+    """Passes all that happens after `versions` to `put`. `failure` is an error that has ended a thread."""
+
+    def __init__(
+        self,
+        client: ApiClient,
+        namespaces: Sequence[str],
+        put: Callable[[Arrival], None],
+        *,
+        identity: str,
+        now: Callable[[], int],
+        versions: Mapping[Scope, str],
+    ) -> None:
+        self.failure: Exception | None = None
+        self._client = client
+        self._namespaces = namespaces
+        self._put = put
+        self._identity = identity
+        self._now = now
+        self._versions = dict(versions)
+        self._running: dict[Scope, _Running] = {}
+        self._missing: set[Scope] = set()
+        self._stopped = Event()
+
+    def start(self, collections: Sequence[Collection], discover_every_s: float) -> None:
+        """Follow `collections`, and what later discoveries find."""
+        self._follow(collections)
+        self._discovery = self._thread("discovery", lambda: self._discover(discover_every_s))
+
+    def stop(self) -> None:
+        """End all threads. `put` must not wait any more."""
+        self._stopped.set()
+        self._client.abort()
+        self._discovery.join(STOP_S)
+        running = list(self._running.values())
+        for each in running:
+            _interrupt(each)
+        for each in running:
+            each.thread.join(STOP_S)
+
+    def _discover(self, every_s: float) -> None:
+        while not self._stopped.wait(every_s):
+            try:
+                self._follow(collections_of(self._client, self._namespaces))
+            except ClusterError as error:
+                if not self._stopped.is_set():
+                    log.warning("cannot look for new kinds: %s", error)
+
+    def _follow(self, collections: Sequence[Collection]) -> None:
+        wanted = {Scope.of(collection): collection for collection in collections}
+        listed = Event()
+        listed.set()
+        for scope, collection in wanted.items():
+            if scope in self._running:
+                self._running[scope].reflector.collection = collection  # its API version may be new
+            elif not self._stopped.is_set():
+                listed = self._start(scope, collection, after=listed)
+        # A server that has just started does not name all kinds yet. So a kind must be missing twice.
+        missing = (self._running.keys() | self._versions.keys()) - wanted.keys()
+        for scope in missing & self._missing:
+            self._remove(scope)
+        self._missing = missing
+
+    def _start(self, scope: Scope, collection: Collection, *, after: Event) -> Event:
+        """Start a reflector, which makes its first list `after` another one; what the next one waits for."""
+        version, client = self._versions.pop(scope, ""), self._client.another()
+        reflector = Reflector(
+            client, collection, self._put, identity=self._identity, now=self._now, version=version
+        )
+        listed, stopped = Event(), Event()
+
+        def run() -> None:
+            with closing(client):
+                if not version:
+                    after.wait(TURN_S)
+                while not stopped.is_set():
+                    pause_s = reflector.step()
+                    listed.set()
+                    stopped.wait(pause_s)
+                listed.set()
+
+        self._put(WatchBroke(scope, self._now(), "listing"))
+        self._running[scope] = _Running(reflector, self._thread(scope.name, run), stopped)
+        return after if version else listed
+
+    def _remove(self, scope: Scope) -> None:
+        """A kind that is not served any more has no objects."""
+        self._versions.pop(scope, None)
+        running = self._running.pop(scope, None)
+        if running is not None:
+            _interrupt(running)
+            running.thread.join()
+        self._put(ListBegan(scope))
+        self._put(ListEnded(scope, ""))
+
+    def _thread(self, name: str, work: Callable[[], None]) -> Thread:
+        def run() -> None:
+            try:
+                work()
+            except Exception as error:  # noqa: BLE001 — raised in the recorder's thread
+                self.failure = error
+
+        thread = Thread(target=run, name=name, daemon=True)
+        thread.start()
+        return thread
+
+
+def _interrupt(running: _Running) -> None:
+    running.stopped.set()
+    running.reflector.client.abort()
