@@ -7,6 +7,8 @@ from copy import deepcopy
 from dataclasses import dataclass, field
 from threading import Lock
 
+from ganger.live.recording.arrivals import Arrival, Changed, ListBegan, ListEnded, ListPart, WatchBroke
+
 
 @dataclass
 class KindFigures:
@@ -16,6 +18,7 @@ class KindFigures:
     behind_s: float = 0
     """How long the oldest change has waited for the log; if the kind is not watched, how long that lasts."""
     watched: bool = False
+    listing: bool = False
     lists: int = 0
     expired: int = 0
     """How often the API server had forgotten the version that it was asked for (410)."""
@@ -35,6 +38,38 @@ class Figures:
     not_understood: int = 0
     agreements: Counter[str] = field(default_factory=Counter)
     """Advice, by how it compares with what the cluster's scheduler said."""
+
+    def count(self, arrival: Arrival) -> None:
+        """Add what has come from a reflector."""
+        kind = self.kinds[arrival.scope.resource]
+        if isinstance(arrival, Changed | ListPart):
+            self.bytes_read += arrival.size
+        elif isinstance(arrival, ListBegan | ListEnded):
+            kind.listing = isinstance(arrival, ListBegan)
+            kind.lists += kind.listing
+        elif isinstance(arrival, WatchBroke):
+            kind.listing = arrival.cause == "listing"
+            kind.expired += arrival.cause == "expired"
+            kind.silent_connections += arrival.cause == "silent"
+        else:
+            kind.listing = False
+
+    def line(self, before: "Figures", seconds: float) -> str:
+        """A report on the `seconds` since the figures were as `before`."""
+        kinds = self.kinds
+        behind_s = max((kind.behind_s for kind in kinds.values() if kind.watched), default=0)
+        parts = [
+            f"{len(kinds)} kinds, {sum(kind.objects for kind in kinds.values()):,} objects, "
+            f"{(self.events - before.events) / seconds:,.1f} events a second"
+            + (f", {behind_s:.1f}s behind" if any(kind.watched for kind in kinds.values()) else "")
+        ]
+        if listing := sorted(name for name, kind in kinds.items() if kind.listing):
+            parts.append(f"listing: {', '.join(listing)}")
+        if broken := sorted(name for name, kind in kinds.items() if not kind.watched and not kind.listing):
+            parts.append(f"not watched: {'all' if len(broken) == len(kinds) else ', '.join(broken)}")
+        if self.not_understood:
+            parts.append(f"not understood: {self.not_understood}")
+        return "; ".join(parts)
 
 
 class RecorderProgress:

@@ -1,0 +1,124 @@
+"""Keeps track of the times in which a kind is not watched, and says which of them the log must have.
+
+A gap is written twice: without an end while it lasts, so that readers know of it, and again with its end.
+The moment between two watches is no gap, unless changes were lost in it.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import GapCause, NotWatched
+from ganger.live.recording.arrivals import Scope, WatchBroke
+
+SHORTEST_US: Final = 2 * SECOND
+SETTLE_US: Final = SECOND
+"""A server accepts a watch first and refuses its version then. A gap is over if the watch lasts so long."""
+
+
+@dataclass
+class _Gap:
+    since: int
+    cause: GapCause
+    broken: set[Scope] = field(default_factory=set)
+    until: int | None = None
+    listed_at: int = 0
+    lost: bool = False
+    is_written: bool = False
+    problem: str = ""
+
+
+class Gaps:
+    """The gaps of all resources. Times are in microseconds."""
+
+    def __init__(self) -> None:
+        self._gaps: dict[str, _Gap] = {}
+
+    def resume(self, resources: Iterable[str], unended: Iterable[NotWatched], stopped_at: int) -> None:
+        """Go on after a recorder that last wrote at `stopped_at`, and left the gaps `unended` in the log."""
+        self._gaps = {resource: _Gap(stopped_at, "stopped") for resource in resources}
+        for gap in unended:
+            for resource in gap.kinds:
+                until = None if resource in self._gaps else max(stopped_at, gap.since)
+                self._gaps[resource] = _Gap(gap.since, gap.cause, until=until, is_written=True)
+
+    def broke(self, arrival: WatchBroke) -> None:
+        """A scope is not watched. The first cause counts, unless a later one says more."""
+        gap = self._gaps.setdefault(arrival.scope.resource, _Gap(arrival.since, arrival.cause))
+        if gap.until is not None and not _is_notable(gap, gap.until) and not gap.problem:
+            gap.since, gap.cause = arrival.since, arrival.cause
+        gap.broken.add(arrival.scope)
+        gap.until = None
+        if not gap.is_written and gap.cause in ("listing", "unreachable"):
+            gap.cause = arrival.cause
+        gap.problem = arrival.problem or gap.problem
+
+    def listed(self, scope: Scope, at: int) -> None:
+        """A list has replaced the changes of the gap."""
+        gap = self._gaps.get(scope.resource)
+        if gap is None:
+            return
+        gap.listed_at = at
+        # Events have no bookmarks, so their version expires whenever there are none for some minutes.
+        if gap.cause != "listing" and (scope.resource, gap.cause) != ("events", "expired"):
+            gap.lost = True
+
+    def watched(self, scope: Scope, at: int) -> None:
+        """A scope is watched again."""
+        gap = self._gaps.get(scope.resource)
+        if gap is not None:
+            gap.broken.discard(scope)
+            gap.until = None if gap.broken else max(at, gap.since, gap.listed_at)
+
+    def since(self, resource: str) -> int | None:
+        """Since when `resource` is not watched; None if it is."""
+        gap = self._gaps.get(resource)
+        return gap.since if gap is not None and gap.until is None else None
+
+    def problems(self) -> set[str]:
+        """What keeps the gaps in the log from ending."""
+        return {gap.problem for gap in self._gaps.values() if gap.is_written and gap.problem}
+
+    def unended(self) -> list[NotWatched]:
+        """The gaps that the log has without an end."""
+        return _together((name, _fact(gap, None)) for name, gap in self._gaps.items() if gap.is_written)
+
+    def due(self, now: int) -> list[NotWatched]:
+        """The facts that the log must get now."""
+        facts = []
+        for resource, gap in list(self._gaps.items()):
+            if gap.until is not None and now - gap.until >= SETTLE_US:
+                del self._gaps[resource]
+                if _is_notable(gap, gap.until):
+                    facts.append((resource, _fact(gap, gap.until)))
+            elif not gap.is_written and _is_notable(gap, gap.until or now):
+                gap.is_written = True
+                facts.append((resource, _fact(gap, None)))
+        return _together(facts)
+
+    def stop(self, resources: Iterable[str], now: int) -> list[NotWatched]:
+        """The last facts of a recorder: from `now` on, none of `resources` is watched."""
+        ended = self.due(now + SETTLE_US)
+        written = {resource for resource, gap in self._gaps.items() if gap.is_written}
+        stopped = NotWatched(cause="stopped", kinds=(), since=now)
+        return ended + _together((resource, stopped) for resource in resources if resource not in written)
+
+
+def _is_notable(gap: _Gap, until: int) -> bool:
+    return gap.is_written or gap.lost or gap.cause == "stopped" or until - gap.since >= SHORTEST_US
+
+
+def _fact(gap: _Gap, until: int | None) -> NotWatched:
+    return NotWatched(cause=gap.cause, kinds=(), lost=gap.lost, since=gap.since, until=until)
+
+
+def _together(facts: Iterable[tuple[str, NotWatched]]) -> list[NotWatched]:
+    """One fact for all resources that have the same gap."""
+    resources: defaultdict[NotWatched, list[str]] = defaultdict(list)
+    for resource, fact in facts:
+        resources[fact].append(resource)
+    return [replace(fact, kinds=tuple(sorted(kinds))) for fact, kinds in resources.items()]

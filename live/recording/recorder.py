@@ -1,0 +1,225 @@
+"""The loop of a recorder: takes what has arrived, and commits it with the versions that it reaches.
+
+The versions are in the same transaction as the events. So a recorder can be killed at any moment, and the
+next one goes on where the log ends. While the store is away, the loop waits, and so do the readers.
+"""
+
+import logging
+import time
+from collections.abc import Callable, Sequence
+from threading import Event as Flag
+from typing import Final
+
+from ganger.domain.errors import GangerError
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import Event, GapCause, NotUnderstood, NotWatched
+from ganger.live.api_server.client import ApiClient
+from ganger.live.api_server.identity import uid_of_cluster
+from ganger.live.api_server.watches import newest_version
+from ganger.live.observer import Observation
+from ganger.live.recording.arrivals import (
+    Arrival,
+    Changed,
+    ListBegan,
+    ListEnded,
+    ListPart,
+    Scope,
+    WatchBegan,
+    WatchBroke,
+)
+from ganger.live.recording.gaps import SHORTEST_US, Gaps
+from ganger.live.recording.logged_gaps import gaps_by_kind
+from ganger.live.recording.progress import RecorderProgress
+from ganger.live.recording.reflectors import DISCOVER_EVERY_S, Reflectors, collections_of
+from ganger.live.recording.sorter import Sorter
+from ganger.live.recording.writer import Keep, RecordWriter
+from ganger.store.errors import ClockWrong, StoreFull, StoreLocked, StoreReadOnly, StoreUnavailable
+from ganger.worker.cluster import Cluster
+
+HEARTBEAT_US: Final = 10 * SECOND
+"""A recorder commits at least so often, so that the next one knows when its gap began."""
+PAUSED_US: Final = 10 * SECOND
+"""A turn of the loop that takes so long is a gap: the machine has slept, for example."""
+RETRY_S: Final = 0.5
+SOME_NAMESPACES: Final = (
+    "only some namespaces are recorded: Pods of others use the Nodes too, and are not known"
+)
+
+_OUTAGES: Final = (ClockWrong, StoreFull, StoreLocked, StoreReadOnly, StoreUnavailable)
+
+log = logging.getLogger("ganger.recorder")
+
+
+class OtherNamespaces(GangerError):
+    """A record would keep objects that are not followed any more."""
+
+
+class Recorder:
+    """Records the cluster that `client` asks into `cluster`: its `namespaces`, or all without any.
+
+    Raises ClusterError if the Pods cannot be listed, and another GangerError if the log is not for them.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        client: ApiClient,
+        *,
+        namespaces: Sequence[str] = (),
+        keep: Keep = "scheduling",
+    ) -> None:
+        self.progress = RecorderProgress()
+        self._now = cluster.clock.now
+        self._collections = collections_of(client, namespaces)
+        for collection in self._collections:
+            if collection.kind.name == POD.name:
+                newest_version(client, collection)
+        identity = uid_of_cluster(client)
+        self._writer = RecordWriter(cluster, identity, keep, lacks=[SOME_NAMESPACES] if namespaces else [])
+        versions = {Scope.named(name): version for name, version in self._writer.versions().items()}
+        _check_namespaces([scope.namespace for scope in versions if scope.kind == POD.name], namespaces)
+        self._resources = {each.kind.resource for each in self._collections}
+        self._gaps = Gaps()
+        if self._writer.written_at is not None:
+            unended = [gap for _, gap in gaps_by_kind(cluster.log) if gap.until is None]
+            self._gaps.resume(self._resources, unended, self._writer.written_at)
+        self._sorter = Sorter()
+        self._reflectors = Reflectors(
+            client, namespaces, self._sorter.put, identity=identity, now=self._now, versions=versions
+        )
+        self._stopped = Flag()
+        self._seen: list[Observation] = []
+        self._versions: dict[str, str] = {}
+        self._facts: list[NotWatched] = []
+        self._problems: set[str] = set()
+        self._committed_at = self._awake_at = self._now()
+
+    def run(self, discover_every_s: float = DISCOVER_EVERY_S) -> None:
+        """Record until `stop`. Raises ClusterReplaced, and errors of the store that do not pass."""
+        self._reflectors.start(self._collections, discover_every_s)
+        try:
+            while not self._stopped.is_set() and self._reflectors.failure is None:
+                self._turn()
+        finally:
+            self._sorter.close()
+            self._reflectors.stop()
+        self._turn()
+        self._facts += self._gaps.stop(self._resources, self._now())
+        self._flush()
+        if self._reflectors.failure is not None:
+            raise self._reflectors.failure
+
+    def stop(self) -> None:
+        """Have `run` write what has arrived, and return. For any thread."""
+        self._stopped.set()
+
+    def _turn(self) -> None:
+        arrivals, oldest = self._sorter.take()
+        self._note_delay("paused", PAUSED_US)
+        for arrival in arrivals:
+            self._accept(arrival)
+        self._facts += self._gaps.due(self._now())
+        if self._seen or self._versions or self._facts or self._now() - self._committed_at >= HEARTBEAT_US:
+            self._flush()
+        self._count(arrivals, oldest)
+        self._warn()
+
+    def _accept(self, arrival: Arrival) -> None:
+        scope = arrival.scope
+        match arrival:
+            case Changed():
+                self._versions[scope.name] = arrival.version
+                if arrival.seen is not None:
+                    self._seen.append(arrival.seen)
+            case ListBegan():
+                # After half a list, a watch from the old version would undo what the list has said.
+                self._versions[scope.name] = ""
+                self._flush()
+                self._writer.begin_list(scope.api_group, scope.kind, scope.namespace)
+            case ListPart():
+                self._seen += arrival.seen
+            case ListEnded():
+                self._end_list(scope, arrival.version)
+            case WatchBegan():
+                self._gaps.watched(scope, arrival.at)
+            case WatchBroke():
+                self._resources.add(scope.resource)
+                self._gaps.broke(arrival)
+
+    def _end_list(self, scope: Scope, version: str) -> None:
+        self._flush()
+        self._commit(
+            lambda: self._writer.end_list(scope.api_group, scope.kind, scope.namespace, {scope.name: version})
+        )
+        if version:
+            self._gaps.listed(scope, self._now())
+        else:
+            self._gaps.watched(scope, self._now())
+            self._resources.discard(scope.resource)
+
+    def _flush(self) -> None:
+        seen, versions, facts = self._seen, self._versions, self._facts
+        self._seen, self._versions, self._facts = [], {}, []
+        self._commit(lambda: self._writer.write(seen, versions, facts))
+
+    def _commit(self, write: Callable[[], list[Event]]) -> None:
+        try:
+            events = write()
+        except _OUTAGES as error:
+            log.warning("%s; the recorder waits for the store", error)
+            events = self._after_outage(write)
+            log.warning("the store can be written again")
+            self._note_delay("store", SHORTEST_US)
+        self._committed_at = self._now()
+        with self.progress.changing() as figures:
+            figures.events += len(events)
+            figures.not_understood += sum(isinstance(event.payload, NotUnderstood) for event in events)
+
+    def _after_outage(self, write: Callable[[], list[Event]]) -> list[Event]:
+        """Repeat `write` until it succeeds. Raises the store's error if the recorder is stopped first."""
+        began = time.monotonic()
+        while True:
+            is_last = self._stopped.wait(RETRY_S)
+            try:
+                return write()
+            except _OUTAGES:
+                if is_last:
+                    raise
+            self._count((), dict.fromkeys(self._resources, began))
+
+    def _note_delay(self, cause: GapCause, shortest_us: int) -> None:
+        """State a gap of all kinds if the loop was held up for `shortest_us` or longer."""
+        since, self._awake_at = self._awake_at, self._now()
+        if self._awake_at - since >= shortest_us:
+            kinds = tuple(sorted(self._resources))
+            self._facts.append(NotWatched(cause=cause, kinds=kinds, since=since, until=self._awake_at))
+
+    def _count(self, arrivals: Sequence[Arrival], oldest: dict[str, float]) -> None:
+        now, steady = self._now(), time.monotonic()
+        with self.progress.changing() as figures:
+            for arrival in arrivals:
+                figures.count(arrival)
+            for resource in figures.kinds.keys() - self._resources:
+                del figures.kinds[resource]
+            for resource in self._resources:
+                kind, since = figures.kinds[resource], self._gaps.since(resource)
+                kind.watched = since is None
+                kind.behind_s = max(steady - oldest.get(resource, steady), (now - (since or now)) / SECOND)
+
+    def _warn(self) -> None:
+        """Name each problem once, for as long as it lasts."""
+        problems = self._gaps.problems()
+        for problem in sorted(problems - self._problems):
+            log.warning("%s; the recorder keeps trying", problem)
+        if self._problems and not problems:
+            log.warning("all kinds are watched again")
+        self._problems = problems
+
+
+def _check_namespaces(recorded: Sequence[str | None], wanted: Sequence[str]) -> None:
+    if not set(recorded) <= set(wanted or [None]):
+        before = " ".join(f"-n {name}" for name in sorted(filter(None, recorded))) or "all namespaces"
+        raise OtherNamespaces(
+            f"this cluster was recorded with {before}: keep that, or begin a new record with `--cluster NAME`"
+        )
