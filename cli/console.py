@@ -77,10 +77,12 @@ def notes_from(logger: str) -> Iterator[None]:
     """Print the records of `logger` as notes in the context."""
     handler = _Notes()
     logging.getLogger(logger).addHandler(handler)
+    logging.getLogger(logger).propagate = False  # a server in this process would print them again
     try:
         yield
     finally:
         logging.getLogger(logger).removeHandler(handler)
+        logging.getLogger(logger).propagate = True
 
 
 def is_terminal(stream: TextIO) -> bool:

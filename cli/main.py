@@ -58,6 +58,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "db": "Back up or restore the store, show or upgrade its schema.",
     },
     "Running clusters": {
+        "record": "Record a running cluster, so that you can ask about its past.",
         "dump-command": "Print the kubectl command that saves all that an answer needs.",
     },
     "Simulation": {

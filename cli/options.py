@@ -98,6 +98,18 @@ class HostName(click.ParamType):
         return value
 
 
+class NamespaceName(click.ParamType):
+    """The name of a namespace."""
+
+    name = "NAME"
+
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        """`value` itself."""
+        if re.fullmatch(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?", value) is None:
+            self.fail(f"{value!r} must be a lowercase RFC 1123 label, such as team-a", param, ctx)
+        return value
+
+
 class WholeNumber(click.IntRange):
     """A whole number of 64 bits, as in the API."""
 

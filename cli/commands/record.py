@@ -1,0 +1,95 @@
+"""`ganger record`."""
+
+from contextlib import closing
+from dataclasses import fields
+from pathlib import Path
+from typing import Literal
+
+import click
+
+from ganger.api.auth.server_options import ServerOptions
+from ganger.cli import options
+from ganger.cli.commands.serve import serve_options
+from ganger.cli.console import note, notes_from
+from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.stop_signals import Ending
+
+KEEPS_ALL = (
+    "--keep all: whole manifests are recorded, with the env, args and annotations of Pods. Secrets in them "
+    "stay in the log, and each reader of the store can see them"
+)
+
+
+@click.command()
+@click.option("--context", metavar="NAME", help="Record the cluster of this kubeconfig context.")
+@options.kubeconfig_option
+@click.option(
+    "-n",
+    "--namespace",
+    "namespaces",
+    type=options.NamespaceName(),
+    multiple=True,
+    help="Record only this namespace; can be repeated. Default: all.",
+)
+@click.option(
+    "--keep",
+    type=click.Choice(["scheduling", "all"]),
+    default="scheduling",
+    show_default=True,
+    help="Keep the fields that scheduling reads, or whole manifests, which can have secrets.",
+)
+@click.option(
+    "--serve",
+    "serves",
+    is_flag=True,
+    help="Also serve the HTTP API and the web page, with the options below.",
+)
+@serve_options
+@pass_settings
+def command(
+    settings: Settings,
+    context: str | None,
+    kubeconfig: Path | None,
+    namespaces: tuple[str, ...],
+    keep: Literal["scheduling", "all"],
+    serves: bool,
+    serving: ServerOptions,
+) -> None:
+    """Record a running cluster, so that you can ask about its past.
+
+    The recorder only lists and watches. It runs until it is interrupted, and goes on where it stopped when
+    it is started again. Meanwhile why, history, queue and whatif answer from the store.
+    """
+    if not serves:
+        _refuse_serve_options()
+    with Ending() as ending, notes_from("ganger.recorder"):
+        from ganger.cli.open_cluster import open_for_writing
+        from ganger.cli.recording import recording, serve_until
+        from ganger.live.api_server.client import ApiClient
+        from ganger.live.api_server.opening import find_access
+        from ganger.live.recording.recorder import Recorder
+
+        with (
+            closing(ApiClient(find_access(context, kubeconfig))) as client,
+            open_for_writing(Settings(settings.store, settings.cluster)) as cluster,
+        ):
+            recorder = Recorder(cluster, client, namespaces=namespaces, keep=keep)
+            note(f"recording {client.who} into cluster {settings.cluster!r} of {cluster.log.store.where}")
+            if keep == "all":
+                note(KEEPS_ALL)
+            with recording(recorder, ending):
+                if serves:
+                    from ganger.api.server import serve
+
+                    serve_until(
+                        ending, lambda: serve(settings.store, settings.cluster, serving, worker=False)
+                    )
+                else:
+                    ending.wait()
+
+
+def _refuse_serve_options() -> None:
+    names = {field.name for field in fields(ServerOptions)} - {"context", "kubeconfig"}
+    for option in command.params:
+        if option.name in names and options.is_given(option.name):
+            raise click.UsageError(f"{option.opts[0]} needs --serve", click.get_current_context())

@@ -1,0 +1,71 @@
+"""The threads of `ganger record`: the recorder, its reports, and a server beside it."""
+
+import os
+import signal
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from threading import Event
+from typing import Final
+
+import click
+
+from ganger.cli.console import note
+from ganger.cli.stop_signals import Ending
+from ganger.domain.kube.times import rfc3339
+from ganger.live.recording.progress import RecorderProgress
+from ganger.live.recording.recorder import Recorder
+from ganger.worker.clocks import wall_us
+
+REPORT_EVERY_S: Final = 60
+PROGRESS_EVERY_S: Final = 2
+
+
+@contextmanager
+def recording(recorder: Recorder, ending: Ending) -> Iterator[None]:
+    """`recorder` runs and reports in the context. Its error ends `ending`, and is raised afterwards."""
+    ending.working = True
+    done = Event()
+    with ThreadPoolExecutor(2) as threads:
+        tasks = threads.submit(recorder.run), threads.submit(_report, recorder.progress, done)
+        for task in tasks:
+            task.add_done_callback(lambda _: ending.end())
+        try:
+            yield
+        finally:
+            done.set()
+            recorder.stop()
+            for task in tasks:
+                task.result()
+            note(f"stopped after {recorder.progress.figures().events:,} events")
+
+
+def serve_until(ending: Ending, serve: Callable[[], object]) -> None:
+    """Call `serve`, which runs until a signal comes, and send it one at the `ending`."""
+    served = Event()
+
+    def stop_server() -> None:
+        with suppress(click.exceptions.Exit):  # a signal that came before the server had its handlers
+            ending.wait()
+        while not served.wait(0.2):  # a server that is still starting ignores signals
+            os.kill(os.getpid(), signal.SIGTERM)
+
+    with ThreadPoolExecutor(1) as threads:
+        threads.submit(stop_server)
+        try:
+            serve()
+        finally:
+            served.set()
+            ending.end()
+
+
+def _report(progress: RecorderProgress, done: Event) -> None:
+    """Print a line every few seconds until the first lists are read, then one a minute."""
+    before, since, every_s = progress.figures(), time.monotonic(), PROGRESS_EVERY_S
+    while not done.wait(every_s):
+        figures, now = progress.figures(), time.monotonic()
+        note(f"{rfc3339(wall_us())} {figures.line(before, now - since)}")
+        if not any(kind.listing for kind in figures.kinds.values()):
+            every_s = REPORT_EVERY_S
+        before, since = figures, now
