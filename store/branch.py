@@ -14,7 +14,7 @@ from ganger.store.append import EventBatch, KeyUse, PendingAppends
 from ganger.store.chain import EMPTY_HEAD, Head, StoredEvent
 from ganger.store.databases.backend import StreamRow
 from ganger.store.errors import StoreError
-from ganger.store.log import AppendOutcome, CatchUp, Check, EventLog, outcome_of
+from ganger.store.log import Alongside, AppendOutcome, CatchUp, Check, EventLog, outcome_of
 from ganger.store.snapshots import Loaded, Snapshot, Snapshots
 
 _time = attrgetter("at")
@@ -51,8 +51,10 @@ class Branch(EventLog):
         expected: int | None = None,
         check: Check | None = None,
         catch_up: CatchUp | None = None,
+        alongside: Alongside | None = None,
     ) -> list[AppendOutcome]:
         """As `EventLog.append_all`; nothing is durable."""
+        assert alongside is None, "a branch has no transaction"
         if expected is not None and expected != self._row.position:
             if catch_up is None:
                 raise PositionConflict(self.stream, expected=expected, head=self._row.position)

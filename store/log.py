@@ -40,6 +40,9 @@ _Writing = tuple[StreamRow, list[AppendOutcome]]
 Check = Callable[[Sequence[AppendOutcome]], None]
 """Called with the results of all batches before they are durable; raises an error to cancel them."""
 
+Alongside = Callable[[Connection], None]
+"""Writes more rows in the transaction of an append, while the stream is locked; raises an error to cancel."""
+
 CatchUp = Callable[[], Sequence[EventBatch]]
 """Returns the batches of an append again, based on all events of the log, while no other process can
 append."""
@@ -156,6 +159,7 @@ class EventLog:
         expected: int | None = None,
         check: Check | None = None,
         catch_up: CatchUp | None = None,
+        alongside: Alongside | None = None,
     ) -> list[AppendOutcome]:
         """Append independent batches in one transaction; each gets its own result or error.
 
@@ -167,12 +171,12 @@ class EventLog:
         with self._appending:
             self._writing = None
             try:
-                outcomes = None if check else self._append_unlocked(batches, expected)
+                outcomes = None if check or alongside else self._append_unlocked(batches, expected)
                 if outcomes is None:
-                    outcomes = self._append_locked(batches, expected, check, catch_up=catch_up)
+                    outcomes = self._append_locked(batches, expected, check, alongside, catch_up=catch_up)
             except ConnectionLost:
                 self._head = None
-                outcomes = self._append_again(batches, expected, check)
+                outcomes = self._append_again(batches, expected, check, alongside)
             except BaseException:
                 self._head = None
                 raise
@@ -307,6 +311,7 @@ class EventLog:
         batches: Sequence[EventBatch],
         expected: int | None,
         check: Check | None,
+        alongside: Alongside | None,
         *,
         catch_up: CatchUp | None = None,
         lost: _Writing | None = None,
@@ -329,11 +334,17 @@ class EventLog:
                 self.store.backend.write(connection, pending.rows())
             if check is not None:
                 check(outcomes)
+            if alongside is not None:
+                alongside(connection)
         self._remember(pending)
         return outcomes
 
     def _append_again(
-        self, batches: Sequence[EventBatch], expected: int | None, check: Check | None
+        self,
+        batches: Sequence[EventBatch],
+        expected: int | None,
+        check: Check | None,
+        alongside: Alongside | None,
     ) -> list[AppendOutcome]:
         """Append the events of a lost connection, unless they are there.
 
@@ -341,7 +352,7 @@ class EventLog:
         result. If the server starts the lost statement later, it finds another head and writes nothing.
         """
         try:
-            return self._append_locked(batches, expected, check, lost=self._writing)
+            return self._append_locked(batches, expected, check, alongside, lost=self._writing)
         except StoreError as error:
             if self._writing is None:
                 raise

@@ -140,3 +140,13 @@ origins = Table(
     Column("position", BigInteger, nullable=False),  # of the last event in common
     Column("hash", LargeBinary, nullable=False),  # of that event
 )
+
+recorder_pages = Table(
+    "recorder_pages",
+    metadata,
+    Column("stream_id", Integer, primary_key=True, autoincrement=False),
+    Column("number", BigInteger, primary_key=True, autoincrement=False),
+    Column("epoch", BigInteger, nullable=False),  # of the recorder that wrote it, see store.recorder_pages
+    Column("at_us", BigInteger, nullable=False),
+    Column("body", LargeBinary, nullable=False),  # zstd; empty where a recorder began
+)

@@ -1,0 +1,91 @@
+"""What the recorder of a stream needs to resume, in pages that are committed together with its events.
+
+The pages also fence. A recorder takes over by adding an empty page, whose number is its epoch from then on.
+It may write only while the newest page has its epoch. So a restart never waits for a lease to run out.
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+import zstandard
+from sqlalchemy import Connection, bindparam, delete, insert, select
+
+from ganger.domain.errors import Forbidden
+from ganger.store.engine import Store
+from ganger.store.tables import recorder_pages as pages
+
+_OF_STREAM: Final = pages.c.stream_id == bindparam("stream")
+_NEWEST: Final = (
+    select(pages.c.number, pages.c.epoch, pages.c.at_us)
+    .where(_OF_STREAM)
+    .order_by(pages.c.number.desc())
+    .limit(1)
+)
+_BODIES: Final = select(pages.c.body).where(_OF_STREAM).order_by(pages.c.number)
+_ADD: Final = insert(pages)
+
+
+class RecorderPages:
+    """The pages of `stream`, for one recorder. Raises Forbidden once another one has taken over."""
+
+    def __init__(self, store: Store, stream: str) -> None:
+        self._store = store
+        self._stream = stream
+        self._stream_id = 0
+        self._epoch = 0
+        self._compress = zstandard.ZstdCompressor(level=1, write_checksum=True).compress
+
+    def begin(self, connection: Connection, *, at: int) -> None:
+        """Mark the stream as a recorder's, in the transaction of its first event."""
+        self._lock(connection)
+        self._insert(connection, 0, at, b"")
+
+    def take_over(self) -> int:
+        """Fence off earlier recorders; the time of their last page. Raises Forbidden if there was none."""
+        with self._store.writing() as connection:
+            self._lock(connection)
+            newest = connection.execute(_NEWEST, {"stream": self._stream_id}).one_or_none()
+            if newest is None:
+                raise Forbidden(
+                    f"cluster {self._stream!r} was imported or forked, and a recorder cannot continue it: "
+                    "choose another name with --cluster"
+                )
+            self._epoch = newest.number + 1
+            self._insert(connection, self._epoch, newest.at_us, b"")
+        return int(newest.at_us)
+
+    def read(self) -> Iterator[bytes]:
+        """All pages in order, after any transaction of a lost connection has ended."""
+        with self._store.writing() as connection:
+            self._lock(connection)
+            self._next_number(connection)
+            bodies = connection.execute(_BODIES, {"stream": self._stream_id}).scalars().all()
+        return map(zstandard.ZstdDecompressor().decompress, filter(None, bodies))
+
+    def add(self, connection: Connection, *, body: bytes, complete: bool, at: int) -> None:
+        """Add a page while `connection` has locked the stream. A `complete` one replaces all others."""
+        number = self._next_number(connection)
+        if complete:
+            connection.execute(delete(pages).where(_OF_STREAM), {"stream": self._stream_id})
+        self._insert(connection, number, at, self._compress(body))
+
+    def _lock(self, connection: Connection) -> None:
+        self._stream_id = self._store.backend.lock_stream(connection, self._stream).id
+
+    def _next_number(self, connection: Connection) -> int:
+        newest = connection.execute(_NEWEST, {"stream": self._stream_id}).one()
+        if newest.epoch != self._epoch:
+            raise Forbidden(
+                f"another recorder has taken over cluster {self._stream!r}: run only one for each"
+            )
+        return int(newest.number) + 1
+
+    def _insert(self, connection: Connection, number: int, at: int, body: bytes) -> None:
+        row = {
+            "stream_id": self._stream_id,
+            "number": number,
+            "epoch": self._epoch,
+            "at_us": at,
+            "body": body,
+        }
+        connection.execute(_ADD, row)
