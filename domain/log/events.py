@@ -372,6 +372,10 @@ class PodEvicted(Fact, frozen=True, kw_only=True):
     uid: str
 
 
+Keep: TypeAlias = Literal["scheduling", "all"]
+"""What a log keeps of observed objects: the fields that scheduling reads, or all that their authors wrote."""
+
+
 class ClusterObserved(Fact, frozen=True, kw_only=True):
     """The log follows a cluster that another scheduler runs: the first event of such a log.
 
@@ -381,6 +385,7 @@ class ClusterObserved(Fact, frozen=True, kw_only=True):
     """
 
     cluster: str = ""
+    keep: Keep = "scheduling"
     lacks: tuple[str, ...] = ()
     source: str
 
@@ -544,7 +549,11 @@ Payload: TypeAlias = (
 PAYLOADS: dict[str, type[Payload]] = {payload.__name__: payload for payload in get_args(Payload)}
 """Every type of event by its name on the wire."""
 
-VERSIONS: dict[str, int] = dict.fromkeys(PAYLOADS, 1) | {"GroupAttempted": 2, "SchedulerConfigured": 3}
+VERSIONS: dict[str, int] = dict.fromkeys(PAYLOADS, 1) | {
+    "ClusterObserved": 2,
+    "GroupAttempted": 2,
+    "SchedulerConfigured": 3,
+}
 """The schema version that this program writes, by type."""
 
 
