@@ -118,4 +118,11 @@ class PluginError(GangerError):
 
 
 class Unfoldable(GangerError):
-    """What a request comes to would make the log unreadable, a defect of ganger; nothing was appended."""
+    """What a request comes to would make the log unreadable, a defect of ganger; nothing was appended.
+
+    `index` is that of the event in its batch.
+    """
+
+    def __init__(self, message: str, index: int) -> None:
+        super().__init__(message)
+        self.index = index

@@ -15,9 +15,8 @@ from ganger.live.kept_objects import whole
 from ganger.live.observer import Observer, turn_of
 from ganger.live.same_cluster import check_pods_have_nodes, check_same_cluster
 from ganger.store.errors import StreamNotEmpty
-from ganger.worker.batch import Batch, Request
 from ganger.worker.clocks import VirtualClock
-from ganger.worker.cluster import OBSERVER, Cluster
+from ganger.worker.cluster import Cluster
 
 AT_A_TIME: Final = 1000
 """Observations of one moment that are written as one batch."""
@@ -38,13 +37,14 @@ def follow(cluster: Cluster, clock: VirtualClock, sources: Sequence[Source]) -> 
     moments = _in_order(sources)
     first = list(islice(moments, 1))
     clock.advance_to(max((moment.at for moment in first), default=clock.now()))
-    _write(cluster, [ClusterObserved(cluster=uid, source=kinds, lacks=lacks)])
+    cluster.append_observed([ClusterObserved(cluster=uid, source=kinds, lacks=lacks)])
     for at, together in groupby(chain(first, moments), key=lambda moment: moment.at):
         clock.advance_to(max(at, clock.now()))
         while part := list(islice(together, AT_A_TIME)):
             payloads = _told(observer, part, clock.now())
             unread += [payload for payload in payloads if isinstance(payload, NotUnderstood)]
-            _write(cluster, payloads)
+            if payloads:
+                cluster.append_observed(payloads)
     return unread
 
 
@@ -84,14 +84,3 @@ def _since_created(moment: Moment, begin: int) -> Moment:
 
 def _told(observer: Observer, moments: Iterable[Moment], now: int) -> list[Payload]:
     return [payload for moment in moments for payload in observer.observe(moment.seen, now)]
-
-
-def _write(cluster: Cluster, payloads: Sequence[Payload]) -> None:
-    """Append `payloads` as one batch, which is folded before it is kept."""
-
-    def take(batch: Batch) -> None:
-        batch.payloads += payloads
-
-    (result,) = cluster.answer([Request(take)], actor=OBSERVER)
-    if isinstance(result, Exception):
-        raise result

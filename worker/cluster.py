@@ -22,8 +22,8 @@ from ganger.domain.state.state import State
 from ganger.store.append import EventBatch as AppendedBatch
 from ganger.store.engine import Store
 from ganger.store.errors import StoreError
+from ganger.store.log import Alongside, EventLog, before_beginning
 from ganger.store.log import AppendOutcome as AppendOutcome
-from ganger.store.log import EventLog, before_beginning
 from ganger.store.samples import Samples
 from ganger.store.snapshots import Snapshots
 from ganger.store.verify import verify as verify_chain
@@ -340,6 +340,27 @@ class Cluster:
                 self._tell(events)
                 return results
 
+    def append_observed(self, payloads: Sequence[Payload], alongside: Alongside | None = None) -> list[Event]:
+        """Append what was observed in a real cluster as one batch, which may be empty.
+
+        Raises Unfoldable, and writes nothing, if the fold cannot take one of `payloads`.
+        """
+        drafts = [draft(payload, actor=OBSERVER) for payload in payloads]
+
+        def admit() -> tuple[list[Exception | None], list[_Admitted]]:
+            return [None], [_Admitted(0, payloads, AppendedBatch(drafts=drafts, at=self.clock.now()))]
+
+        with self.lock:
+            while True:
+                try:
+                    events = self._append_folded(*admit(), admit, alongside)
+                except PositionConflict:
+                    continue
+                except _CannotFold as fault:
+                    raise fault.error from fault.__cause__
+                self._tell(events)
+                return events[len(events) - len(payloads) :]
+
     def _admit_all(
         self, requests: "Sequence[Request[Result]]", actor: str, unfoldable: Mapping[int, Exception]
     ) -> "tuple[list[Result | Exception], list[_Admitted]]":
@@ -374,6 +395,7 @@ class Cluster:
         results: list[Result | Exception],
         admitted: "list[_Admitted]",
         admit_again: "Callable[[], tuple[list[Result | Exception], list[_Admitted]]]",
+        alongside: Alongside | None = None,
     ) -> list[Event]:
         """Append what was `admitted`. It is folded before it is durable, so the log never has an event that
         cannot be folded.
@@ -405,12 +427,16 @@ class Cluster:
                     try:
                         self._fold(new)
                     except Exception as error:
-                        raise _CannotFold(each.request, error) from error
+                        raise _CannotFold(
+                            each.request, self.state.position + 1 - outcome.first, error
+                        ) from error
                     events.extend(new)
 
         try:
             batches = [each.batch for each in admitted]
-            self._dated_log().append_all(batches, expected=founded, check=fold_all, catch_up=catch_up)
+            self._dated_log().append_all(
+                batches, expected=founded, check=fold_all, catch_up=catch_up, alongside=alongside
+            )
         except BaseException:
             if folding or events:
                 self._drop_state(founded)
@@ -609,10 +635,10 @@ class _Admitted(NamedTuple):
 class _CannotFold(Exception):
     """The events of a request cannot be folded."""
 
-    def __init__(self, request: int, error: Exception) -> None:
+    def __init__(self, request: int, index: int, error: Exception) -> None:
         super().__init__(request)
         self.request = request
-        self.error = Unfoldable(f"nothing was changed: ganger cannot apply the change: {error!r}")
+        self.error = Unfoldable(f"nothing was changed: ganger cannot apply the change: {error!r}", index)
         self.error.__cause__ = error
 
 
