@@ -69,7 +69,6 @@ class Worker:
         self._one_by_one = 0
         self._kubelet = kubelet.Kubelet(cluster.state)
         self._pod_gc = podgc.PodGC(cluster.log) if pod_gc else None
-        self._only_watches = cluster.is_observed
         cluster.listen(self._observe)
 
     def close(self) -> None:
@@ -78,10 +77,10 @@ class Worker:
 
     def step(self) -> bool:
         """Do the next step that is due; False if there was none."""
-        if self._only_watches:
-            return False
         with self.cluster.lock:
             self.cluster.refresh()
+            if self.cluster.is_observed:  # a recorder can begin an empty log at any time
+                return False
             return self._let_nodes_act() or (self.limits.decisions > 0 and self._decide())
 
     def let_nodes_act(self) -> None:
@@ -93,7 +92,7 @@ class Worker:
 
     def next_due(self) -> int | None:
         """The next moment at which something is due without a new event; 0: at once; None: never."""
-        if self._only_watches:
+        if self.cluster.is_observed:
             return None
         acts, ends = self._kubelet.next_due(self.cluster.state), self._next_collection()
         return earliest(acts, ends, self.next_decision() if self.limits.decisions else None)
