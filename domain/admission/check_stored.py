@@ -18,6 +18,7 @@ from ganger.domain.log.envelope import canonical
 _KINDS = {kind.name: kind for kind in KINDS}
 _NOT_READ = re.compile(r".*(\.image|\.limits|\.workloadRef|[cC]ontainers\[\d+\]\.name)")
 """Fields that admission requires, but reading does not. Dumps that were tidied up can lack them."""
+_REMEMBERED = 16_384
 _SOME_METADATA = {"name": "a", "namespace": "a", "uid": "a"}
 _decode_parts = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
@@ -42,6 +43,8 @@ class StoredManifests:
         digest = hashlib.sha256(body).digest()
         if digest not in self._checked:
             _check_body(kind, msgspec.json.decode(body))
+            if len(self._checked) >= _REMEMBERED:
+                self._checked.clear()
             self._checked.add(digest)
 
 
