@@ -1,0 +1,110 @@
+"""Dictionaries that outlive their process, as pages of changes.
+
+A page has the changes since the page before, or all entries. Reading the pages in order gives the same
+dictionaries, with their keys in the same order. Pages are JSON, since objects can have numbers of any size.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from typing import Any, Final, Generic, NamedTuple, TypeVar
+
+import msgspec
+
+Key = TypeVar("Key")
+Value = TypeVar("Value")
+
+SLACK: Final = 5_000
+"""Changes and pages beyond twice the number of entries, after which a page with all entries is due."""
+
+_decode_page: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+
+
+class JournalPage(NamedTuple):
+    """Changes in bytes. A page that is `complete` replaces all pages before it."""
+
+    body: bytes
+    complete: bool
+
+
+class Journaled(Generic[Key, Value]):
+    """A dictionary that notes its changes in `changes`, if that is a list. A removal has the value None.
+
+    Values must be replaced, never changed in place.
+    """
+
+    def __init__(self, entries: dict[Key, Value], changes: list[tuple[Key, Value | None]] | None) -> None:
+        self._entries = entries
+        self._changes = changes
+        self.get = entries.get
+        self.items = entries.items
+
+    def __contains__(self, key: object) -> bool:
+        return key in self._entries
+
+    def __iter__(self) -> Iterator[Key]:
+        return iter(self._entries)
+
+    def __getitem__(self, key: Key) -> Value:
+        return self._entries[key]
+
+    def __setitem__(self, key: Key, value: Value) -> None:
+        if self._changes is not None and self._entries.get(key) != value:
+            self._changes.append((key, value))
+        self._entries[key] = value
+
+    def pop(self, key: Key) -> Value | None:
+        """Remove `key`; its value, None if it had none."""
+        value = self._entries.pop(key, None)
+        if value is not None and self._changes is not None:
+            self._changes.append((key, None))
+        return value
+
+    def trim(self, size: int) -> None:
+        """Remove the oldest entries beyond `size`."""
+        while len(self._entries) > size:
+            self.pop(next(iter(self._entries)))
+
+
+class Journal:
+    """Named dictionaries as they were after `pages`. With None, they are empty and note no changes."""
+
+    def __init__(self, pages: Iterable[bytes] | None = None) -> None:
+        self._notes = pages is not None
+        self._entries: dict[str, dict[Any, Any]] = {}
+        self._changes: dict[str, list[tuple[Any, Any]]] = {}
+        self._unread: defaultdict[str, list[msgspec.Raw]] = defaultdict(list)
+        self._written = 0
+        """How many pages and changes the next process has to read."""
+        for page in pages or ():
+            self._written += 1
+            for name, changes in _decode_page(page).items():
+                self._unread[name].append(changes)
+
+    def __len__(self) -> int:
+        return sum(map(len, self._entries.values()))
+
+    def open(self, name: str, keys: type[Key], values: type[Value]) -> Journaled[Key, Value]:
+        """The dictionary `name`. Raises msgspec.DecodeError if the pages have other types."""
+        entries = self._entries[name] = {}
+        form: Any = list[tuple[keys, values | None]]  # type: ignore[valid-type]
+        for changes in self._unread.pop(name, ()):
+            for key, value in msgspec.json.decode(changes, type=form):
+                self._written += 1
+                if value is None:
+                    entries.pop(key, None)
+                else:
+                    entries[key] = value
+        return Journaled(entries, self._changes.setdefault(name, []) if self._notes else None)
+
+    def next_page(self) -> JournalPage:
+        """The page to store after those so far."""
+        page = {name: changes for name, changes in self._changes.items() if changes}
+        self._written += 1 + sum(map(len, page.values()))
+        complete = self._written > 2 * len(self) + SLACK
+        if complete:
+            page = {name: list(entries.items()) for name, entries in self._entries.items()}
+            self._written = 1 + len(self)
+        body = msgspec.json.encode(page)
+        for changes in self._changes.values():
+            changes.clear()
+        return JournalPage(body, complete)
