@@ -6,7 +6,11 @@ the others get `@` and their system added.
 """
 
 from collections.abc import Iterable, Sequence
-from typing import Final, NamedTuple
+from typing import Final
+
+import msgspec
+
+from ganger.live.journal import Journal
 
 KUBERNETES: Final = "Kubernetes"
 """The system of Kubernetes' own groups, which always keep their names."""
@@ -17,7 +21,7 @@ def also_called(key: str, system: str) -> str:
     return f"{key}@{system.lower()}"
 
 
-class Naming(NamedTuple):
+class Naming(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """How a Pod names its gang of a `system`: by its key, or with `owner` by the uid of what owns both."""
 
     system: str
@@ -28,17 +32,19 @@ class Naming(NamedTuple):
 class Memberships:
     """The groups and Pods that are there now."""
 
-    def __init__(self) -> None:
-        self._systems: dict[str, str] = {}
+    def __init__(self, journal: Journal) -> None:
+        self._systems = journal.open("systems", str, str)
         """The system of each group, by its key in the log."""
-        self._namings: dict[str, list[Naming]] = {}
+        self._namings = journal.open("namings", str, list[Naming])
         """How Pods name each gang, by its key in the log."""
-        self._keys: dict[Naming, str] = {}
+        self._keys = journal.open("keys", Naming, str)
         """The same the other way round."""
-        self._named_by: dict[str, Sequence[Naming]] = {}
+        self._named_by = journal.open("namedBy", str, tuple[Naming, ...])
         """How each Pod names its gangs: first by their names, and the one that it is scheduled with first."""
         self._pods: dict[str, dict[str, None]] = {}
         """The Pods that name a gang in some way, whatever its system."""
+        for pod, named_by in self._named_by.items():
+            self._index(pod, named_by)
 
     def key_for(self, system: str, gang: str) -> str:
         """The key that a gang has in the log, or would have if it were there."""
@@ -64,39 +70,49 @@ class Memberships:
             Naming(system, gang),
             *(Naming(system, owner, owner=True) for owner in owners),
         ]
-        self._keys.update(dict.fromkeys(self._namings[key], key))
+        for naming in self._namings[key]:
+            self._keys[naming] = key
         return key
 
     def drop_group(self, key: str) -> None:
         """The group that has `key` in the log is gone, if there was one."""
-        self._systems.pop(key, None)
-        for naming in self._namings.pop(key, ()):
-            self._keys.pop(naming, None)
+        self._systems.pop(key)
+        for naming in self._namings.pop(key) or ():
+            self._keys.pop(naming)
 
-    def add_pod(self, pod: str, named_by: Sequence[Naming]) -> None:
-        """A Pod is there, or names other gangs than before."""
-        if self._named_by.get(pod, ()) == named_by:
-            return
-        self.drop_pod(pod)
+    def add_pod(self, pod: str, named_by: tuple[Naming, ...]) -> list[Naming]:
+        """A Pod is there, or names other gangs than before; the gangs that no Pod names any more."""
+        before = self._named_by.get(pod, ())
+        if before == named_by:
+            return []
+        unnamed = [each for each in self.drop_pod(pod) if each not in named_by] if before else []
         if named_by:
             self._named_by[pod] = named_by
-        for naming in named_by:
-            self._pods.setdefault(naming.gang, {})[pod] = None
+        self._index(pod, named_by)
+        return unnamed
 
-    def drop_pod(self, pod: str) -> None:
-        """A Pod is gone, or in no gang of another system."""
-        for naming in self._named_by.pop(pod, ()):
+    def drop_pod(self, pod: str) -> list[Naming]:
+        """A Pod is gone, or in no gang of another system; the gangs that no Pod names any more."""
+        unnamed = []
+        for naming in self._named_by.pop(pod) or ():
             pods = self._pods.get(naming.gang, {})
             pods.pop(pod, None)
             if not pods:
                 self._pods.pop(naming.gang, None)
+                if not naming.owner:
+                    unnamed.append(naming)
+        return unnamed
+
+    def _index(self, pod: str, named_by: Sequence[Naming]) -> None:
+        for naming in named_by:
+            self._pods.setdefault(naming.gang, {})[pod] = None
 
     def gang_of(self, pod: str) -> str | None:
         """The key in the log of the gang of `pod`, which need not be there; None if it names none."""
         named_by = self._named_by.get(pod, ())
         for naming in named_by:
-            if naming in self._keys:
-                return self._keys[naming]
+            if (key := self._keys.get(naming)) is not None:
+                return key
         if named_by and not named_by[0].owner:
             return self.key_for(named_by[0].system, named_by[0].gang)
         return None

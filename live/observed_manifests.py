@@ -9,6 +9,7 @@ import msgspec
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.stored_manifests import (
+    SYSTEM,
     read_budget,
     read_group,
     read_namespace,
@@ -18,6 +19,19 @@ from ganger.domain.state.stored_manifests import (
 from ganger.live.kept_objects import KeptCondition, KeptMetadata, Source, whole
 
 GROUP_KINDS: Final = (POD_GROUP, COMPOSITE_POD_GROUP)
+
+_KEPT_FIELDS: Final = ("globalDefault", "preemptionPolicy", "spec", "status", "value")
+_LONGEST_NAME: Final = 600
+"""An entry of an index of PostgreSQL has at most 2,704 bytes, and a character up to four."""
+
+
+class _Name(msgspec.Struct, gc=False):
+    name: Any = None
+    namespace: Any = None
+
+
+class _Named(msgspec.Struct, gc=False):
+    metadata: _Name
 
 
 def _no_check(key: str, body: msgspec.Raw) -> None:
@@ -49,12 +63,37 @@ def read_as(source: Source, form: type[Any]) -> Any:
 
 
 def manifest_of(kind: Kind, metadata: KeptMetadata, body: dict[str, Any]) -> msgspec.Raw:
-    """An object of a kind without fields of its own here: all of it but for most of its metadata."""
+    """An object of a kind without fields of its own here: none of these kinds has a Pod template."""
     own = {"apiVersion": kind.api_version, "kind": kind.name, "metadata": msgspec.to_builtins(metadata)}
-    kept = {**body, **own}
+    kept = {field: body[field] for field in _KEPT_FIELDS if field in body} | own
     if kind in GROUP_KINDS:
         kept.pop("status", None)
     return msgspec.Raw(canonical(kept))
+
+
+def as_written(source: Source) -> dict[str, Any]:
+    """All that the authors of an object wrote: not its type, its status, nor what changes with each write."""
+    manifest = whole(source)
+    metadata = manifest["metadata"]
+    for field in ("apiVersion", "kind", "status"):
+        manifest.pop(field, None)
+    for field in ("managedFields", "resourceVersion"):
+        metadata.pop(field, None)
+    metadata.get("annotations", {}).pop(SYSTEM, None)  # only ganger says which gangs are of other systems
+    return manifest
+
+
+def with_all(body: msgspec.Raw, written: dict[str, Any]) -> msgspec.Raw:
+    """The manifest `body` with all that was `written`."""
+    kept = whole(body)
+    return msgspec.Raw(canonical(kept | written | {"metadata": kept["metadata"] | written["metadata"]}))
+
+
+def check_name(name: str) -> str:
+    """`name`, which can come from free text such as an annotation. Raises ValueError if no index takes it."""
+    if "\0" in name or len(name) > _LONGEST_NAME:
+        raise ValueError(f"the name of a group must have at most {_LONGEST_NAME} characters, and no NUL")
+    return name
 
 
 def conditions_in(manifest: dict[str, Any]) -> list[KeptCondition]:
@@ -63,13 +102,12 @@ def conditions_in(manifest: dict[str, Any]) -> list[KeptCondition]:
 
 
 def key_in(source: Source) -> str:
-    """The key of an object that cannot be read, as far as it has one."""
+    """The key of an object that may not be readable, as far as it has one."""
     try:
-        metadata = whole(source).get("metadata")
-    except (msgspec.DecodeError, RecursionError):
+        metadata = read_as(source, _Named).metadata
+    except (msgspec.DecodeError, RecursionError, UnicodeError):
         return ""
-    named = metadata if isinstance(metadata, dict) else {}
-    return "/".join(str(named[field]) for field in ("namespace", "name") if named.get(field))
+    return "/".join(str(part) for part in (metadata.namespace, metadata.name) if part)
 
 
 def digest_of(body: bytes | msgspec.Raw) -> bytes:

@@ -2,16 +2,19 @@
 
 An observer remembers of each object what it last looked like, in a few bytes, and tells differences only.
 So it bears any order, observations that come twice, and a list after a gap. It has no clock and reads no
-log: the same observations give the same events.
+log: the same observations give the same events. All that it remembers is in a journal, so that another
+process can go on from there. The names and types in the journal are in users' stores.
 
 What scheduling reads of an object is told when it changes. A Pod that only got its node is told in one small
 event, and so is one that began to run, and what a scheduler says of it.
 """
 
-from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
-from typing import Any, Final, Literal, NamedTuple
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from sys import intern
+from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
 import msgspec
+from msgspec.structs import replace
 
 from ganger.domain.admission.check_stored import StoredManifests
 from ganger.domain.admission.priority import SYSTEM_CLASSES
@@ -20,6 +23,7 @@ from ganger.domain.kube.kinds import KINDS, NODE, POD, POD_GROUP, PRIORITY_CLASS
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import (
     PAYLOADS,
+    Keep,
     NotUnderstood,
     Payload,
     PodAdded,
@@ -29,13 +33,10 @@ from ganger.domain.log.events import (
     VerdictObserved,
 )
 from ganger.domain.state.objects import POD_SCHEDULED
-from ganger.domain.state.stored_manifests import (
-    Specs,
-    read_pod,
-)
 from ganger.live.foreign.adapter import Adapter, ForeignGang
 from ganger.live.foreign.groups import MadeGroup, groups_of
 from ganger.live.foreign.registry import ADAPTERS, adapter_for, said_in
+from ganger.live.journal import Journal
 from ganger.live.kept_objects import (
     KeptCondition,
     KeptEvent,
@@ -43,22 +44,30 @@ from ganger.live.kept_objects import (
     KeptNode,
     KeptObject,
     KeptPod,
+    Reference,
     Source,
     whole,
 )
-from ganger.live.memberships import KUBERNETES, Memberships, Naming
+from ganger.live.memberships import KUBERNETES, Memberships, Naming, also_called
 from ganger.live.observed_manifests import (
     GROUP_KINDS,
+    as_written,
+    check_name,
     check_readable,
     conditions_in,
     digest_of,
     key_in,
     manifest_of,
     read_as,
+    with_all,
 )
+from ganger.live.observed_pods import checked_manifest, status_of, template_of
 from ganger.live.verdicts import Verdict, verdicts_of_group, verdicts_of_pod
 
 Change = Literal["ADDED", "MODIFIED", "DELETED"]
+
+ObjectName: TypeAlias = tuple[str, str, str]
+"""API group, kind and key."""
 
 UNREADABLE: Final = (
     ArithmeticError,
@@ -83,29 +92,43 @@ class Observation(NamedTuple):
     object: Source
 
 
-class Known(NamedTuple):
-    """What an object last looked like: a digest of what scheduling reads and one of its status, and what
-    schedulers say, by condition. `group`, `node` and `priority` are a Pod's."""
+class Known(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """What an object last looked like: a digest of what is kept, and what schedulers say, once for each
+    condition. The other fields are a Pod's."""
 
     uid: str
     body: bytes
-    status: bytes = b""
-    verdicts: Mapping[str, Verdict] = {}
+    verdicts: tuple[Verdict, ...] = ()
     group: str | None = None
     node: str | None = None
     priority: int = 0
+    phase: str = ""
+    start_time: str | None = None
 
 
 class _Gang(NamedTuple):
-    """A gang of another system, and the groups that it is in the log."""
+    """A gang of another system, and the groups that it is in the log.
+
+    `api_group` is that of its object; None if only Pods name it. `original` is the object, if all is kept.
+    """
 
     metadata: KeptMetadata
     gang: ForeignGang
-    groups: Sequence[MadeGroup]
+    api_group: str | None = None
+    original: str | None = None
+    groups: Sequence[MadeGroup] = ()
 
 
 _EVENTS: Final = frozenset({("", "Event"), ("events.k8s.io", "Event")})
 _MOST_EARLY: Final = 10_000
+_MOST_EVENTS: Final = 100_000
+
+
+def deletion_of(name: ObjectName) -> Observation:
+    """The observation that an object is gone."""
+    api_group, kind, key = name
+    namespace, _, own = key.rpartition("/")
+    return Observation("DELETED", api_group, kind, {"metadata": {"name": own, "namespace": namespace}})
 
 
 def is_read(api_group: str, kind: str) -> bool:
@@ -123,110 +146,151 @@ def turn_of(api_group: str, kind: str) -> int:
 
 
 class Observer:
-    """Follows one cluster."""
+    """Follows one cluster, from where `journal` ends. `on_seen` is called for each observed object."""
 
-    def __init__(self) -> None:
-        self._known: dict[tuple[str, str], Known] = {}
-        self._members = Memberships()
-        self._gangs: dict[tuple[str, str], _Gang] = {}
+    def __init__(
+        self,
+        journal: Journal | None = None,
+        keep: Keep = "scheduling",
+        *,
+        on_seen: Callable[[ObjectName], None] = lambda _: None,
+    ) -> None:
+        journal = Journal() if journal is None else journal
+        self._keeps_all = keep == "all"
+        self._on_seen = on_seen
+        self._known = journal.open("known", tuple[str, str], Known)
+        self._members = Memberships(journal)
+        self._gangs = journal.open("gangs", tuple[str, str], _Gang)
         """The gangs of other systems, by system and key."""
-        self._gang_with: dict[str, tuple[str, str]] = {}
+        self._gang_with = journal.open("gangWith", str, tuple[str, str])
         """System and key of the gang that a group is of, by the group's key in the log."""
-        self._without_object: set[str] = set()
-        """The keys in the log of gangs that have no object of their own: only their Pods name them."""
-        self._priorities: dict[str, int] = {}
+        self._priorities = journal.open("priorities", str, int)
         """The priority of the first Pod of each gang, by the gang's key in the log."""
-        self._early: dict[str, Verdict] = {}
+        self._early = journal.open("early", str, Verdict)
         """What Kubernetes Events said last of objects that were not there yet, by uid."""
-        self._specs = Specs()
+        self._events = journal.open("events", tuple[str, str, str], bytes)
+        """A digest of what each Kubernetes Event said, so that a list does not say it again."""
+        self._unread = journal.open("unread", tuple[str, str, str], bytes)
+        """A digest of the error of each object that cannot be read."""
         self._manifests = StoredManifests()
 
     def observe(self, seen: Observation, at: int) -> Iterator[Payload]:
         """What `seen` says that was not known, at a time in microseconds."""
         kind = _BY_GROUP.get((seen.api_group, seen.kind))
         try:
-            if kind is POD:
-                yield from self._pod(seen, at)
+            if seen.change == "DELETED":
+                key = yield from self._deleted(seen, kind)
+            elif kind is POD:
+                key = yield from self._pod(seen, at)
             elif kind is not None:
-                yield from self._object(seen, kind, at)
+                key = yield from self._object(seen, kind, at)
             elif (adapter := adapter_for(seen.api_group, seen.kind)) is not None:
-                yield from self._gang(seen, adapter, at)
-            elif seen.change != "DELETED":
-                yield from self._event(read_as(seen.object, KeptEvent), at)
+                key = yield from self._gang(seen, adapter, at)
+            else:
+                key = yield from self._event(seen, at)
         except UNREADABLE as error:
-            key = key_in(seen.object)
-            yield NotUnderstood(kind=seen.kind, key=key, error=" ".join(str(error).split()) or repr(error))
+            yield from self.refuse(seen, error)
+        else:
+            name = seen.api_group, seen.kind, key
+            self._unread.pop(name)
+            self._on_seen(name)
+
+    def refuse(self, seen: Observation, error: BaseException) -> Iterator[Payload]:
+        """That `seen` cannot be read because of `error`, unless that is known."""
+        key, text = key_in(seen.object), " ".join(str(error).split()) or repr(error)
+        name, digest = (seen.api_group, seen.kind, key), digest_of(ascii(text).encode())
+        self._on_seen(name)
+        if self._unread.get(name) != digest:
+            self._unread[name] = digest
+            yield NotUnderstood(kind=seen.kind, key=key, error=text)
+
+    def keys_of(self, api_group: str, kind: str) -> Iterator[str]:
+        """The keys of the objects of a kind that are remembered; some of them twice."""
+        for names in (self._unread, self._events):
+            yield from (name[2] for name in names if name[:2] == (api_group, kind))
+        if (own := _BY_GROUP.get((api_group, kind))) is not None:
+            foreign = self._gang_with if own in GROUP_KINDS else ()
+            yield from (key for each, key in self._known if each == kind and key not in foreign)
+        elif adapter_for(api_group, kind) is not None:
+            yield from (key for (_, key), gang in self._gangs.items() if gang.api_group == api_group)
+
+    # The methods for an observation return the key of its object.
+
+    def _deleted(self, seen: Observation, kind: Kind | None) -> Generator[Payload, None, str]:
+        """Only the name is read, so that an object which cannot be read any more goes, too."""
+        key = key_in(seen.object)
+        if kind is None:
+            self._events.pop((seen.api_group, seen.kind, key))
+            if (adapter := adapter_for(seen.api_group, seen.kind)) is not None:
+                yield from self._drop_gang(adapter.system, key)
+        elif kind is POD or kind not in GROUP_KINDS:
+            yield from self._forget(kind, key)
+        elif key not in self._gang_with:
+            yield from self._forget(kind, key)
+            self._members.drop_group(key)
+        return key
 
     # Pods
 
-    def _pod(self, seen: Observation, at: int) -> Iterator[Payload]:
-        pod = read_as(seen.object, KeptPod)
-        key, node = pod.metadata.key, pod.spec.node_name or None
+    def _pod(self, seen: Observation, at: int) -> Generator[Payload, None, str]:
+        pod: KeptPod = read_as(seen.object, KeptPod)
+        key, uid = pod.metadata.key, pod.metadata.uid
+        node = intern(pod.spec.node_name) if pod.spec.node_name else None
         known = self._known.get((POD.name, key))
-        if seen.change == "DELETED":
-            yield from self._forget(POD, key)
-            return
-        if known is not None and known.uid != pod.metadata.uid:
+        if known is not None and known.uid != uid:
             yield from self._forget(POD, key)
             known = None
         verdicts = list(verdicts_of_pod(pod))
-        body, digest = self._checked_pod(pod)
-        group = yield from self._group_of(pod)
-        status = {"phase": pod.status.phase or "Pending"}
-        if pod.status.start_time is not None:
-            status["startTime"] = pod.status.start_time
-        priority = pod.spec.priority or 0
-        now = Known(pod.metadata.uid, digest, digest_of(canonical(status)), {}, group, node, priority)
-        fields: dict[str, Any] = {"key": key, "group": group}
-        if known is None:
-            yield PodAdded(**fields, node=node, object=body)
-        elif known.body != now.body or known.group != group or known.node not in (None, node):
-            yield PodUpdated(**fields, node=node, object=body)
-        else:
-            if known.node != node:
-                assert node is not None, "a Pod that loses its node has changed otherwise"
-                yield PodPlaced(pod=key, uid=now.uid, group=group, node=node)
-            if known.status != now.status:
-                yield PodUpdated(**fields, node=node, status=msgspec.Raw(canonical(status)))
-        told = {} if known is None else dict(known.verdicts)
-        if node is not None:
-            told.pop(POD_SCHEDULED, None)
-        self._known[POD.name, key] = now._replace(verdicts=told)
-        if group is not None:
-            yield from self._set_priority(group, priority)
-        yield from self._add_verdicts(POD.name, key, verdicts, at)
-        yield from self._add_early_event(POD.name, key, at)
+        body, digest = self._new_manifest(seen, pod, known)
+        group = None if known is None else known.group
+        if body is not None or (group is not None and self._members.system_of(group) is None):
+            group = yield from self._group_of(pod, key)
+        told = () if known is None else known.verdicts
+        if told and node is not None:
+            told = tuple(each for each in told if each.condition != POD_SCHEDULED)
+        phase = intern(pod.status.phase or "Pending")
+        now = Known(uid, digest, told, group, node, pod.spec.priority or 0, phase, pod.status.start_time)
+        if now != known:
+            yield from _pod_changes(key, known, now, body)
+            self._known[POD.name, key] = now
+        if group is not None and pod.spec.scheduling_group is None:
+            yield from self._set_priority(group, now.priority)
+        if verdicts:
+            yield from self._add_verdicts(POD.name, key, verdicts, at)
+        if uid in self._early:
+            yield from self._add_early_event(POD.name, key, at)
+        return key
 
-    def _checked_pod(self, pod: KeptPod) -> tuple[msgspec.Raw, bytes]:
-        """The manifest for the log, once it has been read as the fold will, and the digest of what a change
-        of needs a new one."""
-        node, pod.spec.node_name = pod.spec.node_name, None
-        status, pod.status = pod.status, type(pod.status)()
-        digest = digest_of(canonical(pod))
-        pod.spec.node_name = node
-        pod.status = type(status)(
-            nominated_node_name=status.nominated_node_name,
-            phase=status.phase,
-            reason=status.reason,
-            start_time=status.start_time,
-        )
-        body = msgspec.Raw(canonical(pod))
-        self._manifests.check(POD.name, pod.metadata.key, body)
-        self._specs.read(read_pod(body))
+    def _new_manifest(
+        self, seen: Observation, pod: KeptPod, known: Known | None
+    ) -> tuple[msgspec.Raw | None, bytes]:
+        """The manifest for the log, None if the last one is still true; the digest that shows a change."""
+        template = template_of(pod)
+        written = as_written(seen.object) if self._keeps_all else None
+        if written is None:
+            digest = digest_of(canonical((pod.metadata, pod.spec.scheduling_group)) + template)
+        else:
+            digest = digest_of(canonical({**written, "spec": {**written.get("spec", {}), "nodeName": ""}}))
+        if known is not None and known.body == digest and known.node in (None, pod.spec.node_name):
+            return None, digest
+        body = checked_manifest(pod, template)
+        if written is not None:
+            body = with_all(body, written)
+            self._manifests.check(POD.name, pod.metadata.key, body)
         return body, digest
 
-    def _group_of(self, pod: KeptPod) -> Generator[Payload, None, str | None]:
+    def _group_of(self, pod: KeptPod, key: str) -> Generator[Payload, None, str | None]:
         """The key in the log of the group of `pod`. Tells of a gang that has no object."""
-        namespace, key = pod.metadata.namespace, pod.metadata.key
-        own = pod.spec.scheduling_group
+        namespace, own = pod.metadata.namespace, pod.spec.scheduling_group
         if own is not None and own.pod_group_name:
-            self._members.drop_pod(key)
+            yield from self._drop_unnamed(self._members.drop_pod(key))
             return f"{namespace}/{own.pod_group_name}"
-        names = [(adapter, name) for adapter in ADAPTERS if (name := adapter.gang_of(pod))]
+        names = [(adapter, check_name(name)) for adapter in ADAPTERS if (name := adapter.gang_of(pod))]
         named_by = [Naming(adapter.system, f"{namespace}/{name}") for adapter, name in names]
-        for adapter in ADAPTERS:
-            named_by += [Naming(adapter.system, uid, owner=True) for uid in adapter.owners_of(pod)]
-        self._members.add_pod(key, tuple(named_by))
+        named_by += [Naming(each.system, uid, owner=True) for each in ADAPTERS for uid in each.owners_of(pod)]
+        unnamed = self._members.add_pod(key, tuple(named_by))
+        if unnamed:
+            yield from self._drop_unnamed(unnamed)
         group = self._members.gang_of(key)
         if group is None or self._members.system_of(group) is not None:
             return group
@@ -235,9 +299,18 @@ class Observer:
         if gang is not None:
             created, uid = pod.metadata.creation_timestamp, pod.metadata.uid
             metadata = KeptMetadata(creation_timestamp=created, name=name, namespace=namespace, uid=uid)
-            self._without_object.add(group)
-            yield from self._put_gang(adapter.system, metadata, gang)
+            yield from self._put_gang(adapter.system, _Gang(metadata, gang))
         return group
+
+    def _drop_unnamed(self, namings: Iterable[Naming]) -> Iterator[Payload]:
+        """No Pod names these gangs any more: those without an object are gone."""
+        for naming in namings:
+            gang = self._gangs.get((naming.system, naming.gang))
+            if gang is not None and gang.api_group is None:
+                yield from self._drop_gang(naming.system, naming.gang)
+            for key in (naming.gang, also_called(naming.gang, naming.system)):
+                if key not in self._gang_with:
+                    self._priorities.pop(key)
 
     def _update_groups(self, pods: Iterable[str]) -> Iterator[Payload]:
         """Events for those of `pods` that are now in another group."""
@@ -245,14 +318,14 @@ class Observer:
             known, group = self._known.get((POD.name, key)), self._members.gang_of(key)
             if known is None or known.group == group:
                 continue
-            self._known[POD.name, key] = known._replace(group=group)
+            self._known[POD.name, key] = replace(known, group=group)
             yield PodUpdated(key=key, group=group, node=known.node)
             if group is not None:
                 yield from self._set_priority(group, known.priority)
 
     # Other kinds
 
-    def _object(self, seen: Observation, kind: Kind, at: int) -> Iterator[Payload]:
+    def _object(self, seen: Observation, kind: Kind, at: int) -> Generator[Payload, None, str]:
         conditions: Sequence[KeptCondition] = ()
         if kind is NODE:
             node = read_as(seen.object, KeptNode)
@@ -262,18 +335,16 @@ class Observer:
             manifest = whole(seen.object)
             conditions = () if kind not in GROUP_KINDS else conditions_in(manifest)
             body = manifest_of(kind, metadata, manifest)
-        if kind is PRIORITY_CLASS and metadata.name in SYSTEM_CLASSES:
-            return
-        key = metadata.key
-        if seen.change == "DELETED":
-            yield from self._forget(kind, key)
-            if kind in GROUP_KINDS:
-                self._members.drop_group(key)
-            return
+        key: str = metadata.key
+        if kind is PRIORITY_CLASS and key in SYSTEM_CLASSES:
+            return key
+        if self._keeps_all:
+            body = with_all(body, as_written(seen.object))
         if kind in GROUP_KINDS and self._members.system_of(key) != KUBERNETES:
             yield from self._make_way(key)
         yield from self._record_object(kind, key, metadata.uid, body)
         yield from self._add_verdicts(kind.name, key, verdicts_of_group(conditions), at)
+        return key
 
     def _record_object(self, kind: Kind, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
         """The event for an object that is new or has changed."""
@@ -284,57 +355,62 @@ class Observer:
         digest = digest_of(body)
         if known is not None and known.body == digest:
             return
-        self._manifests.check(kind.name, key, body)
-        check_readable(kind, key, body)
+        self._check(kind, key, body)
         word = "Added" if known is None else "Updated"
-        told = {} if known is None else known.verdicts
+        told = () if known is None else known.verdicts
         self._known[kind.name, key] = Known(uid, digest, verdicts=told)
         fields: dict[str, Any] = {"key": key, "object": body}
         yield PAYLOADS[f"{kind.name}{word}"](**fields)
 
+    def _check(self, kind: Kind, key: str, body: msgspec.Raw) -> None:
+        self._manifests.check(kind.name, check_name(key), body)
+        check_readable(kind, key, body)
+
     def _forget(self, kind: Kind, key: str) -> Iterator[Payload]:
         """The events for an object that is gone, if it was there."""
-        known = self._known.pop((kind.name, key), None)
-        if known is None:
-            return
-        if kind is not POD:
+        known = self._known.pop((kind.name, key))
+        if kind is POD:
+            if known is not None:
+                yield PodDeleted(key=key, group=known.group, node=known.node, uid=known.uid)
+            yield from self._drop_unnamed(self._members.drop_pod(key))
+        elif known is not None:
             fields: dict[str, Any] = {"key": key, "uid": known.uid}
             yield PAYLOADS[f"{kind.name}Deleted"](**fields)
-            return
-        yield PodDeleted(key=key, group=known.group, node=known.node, uid=known.uid)
-        self._members.drop_pod(key)
-        if known.group in self._without_object:
-            system, name = self._gang_with[known.group]
-            if not self._members.pods_naming([name]):
-                yield from self._drop_gang(system, name)
 
     # Gangs of other systems
 
-    def _gang(self, seen: Observation, adapter: Adapter, at: int) -> Iterator[Payload]:
-        metadata = read_as(seen.object, KeptObject).metadata
-        if seen.change == "DELETED":
-            yield from self._drop_gang(adapter.system, metadata.key)
-            return
+    def _gang(self, seen: Observation, adapter: Adapter, at: int) -> Generator[Payload, None, str]:
+        metadata: KeptMetadata = read_as(seen.object, KeptObject).metadata
         gang = adapter.gang(metadata, whole(seen.object))
-        yield from self._put_gang(adapter.system, metadata, gang)
+        original = canonical(as_written(seen.object)).decode() if self._keeps_all else None
+        yield from self._put_gang(adapter.system, _Gang(metadata, gang, seen.api_group, original))
         root = self._gangs[adapter.system, metadata.key].groups[0]
-        self._without_object.discard(root.key)
         yield from self._add_verdicts(root.kind.name, root.key, gang.verdicts, at)
         yield from self._add_early_event(root.kind.name, root.key, at)
+        return metadata.key
 
-    def _put_gang(self, system: str, metadata: KeptMetadata, gang: ForeignGang) -> Iterator[Payload]:
+    def _put_gang(self, system: str, found: _Gang) -> Iterator[Payload]:
         """Events for the groups that a gang is, and for the Pods in them."""
+        metadata, gang = found.metadata, found.gang
+        before = self._gangs.get((system, metadata.key))
+        for made in groups_of(system, metadata, gang, lambda name: f"{metadata.namespace}/{name}", None):
+            if before is None or made not in before.groups:  # first, so that a bad gang changes nothing
+                self._check(made.kind, made.key, msgspec.Raw(canonical(made.manifest)))
         namespace, members = metadata.namespace, self._members
         names = [f"{namespace}/{each.name}" for each in gang.subgroups]
         members.add_gang(system, metadata.key, gang.owners)
         for name in names:
             members.add_gang(system, name)
         groups = groups_of(
-            system, metadata, gang, lambda name: members.key_for(system, f"{namespace}/{name}")
+            system,
+            metadata,
+            gang,
+            lambda name: members.key_for(system, f"{namespace}/{name}"),
+            found.original,
         )
-        before = self._gangs.get((system, metadata.key))
-        self._gangs[system, metadata.key] = _Gang(metadata, gang, groups)
-        self._gang_with.update((group.key, (system, metadata.key)) for group in groups)
+        self._gangs[system, metadata.key] = found._replace(groups=groups)
+        for group in groups:
+            self._gang_with[group.key] = system, metadata.key
         if before is not None:
             yield from self._drop_groups(before.groups, but=groups)
         yield from self._record_groups(groups)
@@ -344,14 +420,15 @@ class Observer:
         """Events for groups, with the priority of their first Pod: they need not have one of their own."""
         found = (self._priorities[group.key] for group in groups if group.key in self._priorities)
         priority = next(found, 0)
-        for kind, key, manifest in groups:
+        for group in groups:
+            manifest = group.manifest
             spec = {**manifest["spec"], "priority": priority}
             body = msgspec.Raw(canonical({**manifest, "spec": spec}))
-            yield from self._record_object(kind, key, manifest["metadata"]["uid"], body)
+            yield from self._record_object(group.kind, group.key, manifest["metadata"]["uid"], body)
 
     def _drop_gang(self, system: str, name: str) -> Iterator[Payload]:
         """A gang is gone, if it was there."""
-        gang = self._gangs.pop((system, name), None)
+        gang = self._gangs.pop((system, name))
         if gang is not None:
             yield from self._drop_groups(gang.groups)
             yield from self._update_groups(self._members.pods_naming((name, *gang.gang.owners)))
@@ -365,9 +442,8 @@ class Observer:
                 yield from self._forget(group.kind, group.key)
             if group.key not in keys:
                 self._members.drop_group(group.key)
-                self._priorities.pop(group.key, None)
-                self._gang_with.pop(group.key, None)
-                self._without_object.discard(group.key)
+                self._priorities.pop(group.key)
+                self._gang_with.pop(group.key)
 
     def _make_way(self, key: str) -> Iterator[Payload]:
         """A group of Kubernetes' own comes that has `key`: no gang of another system keeps it."""
@@ -376,10 +452,10 @@ class Observer:
         if named is not None:
             yield from self._drop_gang(*named)
         self._members.add_group(key)
-        self._priorities.pop(key, None)
+        self._priorities.pop(key)
         yield from self._update_groups(self._members.pods_naming([key]))
         if named is not None and gang is not None:
-            yield from self._put_gang(named[0], gang.metadata, gang.gang)
+            yield from self._put_gang(named[0], gang)
 
     def _set_priority(self, group: str, priority: int) -> Iterator[Payload]:
         """Give a gang of another system the priority of its first Pod."""
@@ -392,11 +468,19 @@ class Observer:
 
     # What schedulers say
 
-    def _event(self, event: KeptEvent, at: int) -> Iterator[Payload]:
+    def _event(self, seen: Observation, at: int) -> Generator[Payload, None, str]:
+        event: KeptEvent = read_as(seen.object, KeptEvent)
+        key, verdict = event.metadata.key, said_in(event)
+        if verdict is not None:
+            name, digest = (seen.api_group, seen.kind, key), digest_of(canonical((event.about.uid, verdict)))
+            if self._events.get(name) != digest:
+                self._events[name] = digest
+                self._events.trim(_MOST_EVENTS)
+                yield from self._said_of(event.about, verdict, at)
+        return key
+
+    def _said_of(self, about: Reference, verdict: Verdict, at: int) -> Iterator[Payload]:
         """What a Kubernetes Event adds to the conditions of an object."""
-        verdict, about = said_in(event), event.about
-        if verdict is None:
-            return
         kind, key = POD.name, about.key
         adapter = adapter_for(about.api_version.rpartition("/")[0], about.kind)
         if adapter is not None:
@@ -407,14 +491,13 @@ class Observer:
         known = self._known.get((kind, key))
         if known is None or known.uid != about.uid:
             self._early[about.uid] = verdict
-            if len(self._early) > _MOST_EARLY:  # of objects that are gone
-                del self._early[next(iter(self._early))]
+            self._early.trim(_MOST_EARLY)  # of objects that are gone
         else:
             yield from self._add_event(kind, key, verdict, at)
 
     def _add_early_event(self, kind: str, key: str, at: int) -> Iterator[Payload]:
         """What a Kubernetes Event said of an object before it was there."""
-        verdict = self._early.pop(self._known[kind, key].uid, None)
+        verdict = self._early.pop(self._known[kind, key].uid)
         if verdict is not None:
             yield from self._add_event(kind, key, verdict, at)
 
@@ -424,7 +507,7 @@ class Observer:
         Where a condition says the same, the Event only adds how often. Schedulers write an Event that is
         repeated 25 times at once, then every five minutes, so this cannot fill the log.
         """
-        told = self._known[kind, key].verdicts.get(verdict.condition)
+        told = _by_condition(self._known[kind, key]).get(verdict.condition)
         if told is not None and (verdict.last or 0) < (told.last or 0):
             return  # an older Event, which a list can have after a newer one
         if not verdict.message or verdict.condition == POD_SCHEDULED:
@@ -439,7 +522,7 @@ class Observer:
         known = self._known.get((kind, key))
         if known is None or not verdicts:
             return
-        told = dict(known.verdicts)
+        told = _by_condition(known)
         for verdict in verdicts:
             if not _is_news(verdict, told.get(verdict.condition)):
                 continue
@@ -453,11 +536,33 @@ class Observer:
                 reason=verdict.reason,
                 scheduler=verdict.scheduler,
                 since=at if verdict.since is None else verdict.since,
-                status=verdict.status,
+                status=intern(verdict.status),  # msgspec leaves out a default only if it is the same object
                 subject=f"{kind}/{key}",
                 uid=known.uid,
             )
-        self._known[kind, key] = known._replace(verdicts=told)
+        self._known[kind, key] = replace(known, verdicts=tuple(told.values()))
+
+
+def _pod_changes(key: str, known: Known | None, now: Known, body: msgspec.Raw | None) -> list[Payload]:
+    """The events from `known` to `now`; `body` is the manifest, if that has changed."""
+    group, node = now.group, now.node
+    if body is not None:
+        return [(PodAdded if known is None else PodUpdated)(key=key, group=group, node=node, object=body)]
+    assert known is not None, "a new Pod has a manifest"
+    changes: list[Payload] = []
+    if known.group != group:
+        changes.append(PodUpdated(key=key, group=group, node=known.node))
+    if node is not None and known.node is None:
+        changes.append(PodPlaced(pod=key, uid=now.uid, group=group, node=node))
+    if (known.phase, known.start_time) != (now.phase, now.start_time):
+        changes.append(
+            PodUpdated(key=key, group=group, node=node, status=status_of(now.phase, now.start_time))
+        )
+    return changes
+
+
+def _by_condition(known: Known) -> dict[str, Verdict]:
+    return {verdict.condition: verdict for verdict in known.verdicts}
 
 
 def _is_news(verdict: Verdict, told: Verdict | None) -> bool:

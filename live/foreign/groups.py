@@ -13,17 +13,27 @@ from ganger.live.kept_objects import KeptMetadata
 OBJECT_NAME: Final = "ganger.dev/object-name"
 """Annotation: the name that a gang of another system has there, if the log had to call it otherwise."""
 
+ORIGINAL: Final = "ganger.dev/original"
+"""Annotation: the object that a gang of another system is there, as JSON, if the log keeps all."""
+
 
 class MadeGroup(NamedTuple):
     """A group as the log will have it."""
 
-    kind: Kind
     key: str
     manifest: dict[str, Any]
 
+    @property
+    def kind(self) -> Kind:
+        return POD_GROUP if self.manifest["kind"] == POD_GROUP.name else COMPOSITE_POD_GROUP
+
 
 def groups_of(
-    system: str, metadata: KeptMetadata, gang: ForeignGang, key_for: Callable[[str], str]
+    system: str,
+    metadata: KeptMetadata,
+    gang: ForeignGang,
+    key_for: Callable[[str], str],
+    original: str | None,
 ) -> list[MadeGroup]:
     """The groups that `gang` is, those above first. `key_for` gives the key in the log for a name."""
     root = SubGroup(metadata.name, None, gang.minimum, gang.topology_key)
@@ -46,8 +56,10 @@ def groups_of(
         own["annotations"] = {**(metadata.annotations or {}), SYSTEM: system}
         if own["name"] != part.name:
             own["annotations"][OBJECT_NAME] = part.name
+        if original is not None and part is root:
+            own["annotations"][ORIGINAL] = original
         manifest = {"apiVersion": kind.api_version, "kind": kind.name, "metadata": own, "spec": spec}
-        made.append(MadeGroup(kind, key, manifest))
+        made.append(MadeGroup(key, manifest))
     return made
 
 
