@@ -1,55 +1,82 @@
-"""Writes what a recorder observes into the log, batch by batch."""
+"""Writes what a recorder observes into the log, batch by batch.
 
+One transaction has the events, the resourceVersions that they reach, and what the observer has learned. So
+the next process goes on as this one would have, without reading the log. After any failure the observer is
+ahead of the store, and is read from there again.
+"""
+
+from bisect import bisect_right
 from collections.abc import Mapping, Sequence
-from typing import Literal
+from contextlib import suppress
+from functools import partial
+from typing import NamedTuple
 
+from ganger.domain.errors import Forbidden, Unfoldable
 from ganger.domain.log.events import ClusterObserved, Event, Payload
-from ganger.live.observed_manifests import key_in
-from ganger.live.observer import Observation, Observer
-from ganger.worker.cluster import OBSERVER, Cluster
+from ganger.domain.log.events import Keep as Keep
+from ganger.live.journal import Journal, Journaled
+from ganger.live.observer import ObjectName, Observation, Observer, deletion_of
+from ganger.store.recorder_pages import RecorderPages
+from ganger.worker.cluster import Cluster
 
-Keep = Literal["scheduling", "all"]
+
+class _Memory(NamedTuple):
+    """All that a recorder knows."""
+
+    journal: Journal
+    observer: Observer
+    versions: Journaled[str, str]
 
 
 class RecordWriter:
     """The one writer of a recorded log. `identity` is the uid of kube-system. For one thread.
 
-    A GangerError that is no StoreError is final: the log is of another cluster, or another recorder took it
-    over. After a StoreError, the same call can be made again.
+    Raises Forbidden if the log is not this cluster's, and once another recorder has taken it over. After a
+    StoreError, the same call can be made again.
     """
 
     def __init__(
         self, cluster: Cluster, identity: str, keep: Keep = "scheduling", *, lacks: Sequence[str] = ()
     ) -> None:
         self._cluster = cluster
-        self._observer = Observer()
-        self._versions: dict[str, str] = {}
-        self._there: dict[tuple[str, str, str], Observation] = {}
-        self._unlisted: set[tuple[str, str, str]] = set()
-        self.written_at: int | None = cluster.state.at if cluster.state.position else None
+        self._keep = keep
+        self._pages = RecorderPages(cluster.log.store, cluster.log.stream)
+        self._unlisted: set[ObjectName] = set()
+        self._memory: _Memory | None = None
+        first = ClusterObserved(cluster=identity, keep=keep, lacks=tuple(lacks), source="watch")
+        is_new = self._begin(first)
+        _check_same_record(cluster, first)
+        written_at = self._pages.take_over()
+        self.written_at = None if is_new else written_at
         """When an earlier recorder last wrote, if only versions; None for a new log."""
-        if not cluster.state.position:
-            self.write((), {}, [ClusterObserved(cluster=identity, source="watch", lacks=tuple(lacks))])
 
     def versions(self) -> dict[str, str]:
         """The resourceVersions that were written last, by the names that the caller gave them."""
-        return {name: version for name, version in self._versions.items() if version}
+        return {name: version for name, version in self._recall().versions.items() if version}
 
     def write(
         self, observations: Sequence[Observation], versions: Mapping[str, str], facts: Sequence[Payload] = ()
     ) -> list[Event]:
-        """Commit `facts`, what is new in `observations`, and `versions` together. "" drops a version."""
-        now = self._cluster.clock.now()
-        payloads = list(facts)
-        for seen in observations:
-            name = seen.api_group, seen.kind, key_in(seen.object)
-            self._there[name] = seen
-            self._unlisted.discard(name)
-            payloads += self._observer.observe(seen, now)
-        self._cluster.refresh()
-        events = self._cluster.append(payloads, actor=OBSERVER)
-        self._versions.update(versions)
-        return events
+        """Commit `facts`, what is new in `observations`, and `versions` together. "" drops a version.
+
+        An observation that the fold cannot take becomes NotUnderstood, and the others are written.
+        """
+        refused: dict[int, BaseException] = {}
+        while True:
+            memory, self._memory = self._recall(), None
+            now, observer = self._cluster.clock.now(), memory.observer
+            payloads, starts = list(facts), []
+            for number, seen in enumerate(observations):
+                starts.append(len(payloads))
+                error = refused.get(number)
+                payloads += observer.observe(seen, now) if error is None else observer.refuse(seen, error)
+            try:
+                return self._commit(memory, payloads, versions, now)
+            except Unfoldable as fault:
+                number = bisect_right(starts, fault.index) - 1
+                if number < 0 or number in refused:
+                    raise
+                refused[number] = fault.__cause__ or fault
 
     def begin_list(self, api_group: str, kind: str, namespace: str | None = None) -> None:
         """A list begins, or begins again. Its objects go to `write`."""
@@ -59,9 +86,58 @@ class RecordWriter:
         self, api_group: str, kind: str, namespace: str | None, versions: Mapping[str, str]
     ) -> list[Event]:
         """The list is complete: objects that were not written since it began are deleted."""
-        gone = [name for name in self._names(api_group, kind, namespace) if name in self._unlisted]
-        return self.write([self._there[name]._replace(change="DELETED") for name in gone], versions)
+        gone = sorted(self._unlisted.intersection(self._names(api_group, kind, namespace)))
+        try:
+            return self.write(list(map(deletion_of, gone)), versions)
+        except BaseException:
+            self._unlisted.update(gone)  # for the next call
+            raise
 
-    def _names(self, api_group: str, kind: str, namespace: str | None) -> list[tuple[str, str, str]]:
+    def _begin(self, first: ClusterObserved) -> bool:
+        """Write `first` if the log is empty; whether it was."""
+        cluster = self._cluster
+        if not cluster.log.head().position:
+            with suppress(Unfoldable):  # another process was faster
+                cluster.append_observed([first], partial(self._pages.begin, at=cluster.clock.now()))
+                return True
+        cluster.refresh()
+        return False
+
+    def _recall(self) -> _Memory:
+        if self._memory is None:
+            journal = Journal(self._pages.read())
+            observer = Observer(journal, self._keep, on_seen=self._unlisted.discard)
+            self._memory = _Memory(journal, observer, journal.open("versions", str, str))
+        return self._memory
+
+    def _commit(
+        self, memory: _Memory, payloads: Sequence[Payload], versions: Mapping[str, str], now: int
+    ) -> list[Event]:
+        for name, version in versions.items():
+            memory.versions[name] = version
+        body, complete = memory.journal.next_page()
+        events = self._cluster.append_observed(
+            payloads, partial(self._pages.add, body=body, complete=complete, at=now)
+        )
+        self._memory = memory
+        return events
+
+    def _names(self, api_group: str, kind: str, namespace: str | None) -> list[ObjectName]:
         prefix = "" if namespace is None else f"{namespace}/"
-        return [name for name in self._there if name[:2] == (api_group, kind) and name[2].startswith(prefix)]
+        keys = self._recall().observer.keys_of(api_group, kind)
+        return [(api_group, kind, key) for key in keys if key.startswith(prefix)]
+
+
+def _check_same_record(cluster: Cluster, wanted: ClusterObserved) -> None:
+    """Raise Forbidden unless the log is of the same cluster as `wanted`, and keeps the same."""
+    found = cluster.state.observed
+    if found is None:
+        problem = "is a simulated one"
+    elif found.cluster != wanted.cluster:
+        there, here = found.cluster or "unknown", wanted.cluster or "unknown"
+        problem = f"is a record of another cluster (the uid of kube-system is {there} there, {here} here)"
+    elif found.keep != wanted.keep:
+        problem = f"is recorded with --keep {found.keep}, not --keep {wanted.keep}"
+    else:
+        return
+    raise Forbidden(f"cluster {cluster.log.stream!r} {problem}: choose another name with --cluster")
