@@ -178,7 +178,8 @@ class PendingAppends(PendingRows):
             raise PositionConflict(self.stream, expected=batch.expected, head=head.position)
         if batch.guard is not None and batch.snapshot_position is not None:
             tail = self._tail(batch.snapshot_position)
-            if tail and not batch.guard(tail):
+            pruned = len(tail) < head.position - batch.snapshot_position
+            if pruned or (tail and not batch.guard(tail)):
                 raise CommitConflict(
                     self.stream, snapshot_position=batch.snapshot_position, head=head.position
                 )

@@ -11,7 +11,7 @@ from operator import attrgetter
 
 from ganger.domain.errors import PositionConflict
 from ganger.store.append import EventBatch, KeyUse, PendingAppends
-from ganger.store.chain import EMPTY_HEAD, Head, StoredEvent
+from ganger.store.chain import Head, StoredEvent
 from ganger.store.databases.backend import StreamRow
 from ganger.store.errors import StoreError
 from ganger.store.log import Alongside, AppendOutcome, CatchUp, Check, EventLog, outcome_of
@@ -179,9 +179,9 @@ class BranchSnapshots(Snapshots):
 
 
 def _last_of(trunk: EventLog, position: int) -> Head:
-    if position == trunk.begins_after():
-        beginning = trunk.beginning()
-        return EMPTY_HEAD if beginning is None else beginning.head
+    before_first = trunk.before_first()
+    if position == before_first.position:
+        return before_first
     event = trunk.get(position)
     if event is None:
         raise StoreError(f"cluster {trunk.stream!r} has no position {position}")

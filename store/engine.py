@@ -1,7 +1,8 @@
 """Opens a store, checks its tables, and runs transactions."""
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
+from copy import copy
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -30,6 +31,7 @@ class Store:
         self.url = url
         self.where = shown(url)
         self.backend = _backend(url, durable=durable)
+        self._frozen: Connection | None = None
         self.change_feed = ChangeFeed(self.backend.listen, self._positions)
         self.clock_skew = ClockSkew(
             None if self.backend.clock is None else partial(self._time, self.backend.clock)
@@ -43,8 +45,22 @@ class Store:
     @contextmanager
     def reading(self) -> Iterator[Connection]:
         """A transaction that reads one state of the store. Raises StoreError."""
-        with self.explaining(), self.backend.reader.begin() as connection:
+        transaction = self.backend.reader.begin() if self._frozen is None else nullcontext(self._frozen)
+        with self.explaining(), transaction as connection:
             yield connection
+
+    @contextmanager
+    def frozen(self) -> Iterator["Store"]:
+        """This store with all reads in one transaction, for one thread: a prune takes nothing from them.
+
+        Writers do not wait for it. But the database cannot use the room of deleted rows until it ends.
+        """
+        with self.reading() as connection:
+            if connection.dialect.name == "postgresql":  # the reader may wait for a slow pipe
+                connection.exec_driver_sql("SET LOCAL idle_in_transaction_session_timeout = '1h'")
+            view = copy(self)
+            view._frozen = connection
+            yield view
 
     @contextmanager
     def writing(self) -> Iterator[Connection]:

@@ -3,15 +3,16 @@
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
+from copy import copy
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Self
 
 from sqlalchemy import ColumnElement, Connection, Select, and_, bindparam, select
 
 from ganger.domain.errors import CorruptLog, Expired, GangerError, PositionConflict
 from ganger.domain.log.envelope import Draft
 from ganger.store.append import Appended, EventBatch, Guard, KeyUse, PendingAppends
-from ganger.store.beginnings import Beginning, read_beginning
+from ganger.store.beginnings import Beginning, Start, read_checksums, read_start
 from ganger.store.chain import EMPTY_HEAD, Head, StoredEvent
 from ganger.store.databases.backend import StreamRow
 from ganger.store.engine import Store
@@ -87,6 +88,12 @@ _OF_SUBJECT: Final = _scattered(
 _OF_TYPE: Final = _scattered(
     _EVENTS.where(events.c.type == bindparam("type", literal_execute=True)), events.c.position
 )
+_ANY: Final = _scattered(_EVENTS, events.c.position)
+_BOUNDS = (
+    select(streams.c.position, beginnings.c.position, beginnings.c.chain_hash, beginnings.c.at_us)
+    .outerjoin_from(streams, beginnings, beginnings.c.stream_id == streams.c.id)
+    .where(streams.c.name == bindparam("stream"))
+)
 _HEAD = select(streams.c.id, streams.c.position, streams.c.hash, streams.c.at_us).where(
     streams.c.name == bindparam("stream")
 )
@@ -108,12 +115,20 @@ class EventLog:
         self.store = store
         self.stream = stream
         self._id: int | None = None
-        self._begins: int | None = None
         self._appending = threading.Lock()
         self._writing: _Writing | None = None
         self._locked: tuple[int, Connection] | None = None  # see _read_with
         self._head: StreamRow | None = None  # as last seen; checked when it is used
         self._known: dict[str, int] = {}
+        self._forgotten = 0  # of the head for which `_known` is right
+
+    @contextmanager
+    def frozen(self) -> Iterator[Self]:
+        """This log as it is now, for a long read by one thread. See `Store.frozen`."""
+        with self.store.frozen() as store:
+            view = copy(self)
+            view.store = store
+            yield view
 
     def is_fork(self) -> bool:
         """Whether the log went its own way after a position of another one."""
@@ -192,8 +207,10 @@ class EventLog:
         the log begins later.
         """
         with self._reading() as connection:
-            after = self._from_the_beginning(connection, after)
-            head = self._head_in(connection).position
+            base, head = self._bounds(connection)
+            after = after or base.position
+            if after < base.position:
+                raise before_beginning(after, base.position)
             stop = head if until is None else min(until, head)
             page = self._page(connection, after, stop)
         # Events below the head never change, so separate transactions read the same state of the log.
@@ -201,6 +218,8 @@ class EventLog:
             gap = _first_gap(page, after, stop)
             if gap is not None:
                 yield from page[: gap - after - 1]
+                if gap <= (begins := self.begins_after()):  # it was pruned during this read
+                    raise before_beginning(gap, begins)
                 raise CorruptLog("the event is missing", position=gap)
             yield from page
             after = page[-1].position
@@ -254,16 +273,33 @@ class EventLog:
 
     def begins_after(self) -> int:
         """The position before the first event: 0, unless the log is a window of a longer one."""
+        return self.before_first().position
+
+    def before_first(self) -> Head:
+        """The event before the first one, whose hash the log continues. It moves when the log is pruned."""
+        with self._reading() as connection:
+            return self._bounds(connection)[0]
+
+    def start(self) -> Start | None:
+        """The State at the start of a window; None for a log from position 1."""
         with self.store.reading() as connection:
-            return self._begins_after(connection)
+            found = read_start(connection, self.stream)
+        return None if found is None else found[0]
+
+    def carried(self) -> Iterator[StoredEvent]:
+        """The older events at the start of a window, in order."""
+        with self.store.reading() as connection:
+            base, listed = self._bounds(connection)[0], read_checksums(connection, self.stream)
+        stored = self._pages(_ANY, {}, 0, base.position, None, newest_first=False)
+        return (event for event in stored if listed is None or event.position in listed)
 
     def beginning(self) -> Beginning | None:
         """The State and the older events at the start of a window; None for a log from position 1."""
-        if self.begins_after() == 0:
-            return None
-        with self.store.reading() as connection:
-            found = read_beginning(connection, self.stream)
-        return None if found is None else found[0]
+        with self.frozen() as now:
+            start = now.start()
+            if start is None:
+                return None
+            return Beginning(start.head, start.line, [event.line for event in now.carried()])
 
     def head(self) -> Head:
         """The newest event; position 0 if there is none."""
@@ -275,7 +311,8 @@ class EventLog:
         position before the first one: 0 in a whole log."""
         with self.store.reading() as connection:
             stream_id = self._stream_id(connection)
-            low, high = self._begins_after(connection), self._head_in(connection).position
+            base, high = self._bounds(connection)
+            low = base.position
             while low < high:
                 middle = (low + high + 1) // 2
                 time = connection.execute(
@@ -386,12 +423,12 @@ class EventLog:
 
     def _learn(self, head: StreamRow, batches: Sequence[EventBatch], look: "Look") -> None:
         """Load the ids of subjects that may have one in the stream and are not in memory."""
-        if len(self._known) > KNOWN_OBJECTS:
-            self._known = {}
-        if len(self._known) >= head.objects:
+        if len(self._known) > KNOWN_OBJECTS or head.forgotten != self._forgotten:
+            self._known, self._forgotten = {}, head.forgotten
+        if len(self._known) >= head.objects - head.forgotten:
             return  # all ids are in memory, so any other subject is new
         named = {subject for batch in batches for draft in batch.drafts for subject in draft.subjects}
-        unknown = sorted(named - self._known.keys())
+        unknown = sorted(named.difference(self._known))
         if unknown:
             with look() as connection:
                 self._known.update(self.store.backend.object_ids(connection, head.id, unknown))
@@ -407,25 +444,12 @@ class EventLog:
             self._id = connection.execute(select(streams.c.id).where(streams.c.name == self.stream)).scalar()
         return self._id or 0
 
-    def _begins_after(self, connection: Connection) -> int:
-        if self._begins is None:
-            query = (
-                select(streams.c.position, beginnings.c.position.label("begin"))
-                .join_from(streams, beginnings, beginnings.c.stream_id == streams.c.id, isouter=True)
-                .where(streams.c.name == self.stream)
-            )
-            row = connection.execute(query).one_or_none()
-            if row is None or not row.position:
-                return 0  # a window may still be imported into it
-            self._begins = row.begin or 0
-        return self._begins
-
-    def _from_the_beginning(self, connection: Connection, after: int) -> int:
-        """`after`, or the position before the first event for 0. Raises Expired if the log begins later."""
-        begins = self._begins_after(connection)
-        if 0 < after < begins:
-            raise before_beginning(after, begins)
-        return after or begins
+    def _bounds(self, connection: Connection) -> tuple[Head, int]:
+        """The event before the first one, and the position of the newest."""
+        row = connection.execute(_BOUNDS, {"stream": self.stream}).one_or_none()
+        if row is None:
+            return EMPTY_HEAD, 0
+        return EMPTY_HEAD if row[1] is None else Head._make(row[1:]), row[0]
 
     def _head_in(self, connection: Connection) -> Head:
         row = connection.execute(_HEAD, {"stream": self.stream}).one_or_none()

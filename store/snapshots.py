@@ -17,11 +17,11 @@ from typing import Final
 
 import msgspec
 import zstandard
-from sqlalchemy import Connection, Row, Select, and_, delete, insert, select
+from sqlalchemy import Connection, Row, Select, and_, delete, func, insert, select
 
 from ganger.store.engine import Store
 from ganger.store.errors import StoreError
-from ganger.store.tables import events, snapshots, streams
+from ganger.store.tables import beginnings, events, snapshots, streams
 
 LEVEL: Final = 1
 """The fastest level of zstd; snapshots compress well at any."""
@@ -134,7 +134,10 @@ class Snapshots:
         return connection.execute(select(streams.c.id).where(streams.c.name == self._stream)).scalar()
 
     def _positions(self, connection: Connection, stream_id: int, at_or_before: int | None) -> list[int]:
-        query = select(snapshots.c.position).where(snapshots.c.stream_id == stream_id)
+        begins = select(beginnings.c.position).where(beginnings.c.stream_id == stream_id).scalar_subquery()
+        query = select(snapshots.c.position).where(
+            snapshots.c.stream_id == stream_id, snapshots.c.position > func.coalesce(begins, 0)
+        )
         if at_or_before is not None:
             query = query.where(snapshots.c.position <= at_or_before)
         return list(connection.execute(query.order_by(snapshots.c.position.desc())).scalars())

@@ -43,6 +43,7 @@ streams = Table(
     Column("lease_epoch", BigInteger, nullable=False),  # 0: never leased
     Column("lease_holder", Text),  # the process whose worker is active on the stream
     Column("settled", BigInteger, nullable=False, server_default="0"),  # see store.leases.release
+    Column("forgotten", BigInteger, nullable=False, server_default="0"),  # how many of `objects` were pruned
     UniqueConstraint("name", name="uq_streams_name"),
 )
 
@@ -130,6 +131,7 @@ beginnings = Table(
     Column("chain_hash", LargeBinary, nullable=False),  # of that event
     Column("start_hash", LargeBinary, nullable=False),  # of the state and all carried events
     Column("line", LargeBinary, nullable=False),  # the state, see store.beginnings
+    Column("carried", LargeBinary),  # of a pruned stream, see store.beginnings.read_checksums
 )
 
 origins = Table(

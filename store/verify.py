@@ -1,8 +1,7 @@
 """Checks a whole log: the hash chain, the columns beside the lines, the head, the indexes."""
 
 from array import array
-from collections.abc import Callable, Sequence
-from itertools import islice
+from collections.abc import Callable
 from typing import Final
 
 import numpy as np
@@ -10,7 +9,8 @@ from sqlalchemy import func, select
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import Envelope, decode_line
-from ganger.store.beginnings import read_beginning
+from ganger.domain.log.hash_chain import GENESIS, chain
+from ganger.store.beginnings import checksum_of, read_checksums, read_start
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, Head, StoredEvent
 from ganger.store.errors import StoreDamaged
 from ganger.store.fork_origins import read_origin
@@ -34,27 +34,33 @@ def verify(log: EventLog, *, deep: bool = False, progress: Progress | None = Non
     A log that was cut short together with its head still passes. To detect that, compare the head hash with
     one that was noted before.
     """
-    claimed, last = _claimed_and_last(log)
-    start, carried = _check_beginning(log)
-    checker = ChainChecker(start)
-    index = _SubjectIndex(log) if deep else None
-    try:
+    with log.frozen() as now:
+        claimed, last = _claimed_and_last(now)
+        index = _SubjectIndex(now) if deep else None
+        checker = ChainChecker(check_beginning(now, None if index is None else index.add))
+        try:
+            for event in now.read(checker.head.position, claimed.position):
+                envelope = checker.check(event)
+                if index is not None:
+                    index.add(envelope)
+                if progress is not None and event.position % _REPORT_EVERY == 0:
+                    progress(event.position)
+        except StoreDamaged as error:
+            raise _damaged(log, checker.head.position, claimed.position, error) from error
+        _check_head(checker.head, claimed, last)
+        _check_origin(now)
         if index is not None:
-            for envelope in carried:
-                index.add(envelope)
-        for event in log.read(start.position, claimed.position):
-            envelope = checker.check(event)
-            if index is not None:
-                index.add(envelope)
-            if progress is not None and event.position % _REPORT_EVERY == 0:
-                progress(event.position)
-    except StoreDamaged as error:
-        raise _damaged(log, checker.head.position, claimed.position, error) from error
-    _check_head(checker.head, claimed, last)
-    _check_origin(log)
-    if index is not None:
-        index.check(claimed.position)
+            index.check(claimed.position)
     return claimed
+
+
+def verify_up_to(log: EventLog, position: int) -> Head:
+    """Check where the log begins and the events up to `position`; return the last. Raises CorruptLog."""
+    with log.frozen() as now:
+        checker = ChainChecker(check_beginning(now))
+        for event in now.read(checker.head.position, position):
+            checker.check(event)
+    return checker.head
 
 
 def _claimed_and_last(log: EventLog) -> tuple[Head, int]:
@@ -77,9 +83,11 @@ def _check_origin(log: EventLog) -> None:
     if origin is None or origin.position == 0:
         return
     for stream in (log, EventLog(log.store, origin.parent)):
-        beginning = stream.beginning()
-        if beginning is not None and beginning.head.position == origin.position:
-            found = beginning.head.hash
+        base = stream.before_first()
+        if base.position > origin.position:
+            continue  # the event was pruned
+        if base.position == origin.position:
+            found = base.hash
         else:
             event = stream.get(origin.position)
             found = b"" if event is None else event.hash
@@ -91,37 +99,43 @@ def _check_origin(log: EventLog) -> None:
             )
 
 
-def _check_beginning(log: EventLog) -> tuple[Head, Sequence[Envelope]]:
-    """The event before the first, and the envelopes of the carried events. Raises CorruptLog."""
+def check_beginning(log: EventLog, take: Callable[[Envelope], None] | None = None) -> Head:
+    """The event before the first of a frozen log. `take` gets the carried events. Raises CorruptLog."""
     with log.store.reading() as connection:
-        found = read_beginning(connection, log.stream)
+        found, checksums = read_start(connection, log.stream), read_checksums(connection, log.stream)
     if found is None:
-        return EMPTY_HEAD, ()
-    beginning, start_hash, carried = found
-    head, state = beginning.head, beginning.state
+        return EMPTY_HEAD
+    start, start_hash = found
+    head, state = start.head, start.state
     if (state.position, state.at) != (head.position, head.at):
         raise CorruptLog(
             f"the log begins at a state with position {state.position} and time {state.at}, the row has"
             f" position {head.position} and time {head.at}",
             position=head.position,
         )
-    envelopes = [
-        _check_carried(*each) for each in zip(carried, islice(beginning.chained(), 1, None), strict=True)
-    ]
-    if beginning.start_hash != start_hash:
-        raise CorruptLog("the state at which the log begins does not match its hash", position=head.position)
-    return head, envelopes
-
-
-def _check_carried(event: StoredEvent, chained: tuple[bytes, bytes]) -> Envelope:
-    """The envelope of a carried event, which must agree with its row. Raises CorruptLog."""
-    line, digest = chained
-    if digest != event.hash:
-        raise CorruptLog(
-            "the hash does not match the line and the hash before it",
-            position=event.position,
+    digest = chain(GENESIS, start.line)
+    for event in log.carried():
+        digest = chain(digest, event.line)
+        intact = (
+            digest == event.hash if checksums is None else checksums.pop(event.position) == checksum_of(event)
         )
-    envelope = decode_line(line)
+        if not intact:
+            raise CorruptLog(
+                "the hash does not match the line and the hash before it", position=event.position
+            )
+        envelope = _envelope_of(event)
+        if take is not None:
+            take(envelope)
+    if checksums:
+        raise CorruptLog("the event is missing", position=min(checksums))
+    if digest != start_hash:
+        raise CorruptLog("the state at which the log begins does not match its hash", position=head.position)
+    return head
+
+
+def _envelope_of(event: StoredEvent) -> Envelope:
+    """The envelope of a carried event, which must agree with its row. Raises CorruptLog."""
+    envelope = decode_line(event.line)
     if (envelope.position, envelope.kind, envelope.at) != (event.position, event.type, event.at):
         raise CorruptLog("the row differs from the line", position=event.position)
     return envelope
@@ -180,9 +194,10 @@ class _SubjectIndex:
 
     def check(self, until: int) -> None:
         """Compare up to position `until`. Raises CorruptLog at the first difference."""
-        named = self._count_named()
-        if named != (newest := max(self._ids.values(), default=0)):
-            raise CorruptLog(f"the stream has {named} objects, the index has {newest}", position=until)
+        named, forgotten = self._count_named()
+        indexed = max(len(self._ids) + forgotten if forgotten else 0, max(self._ids.values(), default=0))
+        if named != indexed:
+            raise CorruptLog(f"the stream has {named} objects, the index has {indexed}", position=until)
         wanted = _sorted_pairs(self._positions, self._objects)
         found = _sorted_pairs(*self._read_entries(until))
         shorter = min(len(wanted), len(found))
@@ -196,10 +211,11 @@ class _SubjectIndex:
             return
         raise CorruptLog("the index by subject differs from the subjects of the line", position=position)
 
-    def _count_named(self) -> int:
-        query = select(streams.c.objects).where(streams.c.name == self._log.stream)
+    def _count_named(self) -> tuple[int, int]:
+        query = select(streams.c.objects, streams.c.forgotten).where(streams.c.name == self._log.stream)
         with self._log.store.reading() as connection:
-            return connection.execute(query).scalar() or 0
+            named, forgotten = connection.execute(query).one_or_none() or (0, 0)
+        return named, forgotten
 
     def _read_ids(self) -> dict[str, int]:
         query = (
@@ -217,10 +233,13 @@ class _SubjectIndex:
             .where(streams.c.name == self._log.stream, subjects.c.position <= until)
         )
         positions, object_ids = array("q"), array("q")
+        begins = self._log.begins_after()
         with self._log.store.reading() as connection:
-            for position, object_id in connection.execution_options(yield_per=10_000).execute(query):
-                positions.append(position)
-                object_ids.append(object_id)
+            carried = read_checksums(connection, self._log.stream)
+            for position, object_id in connection.execute(query.execution_options(yield_per=10_000)):
+                if position > begins or carried is None or position in carried:
+                    positions.append(position)
+                    object_ids.append(object_id)
         return positions, object_ids
 
 

@@ -16,6 +16,7 @@ class StreamRow(msgspec.Struct, frozen=True):
     """The head of a stream as an append needs it: one row, read under its lock.
 
     `objects` counts the objects that events of the stream have been about. Their ids run from 1 to it.
+    `forgotten` of them were pruned: such an object gets a new id if an event names it again.
     """
 
     id: int
@@ -24,6 +25,7 @@ class StreamRow(msgspec.Struct, frozen=True):
     at_us: int = 0
     objects: int = 0
     lease_epoch: int = 0
+    forgotten: int = 0
 
     def moved(self, *, position: int, chain_hash: bytes, at_us: int, objects: int) -> "StreamRow":
         """The row after events up to `position`."""

@@ -74,7 +74,7 @@ _ERRORS: dict[str, tuple[type[errors.StoreError], str]] = {
 
 _MOVE_HEAD = """
 UPDATE streams SET position = %b, hash = %b, at_us = %b, objects = %b
-WHERE id = %b AND position = %b AND hash = %b AND objects = %b AND lease_epoch = %b
+WHERE id = %b AND position = %b AND hash = %b AND objects = %b AND lease_epoch = %b AND forgotten = %b
 RETURNING id
 """
 
@@ -222,7 +222,8 @@ def _check_alive(connection: psycopg.Connection, _record: object, _proxy: object
 
 def _locked_row(connection: Connection, name: str) -> StreamRow | None:
     row = connection.exec_driver_sql(
-        "SELECT id, position, hash, at_us, objects, lease_epoch FROM streams WHERE name = %s FOR UPDATE",
+        "SELECT id, position, hash, at_us, objects, lease_epoch, forgotten"
+        " FROM streams WHERE name = %s FOR UPDATE",
         (name,),
     ).one_or_none()
     return None if row is None else StreamRow(*row)
@@ -247,7 +248,7 @@ def _move_parameters(rows: Rows) -> tuple[Any, ...]:
     before, after = rows.before, rows.after
     return (
         *(after.position, after.hash, after.at_us, after.objects),
-        *(before.id, before.position, before.hash, before.objects, before.lease_epoch),
+        *(before.id, before.position, before.hash, before.objects, before.lease_epoch, before.forgotten),
     )
 
 

@@ -15,6 +15,9 @@ from ganger.store.databases.poll import FilePoll
 PAGE_SIZE = 8192
 """Bytes. With 4096, lines of more than a kilobyte cost twice the writes; larger gains nothing."""
 
+WAL_LIMIT = 64 << 20
+"""Bytes to which the write-ahead log shrinks again. It grows during a long read, such as a backup."""
+
 BUSY_TIMEOUT_S = 5.0
 """How long to wait for another writer; a URL's `?timeout=` overrides it."""
 
@@ -74,6 +77,7 @@ class SQLite:
         def _connected(connection: sqlite3.Connection, _record: object) -> None:
             connection.execute(f"PRAGMA synchronous = {synchronous}")
             connection.execute("PRAGMA foreign_keys = ON")
+            connection.execute(f"PRAGMA journal_size_limit = {WAL_LIMIT}")
 
         event.listen(self.engine, "begin", _begin)
 
@@ -164,6 +168,7 @@ def _timeout(url: URL) -> dict[str, Any]:
 
 def _stream_row(connection: Connection, name: str) -> StreamRow | None:
     row = connection.exec_driver_sql(
-        "SELECT id, position, hash, at_us, objects, lease_epoch FROM streams WHERE name = ?", (name,)
+        "SELECT id, position, hash, at_us, objects, lease_epoch, forgotten FROM streams WHERE name = ?",
+        (name,),
     ).one_or_none()
     return None if row is None else StreamRow(*row)

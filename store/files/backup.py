@@ -4,9 +4,8 @@ A backup is JSON lines, compressed with zstd: a header; for each cluster a line 
 `ganger-log` file, and its idempotency keys; at the end the hash of everything before. `docs/backups.md`
 describes it.
 
-Other processes may write during a backup. Events below the head of a stream never change. So the heads are
-read in one transaction, and the events below them page by page: this gives the store as it was at one moment,
-without a long transaction. Snapshots are left out, since they can be computed from the log.
+Other processes may write and prune during a backup. It reads in one transaction, which gives the store as it
+was at one moment. Snapshots are left out, since they can be computed from the log.
 """
 
 import hashlib
@@ -30,6 +29,7 @@ from ganger.store.files.importing import CHUNK, write_archive
 from ganger.store.fork_origins import Origin, read_origin
 from ganger.store.log import EventLog, stream_names
 from ganger.store.tables import idempotency, streams
+from ganger.store.verify import check_beginning
 
 FORMAT: Final = "ganger-backup"
 VERSION: Final = 1
@@ -109,6 +109,11 @@ class _Stream(NamedTuple):
 
 def write_backup(store: Store, out: BinaryIO, *, progress: Progress | None = None) -> list[Saved]:
     """Write all clusters of `store` to `out` as they are now. Raises CorruptLog if a log is damaged."""
+    with store.frozen() as now:
+        return _write_clusters(now, out, progress)
+
+
+def _write_clusters(store: Store, out: BinaryIO, progress: Progress | None) -> list[Saved]:
     with store.reading() as connection:
         found = [(stream, _cluster(connection, stream)) for stream in _streams(connection)]
     total = sum(stream.position for stream, _ in found)
@@ -224,6 +229,7 @@ def _cluster(connection: Connection, stream: _Stream) -> _Cluster:
 def _write_log(store: Store, out: _Hashed, stream: _Stream, progress: Callable[[int], None] | None) -> Head:
     log = EventLog(store, stream.name)
     try:
+        check_beginning(log)
         head = export_log(log, cast(BinaryIO, out), until=stream.position, progress=progress)
         if head.hash != stream.hash:
             raise CorruptLog(

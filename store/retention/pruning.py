@@ -1,0 +1,177 @@
+"""Removes the oldest events of a stream while other processes read and append.
+
+There are two steps. `cut` replaces the stream's beginning, which is one row: from then on the log begins
+later. `sweep` deletes what is before the beginning and is not carried, in short transactions. The log is
+valid after each of them, so a sweep that was killed only leaves rows for the next one.
+"""
+
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import Final, TypeVar
+
+from sqlalchemy import Column, Connection, bindparam, delete, exists, func, select, update
+
+from ganger.domain.errors import CorruptLog
+from ganger.domain.log.envelope import decode_line
+from ganger.domain.log.hash_chain import GENESIS, chain
+from ganger.store.beginnings import Start, checksum_of, read_checksums, write_start
+from ganger.store.errors import StoreLocked
+from ganger.store.log import PAGE, EventLog
+from ganger.store.tables import (
+    beginnings,
+    events,
+    idempotency,
+    objects,
+    samples,
+    snapshots,
+    streams,
+    subjects,
+)
+from ganger.store.verify import Progress
+
+Key = TypeVar("Key", int, str)
+
+RECENT: Final = 100_000
+"""Snapshots within so many events of the head all stay."""
+
+OLD_SPACING: Final = 20_000
+"""Of older snapshots, one stays for so many events. Folding them takes less than a second."""
+
+
+def cut(log: EventLog, start: Start, carried: Sequence[int], *, expected: int) -> None:
+    """Let `log` begin at `start`, with the older events at the sorted positions `carried`.
+
+    Raises StoreLocked, and changes nothing, if it no longer begins after position `expected`.
+    """
+    start_hash, checksums = chain(GENESIS, start.line), {}
+    for first in range(0, len(carried), PAGE):
+        for event in log.read_positions(carried[first : first + PAGE]):
+            start_hash = chain(start_hash, event.line)
+            checksums[event.position] = checksum_of(event)
+    with log.store.writing() as connection:
+        stream_id = log.store.backend.lock_stream(connection, log.stream).id
+        own = beginnings.c.stream_id == stream_id
+        if (connection.scalar(select(beginnings.c.position).where(own)) or 0) != expected:
+            raise StoreLocked(f"another process has just pruned cluster {log.stream!r}: try again")
+        if len(checksums) < len(carried):
+            raise CorruptLog("the event is missing", position=min(set(carried) - set(checksums)))
+        connection.execute(delete(beginnings).where(own))
+        write_start(connection, stream_id, start, start_hash, checksums)
+
+
+def sweep(log: EventLog, progress: Progress | None = None) -> None:
+    """Delete the rows that `log` does not need since it was cut, and most of its old snapshots."""
+    with log.frozen() as now, now.store.reading() as connection:
+        stream_id = connection.scalar(select(streams.c.id).where(streams.c.name == log.stream)) or 0
+        begins, carried = now.begins_after(), read_checksums(connection, log.stream)
+    rows = _OldRows(log, stream_id, begins)
+    if carried is not None:
+        rows.delete_all(idempotency.c.key, position=idempotency.c.last)
+        rows.delete_all(samples.c.position, position=samples.c.position)
+        for page in rows.event_positions():
+            rows.delete_events([position for position in page if position not in carried])
+            if progress is not None:
+                progress(page[-1])
+    rows.thin_snapshots()
+
+
+def events_up_to(log: EventLog, position: int) -> int:
+    """How many events up to `position` are stored."""
+    query = (
+        select(func.count())
+        .join_from(streams, events, events.c.stream_id == streams.c.id)
+        .where(streams.c.name == log.stream, events.c.position <= position)
+    )
+    with log.store.reading() as connection:
+        return connection.execute(query).scalar_one()
+
+
+class _OldRows:
+    """The rows of a stream up to position `begins`. They are looked up without a lock, and deleted by key."""
+
+    def __init__(self, log: EventLog, stream_id: int, begins: int) -> None:
+        self._log = log
+        self._id = stream_id
+        self._begins = begins
+
+    def event_positions(self) -> Iterator[Sequence[int]]:
+        """The positions of the stored events, page by page."""
+        return self._pages(events.c.position, events.c.position)
+
+    def delete_all(self, key: Column[Key], *, position: Column[int]) -> None:
+        """Delete the old rows of the table that has these two columns."""
+        for page in self._pages(key, position):
+            with self._locked() as connection:
+                self._delete(connection, key, page)
+
+    def delete_events(self, positions: Sequence[int]) -> None:
+        """Delete events, their entries in the index by subject, and the objects that no other event names."""
+        if not positions:
+            return
+        entries = [
+            (subject, event.position)
+            for event in self._log.read_positions(positions)
+            for subject in decode_line(event.line).subjects
+        ]
+        named = sorted({subject for subject, _ in entries})
+        entry = delete(subjects).where(*(column == bindparam(column.name) for column in subjects.c))
+        with self._locked() as connection:
+            self._delete(connection, events.c.position, positions)
+            ids = self._log.store.backend.object_ids(connection, self._id, named)
+            keys = [
+                {"stream_id": self._id, "object_id": ids[subject], "position": position}
+                for subject, position in entries
+                if subject in ids  # else another sweep was faster
+            ]
+            if keys:
+                connection.execute(entry, keys)
+            for first in range(0, len(named), PAGE):
+                self._forget(connection, named[first : first + PAGE])
+
+    def thin_snapshots(self) -> None:
+        """Delete the snapshots up to the beginning, and the old ones that are close to each other."""
+        old = max(self._begins, self._log.head().position - RECENT)
+        query = select(snapshots.c.position).where(
+            snapshots.c.stream_id == self._id, snapshots.c.position <= old
+        )
+        with self._log.store.reading() as connection:
+            positions = sorted(connection.scalars(query), reverse=True)
+        first_of_span = {each // OLD_SPACING: each for each in positions if each > self._begins}
+        for position in set(positions) - set(first_of_span.values()):
+            with self._locked() as connection:  # one at a time, since they are large
+                self._delete(connection, snapshots.c.position, [position])
+
+    def _forget(self, connection: Connection, named: Sequence[str]) -> None:
+        """Delete those of the objects that have no event. Writers see the count, and drop the ids that they
+        have in memory."""
+        used = exists().where(subjects.c.stream_id == self._id, subjects.c.object_id == objects.c.id)
+        unused = delete(objects).where(objects.c.stream_id == self._id, objects.c.subject.in_(named), ~used)
+        count = connection.execute(unused).rowcount
+        connection.execute(
+            update(streams).where(streams.c.id == self._id).values(forgotten=streams.c.forgotten + count)
+        )
+
+    def _pages(self, key: Column[Key], position: Column[int]) -> Iterator[Sequence[Key]]:
+        own = key.table.c.stream_id == self._id
+        rest = first = select(key).where(own, position <= self._begins).order_by(key).limit(PAGE)
+        while True:
+            with self._log.store.reading() as connection:
+                page = connection.scalars(rest).all()
+            if not page:
+                return
+            yield page
+            rest = first.where(key > page[-1])
+
+    def _delete(self, connection: Connection, key: Column[Key], values: Sequence[Key]) -> None:
+        connection.execute(delete(key.table).where(key.table.c.stream_id == self._id, key.in_(values)))
+
+    @contextmanager
+    def _locked(self) -> Iterator[Connection]:
+        """A transaction with the stream locked, then a pause as long: SQLite has no queue for its writers."""
+        store = self._log.store
+        with store.writing() as connection:
+            store.backend.lock_stream(connection, self._log.stream)
+            since = time.monotonic()
+            yield connection
+        time.sleep(time.monotonic() - since)

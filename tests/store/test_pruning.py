@@ -1,0 +1,203 @@
+"""A pruned log is valid at every step, and writers and readers go on."""
+
+import io
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from sqlalchemy import Table, delete, event, func, select, update
+
+from drafts import SUBJECTS, any_draft, draft, drafts
+from ganger.domain.errors import CorruptLog, Expired
+from ganger.domain.log.envelope import decode_line
+from ganger.store import tables
+from ganger.store.beginnings import Start, StateLine
+from ganger.store.chain import StoredEvent
+from ganger.store.engine import Store, open_store
+from ganger.store.errors import CommitConflict, StoreLocked
+from ganger.store.files.backup import restore_backup, write_backup
+from ganger.store.log import PAGE, EventLog
+from ganger.store.retention import pruning
+from ganger.store.retention.pruning import cut, sweep
+from ganger.store.samples import Sample, Samples
+from ganger.store.snapshots import Snapshots
+from ganger.store.verify import verify, verify_up_to
+from migrating import down_and_up
+
+NewLog = Callable[[], EventLog]
+
+
+def start_at(log: EventLog, position: int) -> Start:
+    head = verify_up_to(log, position)
+    return Start(head, StateLine(at=head.at, format=1, position=position, state=b"state").line)
+
+
+def prune(log: EventLog, position: int, carried: Sequence[int] = (), *, swept: bool = True) -> None:
+    """Prune as another process does: `log` is not told."""
+    other = EventLog(log.store, log.stream)
+    cut(other, start_at(other, position), carried, expected=other.begins_after())
+    if swept:
+        sweep(other)
+
+
+def rows_in(log: EventLog, table: Table) -> int:
+    own = select(tables.streams.c.id).where(tables.streams.c.name == log.stream).scalar_subquery()
+    with log.store.reading() as connection:
+        return connection.execute(select(func.count()).where(table.c.stream_id == own)).scalar_one()
+
+
+@given(st.data())
+def test_appends_and_prunes_in_any_order_leave_what_is_needed(new_log: NewLog, data: st.DataObject) -> None:
+    log = new_log()
+    kept: list[StoredEvent] = []
+    for at in range(data.draw(st.integers(1, 3))):
+        kept += log.read(
+            log.append(data.draw(st.lists(any_draft(), min_size=1, max_size=4)), at=at).first - 1
+        )
+        head = log.head()
+        position = data.draw(st.integers(log.begins_after() + 1, head.position))
+        kept = [each for each in kept if each.position > position or data.draw(st.booleans())]
+        carried = [each.position for each in kept if each.position <= position]
+        prune(log, position, carried, swept=data.draw(st.booleans()))
+        assert verify(log, deep=True) == head
+        assert [*log.carried(), *log.read()] == kept
+    sweep(log)
+    about = {one: [each for each in kept if one in decode_line(each.line).subjects] for one in SUBJECTS}
+    assert {one: list(log.history(one)) for one in SUBJECTS} == about
+    assert rows_in(log, tables.events) == len(kept)
+    assert rows_in(log, tables.subjects) == sum(map(len, about.values()))
+    assert rows_in(log, tables.objects) == sum(map(bool, about.values()))
+
+
+def test_a_writer_names_a_pruned_object_again(log: EventLog) -> None:
+    log.append([draft("a"), draft("b")], at=1)
+    prune(log, 1)
+    log.append([draft("a")], at=2)
+    assert [each.position for each in log.history("Pod/default/a")] == [3]
+
+
+def test_a_prune_that_dies_before_any_commit_is_finished_by_the_next(store: Store) -> None:
+    def commit(_connection: object) -> None:
+        nonlocal left
+        left -= 1
+        if left == -1:
+            raise InterruptedError
+
+    left = -1
+    event.listen(store.backend.writer, "commit", commit)
+    for commits in range(100):
+        log = EventLog(store, f"dies-{commits}")
+        log.append(drafts(3), at=1, idempotency_key="key")
+        head = log.append(drafts(2), at=2).head_hash
+        start, left = start_at(log, 3), commits
+        try:
+            cut(log, start, [2], expected=0)
+            sweep(log)
+        except InterruptedError:
+            store.backend.close()
+            assert verify(log, deep=True).hash == head
+            sweep(log)
+            assert (log.begins_after(), rows_in(log, tables.events)) in [(0, 5), (3, 3)]
+        else:
+            break
+    assert 3 <= commits < 99
+
+
+def test_no_table_grows_and_neither_does_the_file(sqlite_store: Store) -> None:
+    log = EventLog(sqlite_store, "default")
+    rows, pages = [], []
+    for day in range(10, 22):
+        first, last, head_hash, _ = log.append(drafts(500, f"{day}-"), at=day, idempotency_key=str(day))
+        Snapshots(sqlite_store, log.stream, format=1).save(last, head_hash, b"state")
+        Samples(sqlite_store, log.stream, format=1).save([Sample(last, day, day + 1, b"totals")])
+        prune(log, first)
+        rows.append([rows_in(log, each) for each in tables.metadata.sorted_tables if "stream_id" in each.c])
+        with sqlite_store.reading() as connection:
+            pages.append(connection.exec_driver_sql("PRAGMA page_count").scalar_one())
+    assert rows[-1] == rows[1]
+    assert pages[-1] <= pages[3] + 2
+
+
+def test_old_snapshots_are_thinned_out(log: EventLog, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pruning, "RECENT", 3)
+    monkeypatch.setattr(pruning, "OLD_SPACING", 5)
+    log.append(drafts(16), at=1)
+    saved = Snapshots(log.store, log.stream, format=1, spacing=1)
+    for each in log.read():
+        saved.save(each.position, each.hash, b"state")
+    prune(log, 2, [1], swept=False)
+    assert saved.load(2).snapshot is None
+    sweep(log)
+    assert saved.positions() == [16, 15, 14, 10, 5, 3]
+
+
+def test_a_reader_that_is_overtaken_learns_where_the_log_begins(log: EventLog) -> None:
+    log.append(drafts(PAGE + 3), at=1)
+    reader = log.read()
+    next(reader)
+    prune(log, PAGE + 2)
+    with pytest.raises(Expired, match=f"begins after position {PAGE + 2}"):
+        list(reader)
+
+
+def test_a_decision_is_not_checked_against_a_part_of_the_events(log: EventLog) -> None:
+    log.append(drafts(3), at=1)
+    prune(log, 2)
+    with pytest.raises(CommitConflict):
+        log.append([draft()], at=2, guard=lambda _tail: True, snapshot_position=1)
+
+
+def test_of_two_prunes_at_once_the_slower_changes_nothing(log: EventLog) -> None:
+    log.append(drafts(4), at=1)
+    slower = start_at(log, 3)
+    prune(log, 2, swept=False)
+    with pytest.raises(StoreLocked, match="has just pruned"):
+        cut(log, slower, [1], expected=0)
+    assert log.begins_after() == 2
+
+
+@pytest.mark.parametrize("change", [{"line": b"{}"}, {"hash": bytes(32)}, {"at_us": 7}, None])
+def test_a_damaged_carried_event_is_found_and_not_backed_up(
+    store: Store, change: dict[str, object] | None
+) -> None:
+    log = EventLog(store, "default")
+    log.append(drafts(6), at=1)
+    prune(log, 5, [1, 2, 4])
+    damage = delete(tables.events) if change is None else update(tables.events).values(change)
+    with store.writing() as connection:
+        connection.execute(damage.where(tables.events.c.position == 2))
+    with pytest.raises(CorruptLog) as found:
+        verify(log)
+    assert found.value.position == 2
+    with pytest.raises(CorruptLog):
+        write_backup(store, io.BytesIO())
+
+
+def test_a_prune_takes_nothing_from_a_backup_that_has_begun(store: Store, tmp_path: Path) -> None:
+    log = EventLog(store, "default")
+    log.append(drafts(5), at=1, idempotency_key="key")
+    prune(log, 2, [1])
+    head = log.head()
+
+    class Overtaken(io.BytesIO):
+        def write(self, content: bytes) -> int:  # type: ignore[override]
+            prune(log, log.append([draft()], at=2).first - 1)
+            return super().write(content)
+
+    write_backup(store, file := Overtaken())
+    with closing(open_store(str(tmp_path / "new.db"), create=True)) as new:
+        restore_backup(new, io.BytesIO(file.getvalue()))
+        assert verify(EventLog(new, "default"), deep=True) == head
+
+
+@pytest.mark.parametrize("swept", [True, False])
+def test_a_pruned_log_survives_a_downgrade(store: Store, swept: bool) -> None:
+    log = EventLog(store, "default")
+    log.append([*drafts(4), *drafts(1)], at=1)
+    prune(log, 4, [1, 3], swept=swept)
+    before = log.beginning(), log.head()
+    down_and_up(store, "0007")
+    assert (log.beginning(), verify(log, deep=True)) == before
