@@ -9,10 +9,11 @@ from typing import Final
 from starlette.concurrency import run_in_threadpool
 
 from ganger.api.replies import item
+from ganger.domain.errors import Expired
 from ganger.store.chain import StoredEvent
 from ganger.store.engine import Store
 from ganger.store.errors import StoreLocked, StoreUnavailable
-from ganger.store.log import EventLog
+from ganger.store.log import EventLog, before_beginning
 
 MEDIA_TYPE: Final = "text/event-stream"
 
@@ -112,6 +113,8 @@ async def follow(
         except PASSING:
             await asyncio.sleep(RETRY_S)
             continue
+        except Expired:  # the client connects again, and gets 410
+            return
         if page or time.monotonic() >= heartbeat_at:
             yield b"".join(map(_frame, page)) or _HEARTBEAT
             heartbeat_at = time.monotonic() + HEARTBEAT_S
@@ -133,12 +136,20 @@ def some_of(events: EventLog, after: int, count: int, subjects: Sequence[str] = 
 
     With `subjects`, only the events about one of them.
     """
-    first = after or events.begins_after()
+    first = first_kept(events, after)
     if not subjects:
         return list(events.read(first, first + count))
     head = events.head().position  # one end for all, or a commit between two queries would leave a gap
     about = {each for one in subjects for each in events.history(one, after=first, until=head, limit=count)}
     return sorted(about)[:count]
+
+
+def first_kept(events: EventLog, after: int) -> int:
+    """`after`, or the position before the first event for 0. Raises Expired if the log begins later."""
+    begins = events.begins_after()
+    if 0 < after < begins:
+        raise before_beginning(after, begins)
+    return after or begins
 
 
 def _frame(event: StoredEvent) -> bytes:

@@ -77,9 +77,9 @@ def _utc(at: int) -> datetime:
 
 def begins_at(log: EventLog) -> int | None:
     """When `log` begins, in microseconds; None if it is empty."""
-    beginning = log.beginning()
-    if beginning is not None:
-        return beginning.head.at
+    base = log.before_first()
+    if base.position:
+        return base.at
     first = log.get(1)
     return None if first is None else first.at
 
@@ -104,7 +104,7 @@ def _time_at(cluster: Cluster, position: int) -> int:
     if position > head.position:
         raise Expired(f"position {position} is in the future: the log ends at {head.position}")
     stored = cluster.log.get(position) if position else None
-    return 0 if stored is None else stored.at
+    return cluster.log.before_first().at if stored is None else stored.at
 
 
 def _time_named(cluster: Cluster, text: str) -> int:

@@ -31,7 +31,12 @@ class _Statement(NamedTuple):
 
     @property
     def is_vague(self) -> bool:
-        return not self.words.message or is_vague(self.words.message)
+        return names_no_cause(self.words)
+
+
+def names_no_cause(words: VerdictObserved) -> bool:
+    """Whether a verdict leaves open why something does not start."""
+    return not words.message or is_vague(words.message)
 
 
 def refusal_of(cluster: Cluster, state: State, record: Pod | Group) -> Refusal | None:

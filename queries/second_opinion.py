@@ -98,14 +98,14 @@ class SecondOpinion:
     def refused(self, state: State, refusal: Refusal) -> bool | None:
         """Whether ganger refuses it, or part of it, on what there was at the `refusal` of a scheduler.
 
-        `state` is the present one. None if it was not there.
+        `state` is the present one. None if it was not there, or if that moment was pruned.
         """
         answers = []
         for then in self._seen(state, refusal):
             answers.append(self._refuses(then))
             if answers[-1]:
                 return True
-        return answers[0]
+        return next(iter(answers), None)
 
     def _refuses(self, state: State) -> bool | None:
         opinion = self.on(state)
@@ -125,13 +125,21 @@ class SecondOpinion:
             return
         entity, cluster, log = self._entity(state), self.cluster, self.cluster.log
         changed = entity is None or state.queue.awake(entity)
-        yield cluster.state_at(refusal.position) if changed else state
+        begins = log.begins_after()
+        if not changed:
+            yield state
+        elif refusal.position >= begins:
+            yield cluster.state_at(refusal.position)
+        if refusal.position <= begins:
+            return
         second = cluster.event(refusal.position).at // SECOND * SECOND
-        yield cluster.state_at(max(log.position_at(second - 1), log.begins_after()))
+        yield cluster.state_at(max(log.position_at(second - 1), begins))
         yield cluster.state_at(min(log.position_at(second + SECOND - 1), state.position))
         group = self._group(state)
         subject = self.subject if group is None else group.subject
-        for stored in log.history(subject, until=refusal.position, limit=_RECENT, newest_first=True):
+        for stored in log.history(
+            subject, after=begins, until=refusal.position, limit=_RECENT, newest_first=True
+        ):
             if stored.at >= second and stored.type == PodAdded.__name__:
                 yield cluster.state_at(stored.position - 1)
 

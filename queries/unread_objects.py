@@ -49,8 +49,9 @@ def lacks_other_namespaces(state: State) -> bool:
 
 def was_read(cluster: Cluster, state: State, subject: str) -> bool:
     """Whether the log has ever had the Node or group `subject`, such as `Node/n1`, and not only its Pods."""
-    added = f"{subject.partition('/')[0]}Added"
-    return any(event.type == added for event in cluster.log.history(subject, until=state.position))
+    kind = subject.partition("/")[0]
+    own = f"{kind}Added", f"{kind}Deleted"  # the first may be pruned
+    return any(event.type in own for event in cluster.log.history(subject, until=state.position))
 
 
 def is_list(state: State) -> bool:

@@ -101,11 +101,13 @@ class Cluster:
         self.clock = clock
         self.lock = FairLock()
         self.notes: list[str] = []
+        self.jumps = 0
+        """How often the State went past events that are not in the log. Listeners did not get those."""
         self.past_totals = PastTotals(samples)
         self._snapshots = snapshots
         self._new_uid = new_uid
         self._listeners: list[Callable[[State, Sequence[Event]], None]] = []
-        self._state: State | None = self._state_as_of(log.head().position)
+        self._state: State | None = self._state_from(log.head().position)
         self.clock.advance_to(self._state.at)
         self._founded = 0
         """The position of the State that was dropped, while there is none."""
@@ -150,7 +152,7 @@ class Cluster:
         if self._state is None:
             with self.lock:
                 if self._state is None:
-                    self._state = self._state_as_of(self._founded)
+                    self._state = self._state_from(self._founded)
         return self._state
 
     @property
@@ -174,9 +176,11 @@ class Cluster:
     def refresh(self) -> list[Event]:
         """Fold new events of the log, and return them."""
         with self.lock:
-            if self.state.position == 0 and self.log.begins_after():
-                self._state = first_state(self.log)  # a fork or a window was written into the empty stream
-            events = list(self._read(self.state.position))
+            try:
+                events = list(self._read(self.state.position))
+            except Expired:  # the log was pruned, or a window was written into the empty stream
+                self._drop_state(self.position)
+                return self.refresh()
             self._move_on(events)
             return events
 
@@ -207,11 +211,15 @@ class Cluster:
         return manifest_in(self.event(position))
 
     def manifests_at(self, positions: Collection[int]) -> dict[int, dict[str, Any]]:
-        """The manifests in the events at `positions`. Raises CorruptLog if one has none."""
-        return {
+        """The manifests at `positions`. Raises CorruptLog if an event has none, Expired if it is gone."""
+        found = {
             each.position: manifest_in(CURRENT.event(each.type, each.line))
             for each in self.log.read_positions(list(positions))
         }
+        missing = set(positions).difference(found)
+        if missing:
+            raise Expired(f"there is no event at position {min(missing)}")
+        return found
 
     def shown(
         self, kind: Kind, key: str, state: State | None = None, now: int | None = None
@@ -553,6 +561,8 @@ class Cluster:
     # Folding
 
     def _read(self, after: int, until: int | None = None) -> Iterator[Event]:
+        if after == 0 and (begins := self.log.begins_after()):
+            raise before_beginning(0, begins)
         return (CURRENT.event(stored.type, stored.line) for stored in self.log.read(after, until))
 
     def _fold_own(self, payloads: Sequence[Payload], first: int, at: int) -> list[Event]:
@@ -601,8 +611,19 @@ class Cluster:
         except StoreError as error:
             self.notes.append(f"no snapshot was saved at position {state.position}: {error}")
 
+    def _state_from(self, position: int) -> State:
+        """The State at `position`, or at the beginning of the log if that is later."""
+        while True:
+            try:
+                return self._state_as_of(position)
+            except Expired:
+                position = max(position, self.log.begins_after())
+                self.jumps += 1
+
     def _state_as_of(self, position: int) -> State:
         state = self._snapshot_at(position)
+        if state.position > position:
+            raise before_beginning(position, state.position)
         waypoint = position - position % WAYPOINT_EVERY
         if waypoint - state.position >= WAYPOINT_EVERY:
             counted: list[TotalsBetween] = []
@@ -647,8 +668,8 @@ def first_state(log: EventLog) -> State:
 
     Raises CorruptLog if it has a format that this program does not know.
     """
-    beginning = log.beginning()
-    return State() if beginning is None else decode_state(beginning.state.state)
+    start = log.start()
+    return State() if start is None else decode_state(start.state.state)
 
 
 def _snapshot_every(state: State) -> int:

@@ -68,6 +68,7 @@ class Worker:
         self._timed = timed
         self._one_by_one = 0
         self._kubelet = kubelet.Kubelet(cluster.state)
+        self._jumps = cluster.jumps
         self._pod_gc = podgc.PodGC(cluster.log) if pod_gc else None
         cluster.listen(self._observe)
 
@@ -78,7 +79,7 @@ class Worker:
     def step(self) -> bool:
         """Do the next step that is due; False if there was none."""
         with self.cluster.lock:
-            self.cluster.refresh()
+            self._refresh()
             if self.cluster.is_observed:  # a recorder can begin an empty log at any time
                 return False
             return self._let_nodes_act() or (self.limits.decisions > 0 and self._decide())
@@ -86,7 +87,7 @@ class Worker:
     def let_nodes_act(self) -> None:
         """Let nodes do all that is due by now, without scheduling."""
         with self.cluster.lock:
-            self.cluster.refresh()
+            self._refresh()
             while self._let_nodes_act():
                 pass
 
@@ -122,6 +123,11 @@ class Worker:
             if due is None:
                 return
             clock.advance_to(due)
+
+    def _refresh(self) -> None:
+        self.cluster.refresh()
+        if self._jumps != self.cluster.jumps:  # events were pruned before the kubelet saw them
+            self._jumps, self._kubelet = self.cluster.jumps, kubelet.Kubelet(self.cluster.state)
 
     def _observe(self, state: State, events: Sequence[Event]) -> None:
         self._kubelet.observe(state, events)

@@ -9,7 +9,7 @@ from starlette.concurrency import run_in_threadpool
 
 from ganger.api.clusters import Existing
 from ganger.api.kubernetes.reading import position_of
-from ganger.api.log_stream import MEDIA_TYPE, follow, opened, some_of
+from ganger.api.log_stream import MEDIA_TYPE, first_kept, follow, opened, some_of
 from ganger.api.queries import After, Limit, Position, check_reached
 from ganger.api.replies import JSON, bytes_reply, item, items_body, json_reply
 from ganger.api.schemas import Entry, Head, LogPage, answers
@@ -60,6 +60,7 @@ async def log(
         field = "Last-Event-ID" if last_event_id else "after"
         start = position_of(last_event_id, field) if last_event_id else after
         await run_in_threadpool(check_reached, served.cluster, start, field)
+        await run_in_threadpool(first_kept, events, start)
         headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
         frames = opened(follow(events, served.tail, start, subjects))
         return StreamingResponse(frames, media_type=MEDIA_TYPE, headers=headers)
