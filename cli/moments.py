@@ -44,6 +44,14 @@ class MomentText(click.ParamType):
         return meant.astimezone(UTC).isoformat().replace("+00:00", "Z")
 
 
+class AgeOrMoment(MomentText):
+    """A moment, where an age needs no minus: `30d`."""
+
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        """`value` as stores and servers take it."""
+        return super().convert(f"-{value}" if _OF_STORES.fullmatch(f"-{value}") else value, param, ctx)
+
+
 def moment_of(
     cluster: "Cluster", text: str | None, option: str = "--at", *, may_precede: bool = False
 ) -> "Moment | None":

@@ -1,23 +1,33 @@
 """Windows: logs that begin after a position of a longer log.
 
 A window has the State at that position, and the older events that explanations of its objects need: their
-manifests, their bindings, and the attempts that last placed or refused them.
+manifests, their bindings, and the attempts that last placed or refused them. In an observed cluster, these
+are the last verdicts of its scheduler and ganger's last advice.
 """
+
+from collections.abc import Hashable, Iterator, Sequence
+from typing import Final
 
 from ganger.domain.explaining.explain import attempt_at
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.log.envelope import decode_line
+from ganger.domain.log.events import VerdictObserved
+from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.snapshot_codec import FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.queries.history import attempt_of, newest_of
-from ganger.store.beginnings import Beginning, StateLine
+from ganger.queries.scheduler_verdicts import names_no_cause
+from ganger.store.beginnings import Beginning, Start, StateLine
 from ganger.store.chain import Head
-from ganger.store.log import EventLog
+from ganger.store.log import PAGE, EventLog, before_beginning
 from ganger.store.tables import ATTEMPT
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import Record, records_of
+
+_NEWEST_STAYS: Final = {Pod: {"Advised", "PodPlaced", "PodUpdated"}, Group: {"Advised"}}
+"""Types of events in an observed cluster of which an object keeps the newest."""
 
 
 def beginning_at(cluster: Cluster, position: int) -> Beginning | None:
@@ -30,14 +40,21 @@ def beginning_at(cluster: Cluster, position: int) -> Beginning | None:
     if start == 0:
         return None
     state = cluster.state_at(start)
-    own = cluster.log.beginning()
-    if own is not None and own.head.position == start:
-        return own
+    if start == cluster.log.begins_after():
+        return cluster.log.beginning()
     stored = cluster.log.get(start)
-    assert stored is not None, "a State has a last event"
-    begins = StateLine(at=stored.at, format=FORMAT, position=start, state=encode_state(state))
     carried = [event.line for event in cluster.log.read_positions(carried_positions(cluster.log, state))]
-    return Beginning(Head(start, stored.hash, stored.at), begins.line, carried)
+    begins = cluster.log.begins_after()
+    if stored is None or begins > start:  # it was pruned in the meantime
+        raise before_beginning(start, begins)
+    first = start_of(state, stored.hash)
+    return Beginning(first.head, first.line, carried)
+
+
+def start_of(state: State, chain_hash: bytes) -> Start:
+    """The start of a window at `state`, whose last event has `chain_hash`."""
+    line = StateLine(at=state.at, format=FORMAT, position=state.position, state=encode_state(state)).line
+    return Start(Head(state.position, chain_hash, state.at), line)
 
 
 def start_of_batch(log: EventLog, position: int) -> int:
@@ -57,21 +74,47 @@ def end_of_batch(log: EventLog, position: int) -> int:
 def carried_positions(log: EventLog, state: State) -> list[int]:
     """The positions of the older events that explanations of the objects in `state` need."""
     found: set[int] = set()
+    observed = state.observed is not None
+    decided = any(log.of_type(ATTEMPT, until=state.position, limit=1))
+    if observed:
+        found.update(first.position for first in log.read_positions([1]))  # its ClusterObserved
     for kind in KINDS:
         for record in records_of(state, kind.name).values():
             found.add(record.manifest)
             found.add(record.arrival)
-            found |= _decisions_about(log, state, record)
+            if decided:
+                found |= _decisions_about(log, state, record)
+            if observed and isinstance(record, Pod | Group):
+                found |= _observations_about(log, state, record)
     for entity in state.queue.entities.values():
         found |= _attempts_of(entity)
     found.update(since.position for since in state.absent.values())
     found.discard(0)
-    attempts = [event for event in log.read_positions(sorted(found)) if event.type == ATTEMPT]
-    for event in attempts:
-        same_as = attempt_of(event).same_as
-        if same_as is not None:
-            found.add(same_as)
+    if decided:
+        found.update(_repeated_attempts(log, sorted(found)))
     return sorted(found)
+
+
+def _repeated_attempts(log: EventLog, positions: Sequence[int]) -> Iterator[int]:
+    """Where the findings are of those events that repeat an earlier attempt."""
+    for first in range(0, len(positions), PAGE):
+        for event in log.read_positions(positions[first : first + PAGE]):
+            if event.type == ATTEMPT and (same_as := attempt_of(event).same_as) is not None:
+                yield same_as
+
+
+def _observations_about(log: EventLog, state: State, record: Pod | Group) -> set[int]:
+    """The newest observation of each sort. A verdict that names no cause does not replace one that does."""
+    newest: dict[Hashable, int] = {}
+    for stored in log.history(record.subject, until=state.position):
+        if stored.type == VerdictObserved.__name__:
+            said = CURRENT.event(stored.type, stored.line).payload
+            assert isinstance(said, VerdictObserved)
+            if said.subject == record.subject:
+                newest[said.condition, said.status, names_no_cause(said)] = stored.position
+        elif stored.position > record.arrival and stored.type in _NEWEST_STAYS[type(record)]:
+            newest[stored.type] = stored.position
+    return set(newest.values())
 
 
 def _attempts_of(entity: Entity) -> set[int]:

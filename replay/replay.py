@@ -61,7 +61,7 @@ class StoredLog:
 
     def beginning(self) -> Start | None:
         """The State at which it begins, if not at position 1."""
-        return self._log.beginning()
+        return self._log.start()
 
     def events(self) -> Iterator[StoredEvent]:
         """All events, oldest first."""

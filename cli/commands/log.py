@@ -10,7 +10,7 @@ import click
 
 from ganger.cli.console import note, progress
 from ganger.cli.errors import CannotDo
-from ganger.cli.moments import MomentText, moment_of
+from ganger.cli.moments import AgeOrMoment, MomentText, moment_of
 from ganger.cli.options import STANDARD
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.whole_files import whole_or_not_at_all
@@ -27,7 +27,7 @@ HEADER = 1024
 
 @click.group()
 def command() -> None:
-    """Verify, export or import the event log, or print its head.
+    """Verify, export, import or prune the event log, or print its head.
 
     An exported log is a file of JSON lines, compressed if its name ends in .zst. It can be imported
     into an empty cluster, and replayed anywhere.
@@ -129,6 +129,38 @@ def import_(settings: Settings, files: Sequence[Path]) -> None:
     print(_line(head))
 
 
+@command.command()
+@click.option("--before", type=AgeOrMoment(), required=True, help="An age (30d), a time or a position.")
+@click.option("--dry-run", is_flag=True, help="Only print what would be removed.")
+@pass_settings
+def prune(settings: Settings, before: str, dry_run: bool) -> None:
+    """Remove the events before a moment. This cannot be undone.
+
+    The log then begins with the state of the cluster at that moment. Objects that existed then keep their
+    manifests and last decisions. Positions and the hash of the head stay. Servers and recorders may keep
+    running.
+    """
+    from ganger.cli.open_cluster import open_log
+    from ganger.domain.kube.times import rfc3339
+    from ganger.domain.kube.wording import so_many
+    from ganger.replay import retention
+    from ganger.worker.clocks import SystemClock
+    from ganger.worker.cluster import Cluster
+
+    with open_log(settings) as log, progress("pruning") as bar:
+        cluster = Cluster.open(log.store, log.stream, clock=SystemClock())
+        moment = moment_of(cluster, before, "--before", may_precede=True)
+        assert moment is not None
+        until = moment.position - 1 if before.isdecimal() else log.position_at(moment.now - 1)
+        base, removed, carried = retention.prune(
+            cluster, until, dry_run=dry_run, progress=lambda done: bar(done, until)
+        )
+    print(f"removed {so_many(removed, 'event')}{' (dry run)' if dry_run else ''}")
+    if base.position:
+        print(f"kept {so_many(carried, 'older event')} of objects that existed at {rfc3339(base.at)}")
+        print(f"the log {'would continue' if dry_run else 'continues'} {_line(base)}")
+
+
 def _is_exported(path: Path) -> bool:
     """Whether a file is a log of ganger's own."""
     from ganger.store.files.archive import may_be_archive
@@ -207,8 +239,15 @@ def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> Head:
 def _export_all(settings: Settings, file: Path | None) -> Head:
     from ganger.cli.open_cluster import open_log
     from ganger.store.files.archive import export_log
+    from ganger.store.verify import check_beginning
 
-    with open_log(settings) as log, _writing(file) as out, progress("exporting") as bar:
+    with (
+        open_log(settings) as live,
+        live.frozen() as log,
+        _writing(file) as out,
+        progress("exporting") as bar,
+    ):
+        check_beginning(log)
         newest = log.head()
         return export_log(log, out, progress=lambda done: bar(done, newest.position))
 
