@@ -179,7 +179,7 @@ def _last_wait(
     if last.outcome != SCHEDULED:  # it was deleted while it waited
         later = events_of(cluster.log, kind, key, after=last.position, until=end.position)
         ended = next((each.position for each in later if each.type == PodDeleted.__name__), last.position + 1)
-        return _wait_at(cluster.state_at(ended - 1), kind, key)
+        return _wait_at(cluster.state_at(max(ended - 1, since.position)), kind, key)
     return _wait_at(cluster.state_at(max(last.position - 1, since.position)), kind, key)
 
 

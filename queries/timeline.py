@@ -173,6 +173,8 @@ def life_of(
     """`since` and `until`, where they are None the first and the last event about an object. The end stays
     None if it waits."""
     subject = f"{kind.name}/{key}"
+    base = cluster.log.before_first()
+    oldest = Moment(base.position, base.at)  # older events are carried: the log has no State for them
     (first,) = cluster.log.history(subject, limit=1)
     if until is None:
         with cluster.lock:
@@ -181,8 +183,8 @@ def life_of(
             waits = isinstance(record, Pod | Group) and waiting_since(cluster.state, record) is not None
         if not waits:
             (last,) = cluster.log.history(subject, limit=1, newest_first=True)
-            until = Moment(last.position, last.at)
-    return since or Moment(first.position, first.at), until
+            until = max(oldest, Moment(last.position, last.at))
+    return since or max(oldest, Moment(first.position, first.at)), until
 
 
 def _span(cluster: Cluster, since: Moment | None, until: Moment | None) -> _Span:
@@ -203,7 +205,7 @@ def _span(cluster: Cluster, since: Moment | None, until: Moment | None) -> _Span
         raise BadRequest(
             f"the end, {rfc3339_micro(end.now)}, is before the start, {rfc3339_micro(begin.now)}"
         )
-    if begin.now < begins:
+    if (begin.now, begin.position) < (begins, cluster.log.begins_after()):
         begin = Moment(cluster.log.begins_after(), min(begins, end.now))
     return _Span(begin, end, totals, past)
 
