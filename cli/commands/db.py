@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, BinaryIO
 
 import click
 
-from ganger.cli.console import note, print_table, progress
-from ganger.cli.options import STANDARD
+from ganger.cli.console import note, print_json, print_table, progress
+from ganger.cli.options import STANDARD, output_option
 from ganger.cli.settings import Settings, pass_settings
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ FILE = click.Path(path_type=Path)
 
 @click.group()
 def command() -> None:
-    """Back up or restore the store, show or upgrade its schema."""
+    """Back up or restore the store, show its size, show or upgrade its schema."""
 
 
 @command.command()
@@ -77,6 +77,23 @@ def restore(settings: Settings, file: Path) -> None:
             where = store.where
     _print(restored)
     print(f"restored {_clusters(restored)} into {where}")
+
+
+@command.command()
+@output_option("json")
+@pass_settings
+def size(settings: Settings, output: str | None) -> None:
+    """Show what takes the room: by table, and by cluster and type of event."""
+    from ganger.cli.open_cluster import opened
+    from ganger.cli.text.store_size import print_size
+    from ganger.store.retention.sizes import size_of
+
+    with opened(settings, create=False) as store:
+        found = size_of(store)
+    if output == "json":
+        print_json(found)
+    else:
+        print_size(found)
 
 
 @command.command()

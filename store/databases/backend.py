@@ -57,6 +57,17 @@ class Rows(msgspec.Struct, frozen=True):
     keys: Sequence[KeyRow]
 
 
+class DiskUse(msgspec.Struct, frozen=True):
+    """Bytes on disk: all, those that new rows can use, and those of each table with its indexes.
+
+    What the database does not tell is None, or is left out of `tables`.
+    """
+
+    total: int
+    free: int | None
+    tables: dict[str, int]
+
+
 class Backend(Protocol):
     """One database engine. Connections are inside a transaction that the caller began.
 
@@ -94,6 +105,10 @@ class Backend(Protocol):
     def write_unlocked(self, rows: Rows) -> bool:
         """Write `rows` in one round trip if the head is still `rows.before`; False, and nothing written, if
         not."""
+        ...
+
+    def disk_use(self, connection: Connection) -> DiskUse:
+        """The room that the store takes, without the write-ahead log."""
         ...
 
     def explain(self, error: Exception, where: str) -> StoreError:

@@ -10,8 +10,9 @@ from sqlalchemy.exc import DBAPIError, InvalidatePoolError
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.store import errors
 from ganger.store.change_feed import readable
-from ganger.store.databases.backend import Rows, StreamRow
+from ganger.store.databases.backend import DiskUse, Rows, StreamRow
 from ganger.store.databases.listen import CHANNEL, Listener, notice
+from ganger.store.tables import metadata
 
 COPY_FROM = 256
 """From how many events on COPY is faster than arrays in one statement."""
@@ -185,6 +186,14 @@ class PostgreSQL:
     def write_unlocked(self, rows: Rows) -> bool:
         with self._single.connect() as connection:
             return _write_at_once(connection, rows)
+
+    def disk_use(self, connection: Connection) -> DiskUse:
+        rows = connection.exec_driver_sql(
+            "SELECT name, pg_total_relation_size(name::regclass) AS size FROM unnest(%s::text[]) AS name",
+            (list(metadata.tables),),
+        )
+        tables = {row.name: row.size for row in rows}
+        return DiskUse(sum(tables.values()), None, tables)
 
     def explain(self, error: Exception, where: str) -> errors.StoreError:
         cause = getattr(error, "orig", error)

@@ -9,7 +9,7 @@ from sqlalchemy import URL, Connection, Engine, create_engine, event
 
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.store import errors
-from ganger.store.databases.backend import Rows, StreamRow
+from ganger.store.databases.backend import DiskUse, Rows, StreamRow
 from ganger.store.databases.poll import FilePoll
 
 PAGE_SIZE = 8192
@@ -23,6 +23,8 @@ BUSY_TIMEOUT_S = 5.0
 
 _BEGIN = "ganger_begin"
 """Execution option: the statement that begins a transaction, empty for none."""
+
+_TABLE_SIZES = "SELECT tbl_name, sum(pgsize) AS size FROM dbstat JOIN sqlite_master USING (name) GROUP BY 1"
 
 _ERRORS: dict[int, tuple[type[errors.StoreError], str]] = {
     sqlite3.SQLITE_BUSY: (
@@ -136,6 +138,15 @@ class SQLite:
 
     def write_unlocked(self, rows: Rows) -> bool:
         raise NotImplementedError("SQLite appends under its lock")
+
+    def disk_use(self, connection: Connection) -> DiskUse:
+        run = connection.exec_driver_sql
+        size, pages, free = run(
+            "SELECT * FROM pragma_page_size, pragma_page_count, pragma_freelist_count"
+        ).one()
+        tells = run("SELECT sqlite_compileoption_used('ENABLE_DBSTAT_VTAB')").scalar()
+        tables = {row.tbl_name: row.size for row in run(_TABLE_SIZES)} if tells else {}
+        return DiskUse(pages * size, free * size, tables)
 
     def explain(self, error: Exception, where: str) -> errors.StoreError:
         cause = getattr(error, "orig", error)

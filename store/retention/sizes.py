@@ -1,0 +1,64 @@
+"""What takes the room in a store."""
+
+import msgspec
+from sqlalchemy import Connection, Integer, Table, func, literal, select
+
+from ganger.store.engine import Store
+from ganger.store.tables import events, metadata, streams
+
+
+class RowsSize(msgspec.Struct, frozen=True):
+    """Rows of a table or of a type of event. `bytes` counts their texts and binary values as stored."""
+
+    name: str
+    rows: int
+    bytes: int
+
+
+class ClusterSize(msgspec.Struct, frozen=True, rename="camel"):
+    """The rows of a cluster, the largest first."""
+
+    name: str
+    tables: list[RowsSize]
+    event_types: list[RowsSize]
+
+
+class StoreSize(msgspec.Struct, frozen=True, rename="camel"):
+    """The room on disk, as in `DiskUse`, and the rows of each cluster."""
+
+    disk_bytes: int
+    free_bytes: int | None
+    disk_bytes_by_table: dict[str, int]
+    clusters: list[ClusterSize]
+
+
+def size_of(store: Store) -> StoreSize:
+    """The size of `store`. All its rows are read."""
+    query = select(streams.c.id, streams.c.name).where(streams.c.position > 0).order_by(streams.c.name)
+    with store.reading() as connection:
+        disk = store.backend.disk_use(connection)
+        clusters = [_cluster_size(connection, *stream) for stream in connection.execute(query).all()]
+    tables = dict(sorted(disk.tables.items(), key=lambda table: (-table[1], table[0])))
+    return StoreSize(disk.total, disk.free, tables, clusters)
+
+
+def _cluster_size(connection: Connection, stream_id: int, name: str) -> ClusterSize:
+    types = _rows_of(connection, events, stream_id)
+    tables = [RowsSize("events", sum(each.rows for each in types), sum(each.bytes for each in types))]
+    for table in metadata.sorted_tables:
+        if "stream_id" in table.c and table is not events:
+            tables += _rows_of(connection, table, stream_id)
+    return ClusterSize(name, sorted(tables, key=_largest_first), sorted(types, key=_largest_first))
+
+
+def _rows_of(connection: Connection, table: Table, stream_id: int) -> list[RowsSize]:
+    """The rows of a stream in `table`, if there are any; those of events by type."""
+    lengths = [func.sum(func.length(column)) for column in table.c if not isinstance(column.type, Integer)]
+    label = events.c.type if table is events else literal(table.name)
+    query = select(label.label("name"), func.count(), *lengths).where(table.c.stream_id == stream_id)
+    found = connection.execute(query.group_by(label) if table is events else query)
+    return [RowsSize(name, rows, sum(filter(None, sizes))) for name, rows, *sizes in found if rows]
+
+
+def _largest_first(size: RowsSize) -> tuple[int, str]:
+    return -size.bytes, size.name
