@@ -1,0 +1,56 @@
+"""`ganger log prune` and `ganger db size`."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from build import START
+from cli_world import Ganger, write_book
+from drafts import draft, drafts
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.store.engine import Store
+from ganger.store.log import EventLog
+from observed import RECORDINGS
+
+
+def test_the_event_at_the_moment_stays(ganger: Ganger) -> None:
+    write_book(Path.cwd()).store.close()
+    assert ganger.out("log", "prune", "--before", "36500d") == "removed 0 events\n"
+    assert "would continue 5 " in ganger.out("log", "prune", "--before", "6", "--dry-run")
+    assert ganger.out("log", "prune", "--before", "5") == "removed 0 events\n"
+    assert "continues 10 " in ganger.out("log", "prune", "--before", rfc3339(START + 60 * SECOND))
+    assert "begins after position 10" in ganger.error("get", "pods", "--at", "5")
+    assert "in the future" in ganger.error("log", "prune", "--before", "999")
+
+
+@pytest.mark.parametrize("recording", [None, "preemption-takes-whole-gang", "gang-lacks-gpus"])
+def test_commands_answer_after_a_prune(ganger: Ganger, recording: str | None) -> None:
+    if recording is None:
+        write_book(Path.cwd()).store.close()
+    else:
+        ganger("log", "import", str(RECORDINGS / f"{recording}.jsonl"))
+    names = [ganger.out("get", kind, "-o", "name").split()[-1] for kind in ("pods", "podgroups")]
+    commands = [[verb, name] for verb in ("why", "history", "timeline", "describe") for name in names]
+    commands += [["queue"], ["timeline"], ["replay"], ["log", "verify"], ["db", "backup", "backup"]]
+    head, codes = ganger.out("log", "head"), [ganger(*words).code for words in commands]
+    assert 2 not in codes
+
+    assert "continues" in ganger.out("log", "prune", "--before", head.split()[0])
+    assert [ganger(*words).code for words in commands] == codes
+    ganger("log", "export", "pruned.log")
+    assert ganger.out("--cluster", "copy", "log", "import", "pruned.log") == head
+
+
+def test_size_counts_each_cluster_and_type(ganger: Ganger, store: Store, location: str) -> None:
+    log = EventLog(store, "a")
+    log.append([*drafts(3), draft("p0", kind="PodBound")], at=1)
+    EventLog(store, "b").append(drafts(1), at=1)
+    size = json.loads(ganger.out("--store", location, "db", "size", "-o", "json"))
+    a, b = size["clusters"]
+    assert [(each["name"], each["rows"]) for each in a["eventTypes"]] == [("PodAdded", 3), ("PodBound", 1)]
+    assert {each["name"]: each["rows"] for each in a["tables"]} == {"events": 4, "objects": 3, "subjects": 4}
+    assert a["tables"][0]["bytes"] == sum(len(each.line + each.hash) + len(each.type) for each in log.read())
+    assert size["diskBytes"] >= sum(size["diskBytesByTable"].values()) > b["tables"][0]["bytes"]
+    lines = ganger.out("--store", location, "db", "size").splitlines()
+    assert lines[-1].split()[:3] == ["b", "PodAdded", "1"]

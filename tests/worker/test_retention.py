@@ -1,0 +1,103 @@
+"""After a prune, a cluster has the same present, and says clearly what is gone."""
+
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from api_world import BOOK, PODS, Api
+from build import group, node, pod
+from cli_world import MemoryCluster, write_book
+from ganger.domain.errors import CorruptLog
+from ganger.domain.kube.kinds import KINDS
+from ganger.domain.state.snapshot_codec import encode_state
+from ganger.queries.scheduler_verdicts import admission_of, refusal_of
+from ganger.replay.retention import prune
+from ganger.store.engine import Store
+from ganger.store.verify import verify
+from ganger.worker.cluster import Cluster
+from observed import FOREIGN, observed, read_changes
+
+
+@pytest.fixture
+def book(tmp_path: Path) -> Iterator[MemoryCluster]:
+    written = write_book(tmp_path)
+    with closing(written.store):
+        yield written
+
+
+def reopened(cluster: Cluster) -> Cluster:
+    return Cluster.open(cluster.log.store, cluster.log.stream, clock=cluster.clock)
+
+
+def present(cluster: Cluster) -> list[object]:
+    fresh = reopened(cluster)
+    state = fresh.state
+    return [
+        verify(fresh.log, deep=True),
+        encode_state(state),
+        [fresh.shown_all(kind) for kind in KINDS],
+        [refusal_of(fresh, state, each) for each in state.pods.values()],
+        [
+            (refusal_of(fresh, state, each), admission_of(fresh, state, each))
+            for each in state.groups.values()
+        ],
+    ]
+
+
+def test_no_cut_changes_the_present_and_a_dry_run_tells_its_result(book: MemoryCluster) -> None:
+    cluster, before = book.cluster, present(book.cluster)
+    for position in range(cluster.position + 1):
+        assert prune(cluster, position, dry_run=True) == prune(cluster, position)
+        assert present(cluster) == before
+    assert 0 < cluster.log.begins_after() < cluster.position
+
+
+@pytest.mark.parametrize(
+    "path", sorted(FOREIGN.glob("*/*.jsonl*")), ids=lambda path: f"{path.parent.name}/{path.stem}"
+)
+def test_what_another_scheduler_said_stays(tmp_path: Path, path: Path) -> None:
+    with observed(tmp_path, read_changes(path)) as cluster:
+        before = present(cluster)
+        for position in cluster.position // 2, cluster.position:
+            prune(cluster, position)
+        assert cluster.log.begins_after()
+        assert present(cluster) == before
+
+
+def test_a_damaged_log_is_not_cut(book: MemoryCluster) -> None:
+    with book.store.writing() as connection:
+        connection.exec_driver_sql("UPDATE events SET hash = X'00' WHERE position = 2")
+    with pytest.raises(CorruptLog) as found:
+        prune(book.cluster, 15)
+    assert (found.value.position, book.cluster.log.begins_after()) == (2, 0)
+
+
+def test_a_worker_starts_a_pod_whose_creation_was_pruned_before_it_looked(book: MemoryCluster) -> None:
+    other, placed = reopened(book.cluster), pod("placed")
+    placed["spec"]["nodeName"] = "n1"
+    other.apply([placed])
+    other.apply([node("n3")])
+    prune(other, other.position)
+    assert book.wait(60).cluster.state.pods["default/placed"].phase == "Running"
+
+
+def test_a_server_that_was_behind_goes_on_and_answers_410_for_what_is_gone(store: Store) -> None:
+    api = Api(store)
+    api.served.cluster.apply([node("n1", gpu=1), group("big", 1), pod("big-0", gpu=4, group="big"), pod("a")])
+    api.settle()
+    other = reopened(api.served.cluster)
+    other.apply([pod("b")])
+    other.apply([pod("c")])
+    begins = prune(other, other.position).base.position
+
+    assert len(api.get(PODS)["items"]) == 4
+    for page in "", "nodes", "namespaces/default/podgroups/big", "namespaces/default/pods/a":
+        assert api.client.get(f"/ui/{page}").status_code == 200
+    gone = 410, "Expired", f"position 2 is not in the log, which begins after position {begins}"
+    for path in "log?after=2", "log?after=2&subject=pod/default/a", "namespaces/default/pods/a/why?at=2":
+        assert api.refused("GET", f"{BOOK}/{path}") == gone
+    assert api.refused("GET", f"{BOOK}/log?after=2", headers={"accept": "text/event-stream"}) == gone
+    assert '"code":410' in api.client.get(f"{PODS}?watch=1&resourceVersion=2").text
+    api.clusters.close()
