@@ -4,12 +4,13 @@ import asyncio
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Annotated, Final, cast
 
 from fastapi import Depends, Request
 
+from ganger.api.auth.access import access_of
 from ganger.api.cluster_prefix import KEY
 from ganger.api.errors import bad_value
 from ganger.api.kubernetes.watch_stream import Broadcast
@@ -46,6 +47,11 @@ class Served:
     broadcast: Broadcast
     help: KeptHelp
     trials: HelpTrials
+    user: str | None = None
+
+    def used_by(self, user: str | None) -> "Served":
+        """The same cluster, where changes are logged under the name of `user`."""
+        return self if user is None else replace(self, user=user)
 
     def close(self) -> None:
         """Answer the requests that were accepted, then close the cluster."""
@@ -161,7 +167,7 @@ async def _find(request: Request, *, must_exist: bool) -> Served:
     if served is None or (must_exist and served.cluster.position == 0):
         opening = partial(clusters.open, name, must_exist=must_exist)
         served = await asyncio.get_running_loop().run_in_executor(clusters.openers, opening)
-    return served
+    return served.used_by(access_of(request).user)
 
 
 Existing = Annotated[Served, Depends(existing)]

@@ -41,12 +41,14 @@ class RequestOutcome(msgspec.Struct, frozen=True):
 class Request(msgspec.Struct, Generic[Result], frozen=True):
     """A request that can be made on a batch; with `dry_run` it changes nothing.
 
-    With an idempotency key it is carried out once, however often it is made.
+    With an idempotency key it is carried out once, however often it is made. `user` is the name of the
+    user who has signed in to make it.
     """
 
     admit: Callable[["Batch"], Result]
     dry_run: bool = False
     idempotency_key: str | None = None
+    user: str | None = None
 
 
 class Mark(msgspec.Struct, frozen=True):

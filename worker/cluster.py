@@ -385,7 +385,9 @@ class Cluster:
             try:
                 result = request.admit(batch)
                 payloads = [] if request.dry_run else batch.payloads[mark.count :]
-                drafts = [draft(payload, actor=actor) for payload in payloads]
+                # With the prefix, a user named "scheduler" is not taken for the scheduler.
+                by = actor if request.user is None else f"{USER}:{request.user}"
+                drafts = [draft(payload, actor=by) for payload in payloads]
                 appended = AppendedBatch(drafts=drafts, at=at, idempotency_key=request.idempotency_key)
             except Exception as error:  # noqa: BLE001 — raised in the caller's thread
                 results.append(error)

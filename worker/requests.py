@@ -47,11 +47,16 @@ class Requests:
         self._closed = False
 
     def submit(
-        self, admit: Callable[[Batch], RequestOutcome], *, about: str | None = None, dry_run: bool = False
+        self,
+        admit: Callable[[Batch], RequestOutcome],
+        *,
+        about: str | None = None,
+        dry_run: bool = False,
+        user: str | None = None,
     ) -> Future[Answer]:
         """Call `admit` with a batch of the cluster. `about` names the object: two requests about the same
         object are never committed together, since the second must see the version that the first created."""
-        asked = _Asked(Request(admit, dry_run), about, Future())
+        asked = _Asked(Request(admit, dry_run, user=user), about, Future())
         with self._changed:
             if self._closed:
                 raise StoreUnavailable("the server is shutting down: try again later")

@@ -13,6 +13,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
+from ganger.api.auth.access import access_of
 from ganger.api.bodies import read_manifest
 from ganger.api.cluster_prefix import KEY
 from ganger.api.clusters import Clusters, Served
@@ -63,7 +64,7 @@ class Shortcut:
         if resource is None or served is None:
             return None
         if scope["method"] == "POST" and name is None:
-            return _creation(served, resource, namespace)
+            return _creation(served.used_by(access_of(scope).user), resource, namespace)
         if scope["method"] == "GET" and name is not None and served.cluster.position:
             if Tables(Request(scope)).wanted:
                 return None

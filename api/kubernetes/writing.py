@@ -120,7 +120,7 @@ def is_dry_run(values: list[str] | None) -> bool:
 async def _ask(
     served: Served, admit: Callable[[Batch], RequestOutcome], *, about: str | None, dry_run: bool
 ) -> Answer:
-    future = served.requests.submit(admit, about=about, dry_run=dry_run)
+    future = served.requests.submit(admit, about=about, dry_run=dry_run, user=served.user)
     # Shielded: the request is completed even if the client does not wait for the answer.
     return await asyncio.shield(asyncio.wrap_future(future))
 
