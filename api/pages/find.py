@@ -5,6 +5,7 @@ from typing import Annotated, Final
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import RedirectResponse, Response
 
+from ganger.api.auth.access import access_of
 from ganger.api.clusters import AllClusters, Existing
 from ganger.api.concurrency_limits import Slots, slots_of
 from ganger.api.pages.frame import At, PageFrame, PageRoute, exact_time, page_without_moment
@@ -37,7 +38,8 @@ router = APIRouter(prefix=ROOT, include_in_schema=False, route_class=_SearchRout
 @router.get("/clusters")
 def all_clusters(request: Request, clusters: AllClusters) -> Response:
     """The clusters of the store. None of them is opened."""
-    rows = [(each, rfc3339(each.newest_at_us)) for each in stream_summaries(clusters.store)]
+    allowed = [each for each in stream_summaries(clusters.store) if access_of(request).opens(each.name)]
+    rows = [(each, rfc3339(each.newest_at_us)) for each in allowed]
     return page_without_moment(request, "clusters.html", title="Clusters", rows=rows)
 
 
@@ -53,7 +55,8 @@ def find(request: Request, served: Existing, text: SearchText = "", at: At = Non
     with state_in(cluster, at) as (current, now):
         state = current.copy()  # the scheduler must not wait for a search
     results = search(cluster, state, name, limit=RESULTS + 1)
-    clusters = [each for each in stream_names(cluster.log.store) if name in each.lower()]
+    allowed = filter(access_of(request).opens, stream_names(cluster.log.store))
+    clusters = [each for each in allowed if name in each.lower()]
     if len(results) == 1 and not clusters:
         subject = results[0].subject
         if results[0].presence != "created later":

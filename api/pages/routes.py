@@ -8,6 +8,7 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import RedirectResponse, Response
 from pydantic import BaseModel, Field
 
+from ganger.api.auth.access import access_of
 from ganger.api.cluster_prefix import KEY
 from ganger.api.clusters import AllClusters, Existing, Served
 from ganger.api.errors import bad_value
@@ -78,7 +79,7 @@ ROUTERS: Final = (
 @front_door.get("/")
 def home(request: Request, clusters: AllClusters) -> Response:
     """Redirect from `/` to the first page, or to the list of clusters if only others have events."""
-    names = stream_names(clusters.store)
+    names = list(filter(access_of(request).opens, stream_names(clusters.store)))
     only_others = names and KEY not in request.scope and clusters.default not in names
     return RedirectResponse(Links(request, None).to("/clusters" if only_others else ""))
 

@@ -2,14 +2,15 @@
 
 from hashlib import sha256
 
-from fastapi import Request
+from fastapi import APIRouter, Request
 from fastapi.responses import Response
 
-from ganger.api.pages.frame import page_router
+from ganger.api.pages.links import ROOT
 from ganger.api.pages.templating import SCRIPTS, STATIC
 from ganger.domain.errors import NotFound
 
-router = page_router()
+router = APIRouter(prefix=ROOT, include_in_schema=False)
+"""These routes need no token. So they are not a PageRoute, which reads and names the cluster."""
 
 
 @router.get("/style.css")

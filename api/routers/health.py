@@ -2,11 +2,13 @@
 
 from collections.abc import Sequence
 
-from fastapi import APIRouter
+from fastapi import APIRouter, Request
 from fastapi.responses import PlainTextResponse, Response
 from prometheus_client import CONTENT_TYPE_LATEST
 
+from ganger.api.auth.access import policy_of
 from ganger.api.clusters import AllClusters, Clusters
+from ganger.api.errors import log
 from ganger.worker.pool import worker_of
 
 router = APIRouter(tags=["health"])
@@ -14,16 +16,16 @@ router = APIRouter(tags=["health"])
 
 @router.head("/livez", include_in_schema=False)
 @router.get("/livez", summary="Liveness", response_class=PlainTextResponse)
-async def livez(clusters: AllClusters) -> Response:
+async def livez(request: Request, clusters: AllClusters) -> Response:
     """`ok`, or 500 and the workers that have ended because their log is damaged."""
-    return _reply(_ended(clusters), 500)
+    return _reply(request, _ended(clusters), 500)
 
 
 @router.head("/readyz", include_in_schema=False)
 @router.head("/healthz", include_in_schema=False)
 @router.get("/readyz", summary="Readiness", response_class=PlainTextResponse)
 @router.get("/healthz", summary="The same", response_class=PlainTextResponse)
-async def readyz(clusters: AllClusters) -> Response:
+async def readyz(request: Request, clusters: AllClusters) -> Response:
     """`ok`, or 503 and the errors: of the store, and of workers that have ended or pause."""
     failed = _ended(clusters)
     if clusters.workers is not None:
@@ -33,7 +35,7 @@ async def readyz(clusters: AllClusters) -> Response:
         failed.append(f"[-]the store cannot be used: {clusters.health.failure}")
     if clusters.store.change_feed.failure is not None:
         failed.append(f"[-]what other processes append is not noticed: {clusters.store.change_feed.failure}")
-    return _reply(failed, 503)
+    return _reply(request, failed, 503)
 
 
 @router.get("/metrics", summary="Metrics for Prometheus", response_class=PlainTextResponse)
@@ -47,8 +49,11 @@ def _ended(clusters: Clusters) -> list[str]:
     return [f"[-]{worker_of(name)} has ended: {error}" for name, error in ended.items()]
 
 
-def _reply(failed: Sequence[str], code: int) -> Response:
-    """The answer to a probe."""
+def _reply(request: Request, failed: Sequence[str], code: int) -> Response:
+    """The answer to a probe. A probe has no token, so a server that asks for tokens only logs the errors."""
+    if failed and policy_of(request).authority is not None:
+        log.warning("%s: %s", request.scope["path"], "; ".join(failed))
+        return PlainTextResponse("[-]failed: see the server's log", status_code=code)
     if failed:
         return PlainTextResponse("\n".join(failed), status_code=code)
     return PlainTextResponse("ok")

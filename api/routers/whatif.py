@@ -7,6 +7,8 @@ from fastapi.responses import Response
 from pydantic import Field, ValidationError
 from starlette.concurrency import run_in_threadpool
 
+from ganger.api.auth.access import access_of, policy_of
+from ganger.api.auth.rights import PathRight
 from ganger.api.bodies import MEDIA_TYPES, read_object
 from ganger.api.clusters import Existing
 from ganger.api.concurrency_limits import has_left, slots_of
@@ -64,7 +66,17 @@ async def what_if(request: Request, served: Existing) -> Response:
         return json_reply(await run_in_threadpool(_answer, served.cluster, question, request))
 
 
+def _check_saving(request: Request, name: str) -> None:
+    """Raise Forbidden unless the user may create the cluster `name`."""
+    policy_of(request).check_writable()
+    access_of(request).require_cluster(name)
+    access_of(request).require(PathRight("post", f"/clusters/{name}"))
+
+
 def _answer(cluster: Cluster, question: WhatIfRequest, request: Request) -> Any:
+    if question.save is not None:
+        _check_saving(request, question.save)
+
     def change(fork: Cluster) -> list[RequestOutcome]:
         outcomes: list[RequestOutcome] = []
         if question.configuration is not None:
