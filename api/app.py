@@ -5,6 +5,7 @@ from typing import Any
 
 from fastapi import Depends, FastAPI
 
+from ganger.api.auth import sign_in
 from ganger.api.auth.access import AccessPolicy
 from ganger.api.auth.guard import Guard
 from ganger.api.cluster_prefix import ClusterPrefix
@@ -101,7 +102,7 @@ def create_app(
     for router in (*objects.routers(), *kube_events.routers()):  # last, since they are many
         app.include_router(router)
     app.include_router(docs_page)
-    for router in pages.ROUTERS:
+    for router in (sign_in.router, *pages.ROUTERS):
         app.include_router(router)
     add_error_handlers(app)
     app.add_middleware(Shortcut)

@@ -29,4 +29,5 @@ def write_tokens(folder: Path, **users: dict[str, Any]) -> Path:
 
 def require_tokens(api: Api, folder: Path, **users: dict[str, Any]) -> None:
     """From now on `api` answers only `users`, which are as for `write_tokens`."""
-    api.app.state.policy = AccessPolicy(TokenFile(write_tokens(folder, **users), "default", api.clock.now))
+    file = TokenFile(write_tokens(folder, **users), "default", api.clock.now)
+    api.app.state.policy = AccessPolicy(file, now_us=api.clock.now)

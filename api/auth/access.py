@@ -1,11 +1,12 @@
 """What the user of one request may do and see."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, cast
 
 from ganger.api.auth.rights import ResourceRight, Right, right_to_see
 from ganger.domain.errors import Forbidden, Refused
+from ganger.worker.clocks import steady_us
 
 ACCESS: Final = "ganger.access"
 """The key in a request's scope for its UserAccess."""
@@ -46,6 +47,7 @@ class AccessPolicy:
 
     authority: Authority | None = None
     read_only: bool = False
+    now_us: Callable[[], int] = steady_us
 
     def check_writable(self) -> None:
         """Raise Forbidden if the server must not write."""

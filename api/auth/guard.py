@@ -5,15 +5,27 @@ checked as one route and answered by another. It stands before the fast path, an
 """
 
 from collections.abc import Sequence
+from functools import partial
 
 from fastapi.routing import iter_route_contexts
 from starlette.concurrency import run_in_threadpool
+from starlette.datastructures import MutableHeaders
 from starlette.requests import Request
 from starlette.routing import BaseRoute
-from starlette.types import ASGIApp, Receive, Scope, Send
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from ganger.api.auth.access import ACCESS, UNRESTRICTED, Authority, Unauthorized, UserAccess, policy_of
+from ganger.api.auth.access import (
+    ACCESS,
+    UNRESTRICTED,
+    Authority,
+    UserAccess,
+    access_of,
+    policy_of,
+)
+from ganger.api.auth.long_answers import answer_while_allowed
 from ganger.api.auth.rules import OPEN_PATHS, QUESTIONS_BY_POST, access_rules
+from ganger.api.auth.sign_in import is_page, refusal_page
+from ganger.api.auth.tokens import READING, token_in
 from ganger.api.cluster_prefix import KEY
 from ganger.api.errors import no_such_method, no_such_route, status_reply
 from ganger.domain.errors import Forbidden, Refused
@@ -30,27 +42,40 @@ class Guard:
         ]
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] == "http":
-            try:
-                await self._admit(scope)
-            except Refused as refusal:
-                await status_reply(refusal)(scope, receive, send)
-                return
-        await self._app(scope, receive, send)
+        try:
+            answer = await self._admit(scope) if scope["type"] == "http" else self._app
+        except Refused as refusal:
+            as_page = policy_of(scope).authority is not None and is_page(scope["path"])
+            answer = refusal_page(Request(scope), refusal) if as_page else status_reply(refusal)
+        await answer(scope, receive, send)
 
-    async def _admit(self, scope: Scope) -> None:
-        """Put the user's access into `scope`, or raise a Refused."""
-        policy = policy_of(scope)
+    async def _admit(self, scope: Scope) -> ASGIApp:
+        """What answers the request, whose access is then in `scope`. Raises a Refused."""
+        policy, answer = policy_of(scope), self._app
         if policy.authority is None:
             scope[ACCESS] = UNRESTRICTED
         else:
             path, parameters = self._route_of(scope)
             if path in OPEN_PATHS:
-                return
+                return answer
             request = Request({**scope, "path_params": parameters})
             scope[ACCESS] = await run_in_threadpool(self._authorize, policy.authority, request, path)
-        if scope["method"] not in ("GET", "HEAD") and scope["path"] not in QUESTIONS_BY_POST:
+            answer = partial(self._answer_user, policy.authority)
+        if scope["method"] not in READING and scope["path"] not in QUESTIONS_BY_POST:
             policy.check_writable()
+        return answer
+
+    async def _answer_user(self, authority: Authority, scope: Scope, receive: Receive, send: Send) -> None:
+        def check() -> None:
+            _access_by(authority, Request(scope)).require(*access_of(scope).granted())
+
+        async def send_uncached(message: Message) -> None:
+            if message["type"] == "http.response.start":  # a cache would show it to other users
+                MutableHeaders(scope=message)["Cache-Control"] = "no-store"
+            await send(message)
+
+        answer = partial(self._app, scope, receive)
+        await answer_while_allowed(answer, send_uncached, check, policy_of(scope).now_us)
 
     def _route_of(self, scope: Scope) -> tuple[str, dict[str, str]]:
         """The path of the route that would answer, and the values of its parameters."""
@@ -72,13 +97,6 @@ class Guard:
 
 
 def _access_by(authority: Authority, request: Request) -> UserAccess:
-    access = UserAccess(authority.account_of(_token_of(request)))
+    access = UserAccess(authority.account_of(token_in(request)))
     access.require_cluster(request.scope.get(KEY, request.app.state.clusters.default))
     return access
-
-
-def _token_of(request: Request) -> str:
-    scheme, _, token = request.headers.get("authorization", "").partition(" ")
-    if scheme.lower() != "bearer" or not token.strip():
-        raise Unauthorized("this server needs a token")
-    return token.strip()

@@ -9,6 +9,7 @@ from fastapi.responses import RedirectResponse, Response
 from pydantic import BeforeValidator
 from starlette.concurrency import run_in_threadpool
 
+from ganger.api.auth.access import access_of
 from ganger.api.cluster_prefix import KEY
 from ganger.api.clusters import existing
 from ganger.api.concurrency_limits import PastRoute, Slots, slots_of
@@ -138,6 +139,7 @@ def _frame(request: Request, at: str | None) -> dict[str, object]:
         "links": Links(request, at),
         "now": Links(request, None),
         "here": _here(request),
+        "user": access_of(request).user,
         "searched": "",
         "at": at,
         "of_chart": _given(request, *_OF_CHART),

@@ -12,6 +12,7 @@ from playwright.sync_api import Browser, Page
 from ganger.store.engine import open_store
 from ganger.store.files.importing import import_log
 from serving import serving
+from tokens import token_of, write_tokens
 
 INCIDENTS = Path(__file__).parents[2] / "examples" / "incidents"
 TREE, GANG = "part-too-big", "too-few-gpus"
@@ -99,6 +100,25 @@ def test_every_kind_of_page_is_whole_without_scripts_at_twice_the_size(chromium:
             ), path
             assert page.evaluate(CUT_OFF) == [], path
             assert page.evaluate("document.documentElement.scrollWidth") <= size["width"], path
+
+
+def test_signing_in_and_out(chromium: Browser, tmp_path: Path) -> None:
+    tokens = write_tokens(tmp_path, ada={"namespaces": ["a"]})
+    with serving(tmp_path, "--auth", str(tokens)) as server, chromium.new_context() as context:
+        page, wanted = context.new_page(), f"{server.url}/ui/pods?after=a"
+        page.goto(wanted)
+        for user in ("unknown", "ada"):
+            assert _findings(page) == []
+            page.get_by_label("token").fill(token_of(user))
+            with page.expect_navigation():
+                page.get_by_role("button", name="Sign in").click()
+        assert (page.url, page.evaluate("document.cookie")) == (wanted, "")
+        page.locator("#live[data-state=live]").wait_for()
+        for role in ("link", "button"):
+            assert _findings(page) == []
+            with page.expect_navigation():
+                page.get_by_role(role, name="Sign out").click()
+        assert context.cookies() == []
 
 
 def _findings(page: Page) -> list[str]:

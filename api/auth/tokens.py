@@ -1,0 +1,37 @@
+"""Where a request has its token: in `Authorization`, or in the cookie of the pages."""
+
+import re
+from typing import Final
+
+from starlette.requests import Request
+
+from ganger.api.auth.access import Unauthorized
+
+COOKIE: Final = "ganger-token"
+READING: Final = ("GET", "HEAD")
+
+_TOKEN: Final = re.compile(r"[!-~]{1,16384}")
+
+
+class NoToken(Unauthorized):
+    """The request has no token at all."""
+
+
+def token_in(request: Request) -> str:
+    """The token of `request`. Raises Unauthorized.
+
+    A browser adds the cookie by itself. So it counts only for reading, which is all that the pages do.
+    """
+    scheme, _, token = request.headers.get("authorization", "").partition(" ")
+    if scheme.lower() == "bearer":
+        return well_formed(token)
+    if request.method in READING and COOKIE in request.cookies:
+        return well_formed(request.cookies[COOKIE])
+    raise NoToken("this server needs a token")
+
+
+def well_formed(text: str) -> str:
+    """`text` without spaces around it. Raises Unauthorized if it cannot be a token."""
+    if not _TOKEN.fullmatch(token := text.strip()):
+        raise Unauthorized
+    return token
