@@ -17,7 +17,14 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
 
-SETTINGS = ("GANGER_STORE", "GANGER_CLUSTER", "GANGER_TRACEBACK", "NO_COLOR")
+SETTINGS = (
+    "GANGER_STORE",
+    "GANGER_CLUSTER",
+    "GANGER_TOKEN",
+    "GANGER_CA_FILE",
+    "GANGER_TRACEBACK",
+    "NO_COLOR",
+)
 
 
 class Result(NamedTuple):

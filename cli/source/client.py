@@ -2,6 +2,7 @@
 
 import json
 import re
+import ssl
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from http import HTTPStatus
@@ -16,6 +17,7 @@ import msgspec
 from ganger.cli.errors import CannotDo, FromServer
 from ganger.cli.open_cluster import check_cluster_name
 from ganger.cli.settings import DEFAULT_CLUSTER
+from ganger.cli.source.server_credentials import CA_FILE, TOKEN, add_token, trusted_authority
 from ganger.domain.explaining.difference import StateDifference
 from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.explaining.queue_listing import QueueListing
@@ -97,6 +99,8 @@ class Client:
             raise _refusal(error) from error
         except URLError as error:
             reason = error.reason.strerror if isinstance(error.reason, OSError) else error.reason
+            if isinstance(error.reason, ssl.SSLCertVerificationError):
+                reason = f"{error.reason.verify_message}; {CA_FILE} names the authority to trust"
             raise CannotDo(f"the server {self._base} cannot be reached: {reason}") from error
         except (HTTPException, OSError, ValueError) as error:
             raise CannotDo(f"the server {self._base} gave an invalid answer: {error}") from error
@@ -172,10 +176,11 @@ class Client:
 
 def _opened(request: Request) -> HTTPResponse:
     """The answer to `request`, which is repeated after `Retry-After` while the server is busy."""
+    add_token(request)
     patience_s = PATIENCE_S
     while True:
         try:
-            return cast(HTTPResponse, urlopen(request, timeout=TIMEOUT_S))
+            return cast(HTTPResponse, urlopen(request, timeout=TIMEOUT_S, context=trusted_authority()))
         except HTTPError as error:
             wait = error.headers.get("Retry-After", "")
             if error.code != HTTPStatus.TOO_MANY_REQUESTS or not wait.isdecimal() or int(wait) > patience_s:
@@ -270,6 +275,7 @@ def _refusal(error: HTTPError) -> FromServer:
     try:
         with error:
             status = json.loads(error.read())
-        return FromServer(status["reason"], status["message"])
+        hint = f": set {TOKEN} to a valid one" if error.code == HTTPStatus.UNAUTHORIZED else ""
+        return FromServer(status["reason"], status["message"] + hint)
     except (HTTPException, OSError, ValueError, KeyError, TypeError):
         return FromServer(error.reason, f"the answer was {error.code} {error.reason}")

@@ -1,0 +1,60 @@
+"""`ganger serve` with tokens and TLS, and `--server` as its client."""
+
+from pathlib import Path
+
+import pytest
+import trustme
+
+from build import pod
+from cli_world import Ganger, MemoryCluster
+from serving import serving
+from tokens import token_of, write_tokens
+
+
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        *((["--host", host], "give --auth") for host in ("0.0.0.0", "0", "", "192.0.2.1")),
+        (["--auth", "kubernets"], "kubernets: cannot read the file of tokens"),
+        (["--auth", ""], "cannot read the file of tokens"),
+        (["--auth", "kubernetes", "--kubeconfig", "missing"], "there is no such kubeconfig"),
+        (["--context", "prod"], "only for --auth kubernetes"),
+        (["--tls-key", __file__], "give both"),
+        (["--tls-key", __file__, "--tls-cert", __file__], "must be a certificate"),
+        (["--read-only"], "ganger.db"),
+    ],
+)
+def test_a_server_which_must_not_start(ganger: Ganger, folder: Path, words: list[str], said: str) -> None:
+    assert said in ganger.error("serve", "--port", "0", *words)
+    assert not list(folder.iterdir())
+
+
+def test_a_tenant_asks_a_read_only_server_over_tls(
+    ganger: Ganger, book: MemoryCluster, folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    authority = trustme.CA()
+    authority.cert_pem.write_to_path("ca.crt")
+    authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path("tls.pem")
+    tokens = write_tokens(folder, ada={"namespaces": ["default"], "write": True})
+    before = book.apply(pod("fits")).cluster.log.head()
+    with serving(
+        folder, f"--auth={tokens}", "--tls-cert=tls.pem", "--tls-key=tls.pem", "--read-only"
+    ) as server:
+        ask = f"--server={server.url}"
+        assert "GANGER_CA_FILE" in ganger.error("get", "pods", ask)
+        monkeypatch.setenv("GANGER_CA_FILE", "ca.crt")
+        assert "set GANGER_TOKEN" in ganger.error("get", "pods", ask)
+        monkeypatch.setenv("GANGER_TOKEN", token_of("ada"))
+        for words in (
+            "get pg",
+            "queue",
+            "why pg/big",
+            "history pg/big",
+            "describe pg/big",
+            "timeline pg/big",
+        ):
+            result = ganger(*words.split(), ask)
+            assert "big" in result.out, result.err
+        assert "cannot list" in ganger.error("get", "pods", "-n", "team-a", ask)
+        assert "--read-only" in ganger.error("delete", "pod/fits", ask)
+    assert book.cluster.log.head() == before
