@@ -21,7 +21,9 @@ from ganger.api.auth.securing import check_exposure, open_policy
 from ganger.api.auth.server_options import ServerOptions
 from ganger.api.clusters import Clusters
 from ganger.api.idle_connections import Connection, Idle
-from ganger.domain.errors import GangerError
+from ganger.api.listening import listen, url_of
+from ganger.api.monitoring.recorder_metrics import RecorderMetrics
+from ganger.live.recording.progress import RecorderProgress
 from ganger.store.engine import open_store
 from ganger.worker.clocks import SystemClock
 
@@ -35,12 +37,15 @@ GRACE_S: Final = 10
 log = logging.getLogger("ganger.server")
 
 
-class CannotListen(GangerError):
-    """The address is in use, or is not one of this machine."""
-
-
-def serve(store_url: str, cluster_name: str, options: ServerOptions, *, worker: bool) -> int:
-    """Serve until SIGTERM or SIGINT, and return the exit code 0.
+def serve(
+    store_url: str,
+    cluster_name: str,
+    options: ServerOptions,
+    *,
+    worker: bool,
+    recorder: RecorderProgress | None = None,
+) -> int:
+    """Serve until SIGTERM or SIGINT, and return the exit code 0. The metrics include those of `recorder`.
 
     First the whole log of `cluster_name` is checked: raises CorruptLog with the position of the first damaged
     event, StoreError, CannotListen, and as `open_policy`. With port 0 it uses a free port and logs it.
@@ -49,13 +54,16 @@ def serve(store_url: str, cluster_name: str, options: ServerOptions, *, worker: 
     logging.getLogger("alembic").setLevel(logging.WARNING)
     _allow_connections()
     with (
-        _listening(options) as listener,
+        listen(options.host, options.port, partial(check_exposure, options)) as listener,
         open_policy(options, cluster_name) as policy,
         closing(open_store(store_url, create=not options.read_only)) as store,
     ):
         clusters = Clusters(store, cluster_name, clock=SystemClock, work=worker and not options.read_only)
         with _stoppable(), closing(clusters):
-            log.info("serving cluster %s of %s at %s", cluster_name, store.where, _url(listener, options))
+            if recorder is not None:
+                clusters.metrics.registry.register(RecorderMetrics(cluster_name, recorder))
+            url = url_of(listener, tls=options.tls_cert is not None)
+            log.info("serving cluster %s of %s at %s", cluster_name, store.where, url)
             server = _Server(clusters, options, policy)
             _freeze_present_objects()
             with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
@@ -102,23 +110,6 @@ def _freeze_present_objects() -> None:
     gc.collect()
     gc.freeze()
     gc.set_threshold(_GARBAGE_LIMIT)
-
-
-def _listening(options: ServerOptions) -> socket.socket:
-    host, port = options.host, options.port
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    try:
-        *_, address = socket.getaddrinfo(host or None, port, family, flags=socket.AI_PASSIVE)[0]
-        check_exposure(options, str(address[0]))
-        return socket.create_server(address, family=family, backlog=2048)
-    except OSError as error:
-        raise CannotListen(f"cannot listen on {host}:{port}: {error.strerror}") from error
-
-
-def _url(listener: socket.socket, options: ServerOptions) -> str:
-    address, port = listener.getsockname()[:2]
-    scheme = "http" if options.tls_cert is None else "https"
-    return f"{scheme}://[{address}]:{port}" if ":" in address else f"{scheme}://{address}:{port}"
 
 
 @contextmanager

@@ -41,6 +41,20 @@ def recording(recorder: Recorder, ending: Ending) -> Iterator[None]:
             note(f"stopped after {recorder.progress.figures().events:,} events")
 
 
+@contextmanager
+def monitored(cluster: str, progress: RecorderProgress, host: str, port: int | None) -> Iterator[None]:
+    """Metrics and probes are answered in the context, if there is a `port`. Raises CannotListen."""
+    if port is None:
+        yield
+        return
+    from ganger.api.listening import listen, url_of
+    from ganger.api.monitoring.metrics_port import answering, metrics_app
+
+    with listen(host, port) as listener, answering(metrics_app(cluster, progress), listener):
+        note(f"metrics at {url_of(listener)}/metrics")
+        yield
+
+
 def serve_until(ending: Ending, serve: Callable[[], object]) -> None:
     """Call `serve`, which runs until a signal comes, and send it one at the `ending`."""
     served = Event()

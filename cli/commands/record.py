@@ -39,6 +39,19 @@ KEEPS_ALL = (
     help="Keep the fields that scheduling reads, or whole manifests, which can have secrets.",
 )
 @click.option(
+    "--metrics-port",
+    type=options.WholeNumber(0, 65535),
+    metavar="PORT",
+    help="Answer /metrics, /livez and /readyz on this port, without a token.",
+)
+@click.option(
+    "--metrics-host",
+    metavar="ADDRESS",
+    default="127.0.0.1",
+    show_default=True,
+    help="Address of --metrics-port.",
+)
+@click.option(
     "--serve",
     "serves",
     is_flag=True,
@@ -52,6 +65,8 @@ def command(
     kubeconfig: Path | None,
     namespaces: tuple[str, ...],
     keep: Literal["scheduling", "all"],
+    metrics_port: int | None,
+    metrics_host: str,
     serves: bool,
     serving: ServerOptions,
 ) -> None:
@@ -62,9 +77,11 @@ def command(
     """
     if not serves:
         _refuse_serve_options()
+    if metrics_port is None and options.is_given("metrics_host"):
+        raise click.UsageError("--metrics-host needs --metrics-port")
     with Ending() as ending, notes_from("ganger.recorder"):
         from ganger.cli.open_cluster import open_for_writing
-        from ganger.cli.recording import recording, serve_until
+        from ganger.cli.recording import monitored, recording, serve_until
         from ganger.live.api_server.client import ApiClient
         from ganger.live.api_server.opening import find_access
         from ganger.live.recording.recorder import Recorder
@@ -77,12 +94,22 @@ def command(
             note(f"recording {client.who} into cluster {settings.cluster!r} of {cluster.log.store.where}")
             if keep == "all":
                 note(KEEPS_ALL)
-            with recording(recorder, ending):
+            with (
+                monitored(settings.cluster, recorder.progress, metrics_host, metrics_port),
+                recording(recorder, ending),
+            ):
                 if serves:
                     from ganger.api.server import serve
 
                     serve_until(
-                        ending, lambda: serve(settings.store, settings.cluster, serving, worker=False)
+                        ending,
+                        lambda: serve(
+                            settings.store,
+                            settings.cluster,
+                            serving,
+                            worker=False,
+                            recorder=recorder.progress,
+                        ),
                     )
                 else:
                     ending.wait()

@@ -1,5 +1,6 @@
 """The figures of a running recorder, for its line a minute and for its metrics."""
 
+import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -38,6 +39,8 @@ class Figures:
     not_understood: int = 0
     agreements: Counter[str] = field(default_factory=Counter)
     """Advice, by how it compares with what the cluster's scheduler said."""
+    counted_at: float = field(default_factory=time.monotonic)
+    """When the loop has last set `behind_s`, by the monotonic clock."""
 
     def count(self, arrival: Arrival) -> None:
         """Add what has come from a reflector."""

@@ -198,6 +198,7 @@ class Recorder:
     def _count(self, arrivals: Sequence[Arrival], oldest: dict[str, float]) -> None:
         now, steady = self._now(), time.monotonic()
         with self.progress.changing() as figures:
+            figures.counted_at = steady
             for arrival in arrivals:
                 figures.count(arrival)
             for resource in figures.kinds.keys() - self._resources:

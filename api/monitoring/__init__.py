@@ -1,0 +1,1 @@
+"""What a recorder tells Prometheus and the kubelet."""

@@ -1,0 +1,64 @@
+"""The port of a recorder for Prometheus and the kubelet. It needs no token and no store."""
+
+import socket
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from threading import Thread
+
+import uvicorn
+from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, ProcessCollector, generate_latest
+from starlette.applications import Starlette
+from starlette.requests import Request
+from starlette.responses import PlainTextResponse, Response
+from starlette.routing import Route
+
+from ganger.api.monitoring.recorder_metrics import RecorderMetrics
+from ganger.api.monitoring.recorder_probes import why_not_live, why_not_ready
+from ganger.live.recording.progress import Figures, RecorderProgress
+
+
+def metrics_app(
+    cluster: str, progress: RecorderProgress, steady_s: Callable[[], float] = time.monotonic
+) -> Starlette:
+    """Answers `/metrics`, `/livez` and `/readyz`."""
+    registry = CollectorRegistry()
+    registry.register(RecorderMetrics(cluster, progress, steady_s))
+    ProcessCollector(registry=registry)
+
+    async def metrics(_: Request) -> Response:
+        return Response(generate_latest(registry), headers={"Content-Type": CONTENT_TYPE_LATEST})
+
+    async def probe(check: Callable[[Figures, float], list[str]], code: int, _: Request) -> Response:
+        problems = "\n".join(f"[-]{problem}" for problem in check(progress.figures(), steady_s()))
+        return PlainTextResponse(problems, code) if problems else PlainTextResponse("ok")
+
+    return Starlette(
+        routes=[
+            Route("/metrics", metrics),
+            Route("/livez", partial(probe, why_not_live, 500)),
+            Route("/readyz", partial(probe, why_not_ready, 503)),
+        ]
+    )
+
+
+@contextmanager
+def answering(app: Starlette, listener: socket.socket) -> Iterator[None]:
+    """Serve `app` in a thread for as long as the context lasts."""
+    config = uvicorn.Config(
+        app,
+        log_config=None,
+        access_log=False,
+        lifespan="off",
+        server_header=False,
+        timeout_graceful_shutdown=1,
+    )
+    server = uvicorn.Server(config)
+    thread = Thread(target=server.run, args=([listener],), name="metrics")
+    thread.start()
+    try:
+        yield
+    finally:
+        server.should_exit = True
+        thread.join()
