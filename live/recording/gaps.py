@@ -28,8 +28,12 @@ class _Gap:
     until: int | None = None
     listed_at: int = 0
     lost: bool = False
-    is_written: bool = False
+    written_as: GapCause | None = None
     problem: str = ""
+
+    @property
+    def is_written(self) -> bool:
+        return self.written_as is not None
 
 
 class Gaps:
@@ -44,7 +48,9 @@ class Gaps:
         for gap in unended:
             for resource in gap.kinds:
                 until = None if resource in self._gaps else max(stopped_at, gap.since)
-                self._gaps[resource] = _Gap(gap.since, gap.cause, until=until, is_written=True)
+                self._gaps[resource] = _Gap(
+                    gap.since, gap.cause, until=until, lost=gap.lost, written_as=gap.cause
+                )
 
     def broke(self, arrival: WatchBroke) -> None:
         """A scope is not watched. The first cause counts, unless a later one says more."""
@@ -53,7 +59,8 @@ class Gaps:
             gap.since, gap.cause = arrival.since, arrival.cause
         gap.broken.add(arrival.scope)
         gap.until = None
-        if not gap.is_written and gap.cause in ("listing", "unreachable"):
+        is_vague = not gap.is_written and gap.cause in ("listing", "unreachable")
+        if is_vague or (arrival.cause == "forbidden" and gap.cause in ("listing", "stopped")):
             gap.cause = arrival.cause
         gap.problem = arrival.problem or gap.problem
 
@@ -75,9 +82,11 @@ class Gaps:
             gap.until = None if gap.broken else max(at, gap.since, gap.listed_at)
 
     def since(self, resource: str) -> int | None:
-        """Since when `resource` is not watched; None if it is."""
+        """Since when `resource` is not watched; None if it is, also in the moment between two watches."""
         gap = self._gaps.get(resource)
-        return gap.since if gap is not None and gap.until is None else None
+        if gap is None or gap.until is not None or (gap.cause == "unreachable" and not gap.is_written):
+            return None
+        return gap.since
 
     def problems(self) -> set[str]:
         """What keeps the gaps in the log from ending."""
@@ -95,8 +104,8 @@ class Gaps:
                 del self._gaps[resource]
                 if _is_notable(gap, gap.until):
                     facts.append((resource, _fact(gap, gap.until)))
-            elif not gap.is_written and _is_notable(gap, gap.until or now):
-                gap.is_written = True
+            elif gap.written_as != gap.cause and _is_notable(gap, gap.until or now):
+                gap.written_as = gap.cause
                 facts.append((resource, _fact(gap, None)))
         return _together(facts)
 

@@ -1,0 +1,82 @@
+"""Which breaks of a watch get into the log."""
+
+import pytest
+
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import GapCause, NotWatched
+from ganger.live.recording.arrivals import Scope, WatchBroke
+from ganger.live.recording.gaps import Gaps
+
+PODS = Scope("pods", "Pod")
+
+
+def gap(cause: GapCause, since: int, until: int | None = None, *, lost: bool = False) -> NotWatched:
+    return NotWatched(cause=cause, kinds=("pods",), lost=lost, since=since, until=until)
+
+
+def broken(cause: GapCause, *scopes: Scope) -> Gaps:
+    gaps = Gaps()
+    for scope in scopes or [PODS]:
+        gaps.broke(WatchBroke(scope, 1, cause))
+    return gaps
+
+
+def test_the_moment_between_two_watches_is_no_gap() -> None:
+    gaps = broken("unreachable")
+    assert (gaps.due(5), gaps.since("pods")) == ([], None)
+    gaps.watched(PODS, 9)
+    assert gaps.due(9 * SECOND) == []
+
+
+def test_a_gap_is_written_once_while_it_lasts_and_once_with_its_end() -> None:
+    gaps = broken("silent")
+    assert [gaps.due(3 * SECOND), gaps.due(4 * SECOND)] == [[gap("silent", 1)], []]
+    gaps.watched(PODS, 5 * SECOND)
+    assert [gaps.due(6 * SECOND), gaps.due(7 * SECOND)] == [[gap("silent", 1, 5 * SECOND)], []]
+
+
+def test_a_watch_that_is_accepted_and_then_expires_does_not_end_the_gap() -> None:
+    gaps = Gaps()
+    gaps.resume(["pods"], [gap("stopped", 1)], stopped_at=2)
+    gaps.watched(PODS, 10)
+    assert gaps.due(11) == []
+    gaps.broke(WatchBroke(PODS, 12, "expired"))
+    gaps.listed(PODS, 30)
+    gaps.watched(PODS, 20)
+    assert gaps.due(9 * SECOND) == [gap("stopped", 1, 30, lost=True)]
+
+
+@pytest.mark.parametrize(
+    ("scope", "cause", "expected"),
+    [
+        pytest.param(PODS, "expired", [gap("expired", 1, 3, lost=True)], id="changes were lost"),
+        pytest.param(PODS, "listing", [], id="the first list"),
+        pytest.param(Scope("events", "Event"), "expired", [], id="Events have no bookmarks"),
+    ],
+)
+def test_a_short_list(scope: Scope, cause: GapCause, expected: list[NotWatched]) -> None:
+    gaps = broken(cause, scope)
+    gaps.listed(scope, 2)
+    gaps.watched(scope, 3)
+    assert gaps.due(9 * SECOND) == expected
+
+
+def test_a_kind_is_watched_when_it_is_in_all_namespaces() -> None:
+    first, second = (PODS._replace(namespace=name) for name in "ab")
+    gaps = broken("forbidden", first, second)
+    gaps.watched(first, 2)
+    assert gaps.due(9 * SECOND) == [gap("forbidden", 1)]
+
+
+def test_a_right_that_is_missing_after_a_restart_becomes_the_cause() -> None:
+    gaps = Gaps()
+    gaps.resume(["pods"], [], stopped_at=2)
+    assert gaps.due(3) == [gap("stopped", 2)]
+    gaps.broke(WatchBroke(PODS, 4, "forbidden"))
+    assert gaps.due(5) == [gap("forbidden", 2)]
+
+
+def test_the_gap_of_a_kind_that_is_not_served_any_more_ends() -> None:
+    gaps = Gaps()
+    gaps.resume([], [gap("forbidden", 1)], stopped_at=2)
+    assert gaps.due(9 * SECOND) == [gap("forbidden", 1, 2)]
