@@ -18,6 +18,7 @@ from email.utils import parsedate_to_datetime
 from functools import partial
 from http import HTTPStatus
 from http.client import HTTPException, HTTPResponse, IncompleteRead
+from threading import Event
 from typing import Final, NamedTuple, TypeVar
 from urllib.parse import urlencode, urlsplit
 
@@ -88,7 +89,7 @@ class ApiClient:
         """What messages call it."""
         self._credentials = credentials or Credentials(access)
         self._alike = partial(ApiClient, access, environment=environment, pause=pause, patience_s=patience_s)
-        self._is_aborted = False
+        self._aborted = Event()
         self._pause = pause
         self._prefix = url.path.rstrip("/")
         self._connection = ApiConnection(
@@ -113,7 +114,7 @@ class ApiClient:
 
     def abort(self) -> None:
         """Make the current request and all later ones fail. For any thread."""
-        self._is_aborted = True
+        self._aborted.set()
         if (connection := self._connection.sock) is not None:
             with suppress(OSError):  # it has just been closed
                 socket.socket.shutdown(connection, socket.SHUT_RDWR)  # below TLS, which another thread uses
@@ -204,7 +205,7 @@ class ApiClient:
         self, target: str, accept: str, document: bytes | None = None, *, streams: bool = False
     ) -> tuple[HTTPResponse, bytes]:
         """Send a request and read its answer. Raises IncompleteRead for half an answer, else as `get`."""
-        if self._is_aborted:
+        if self._aborted.is_set():
             raise Unreachable(f"{self.who} is not asked any more")
         encoding = "identity" if streams else "gzip"
         headers = [("Accept", accept), ("Accept-Encoding", encoding), ("User-Agent", "ganger")]
@@ -216,7 +217,7 @@ class ApiClient:
                 response = self._connection.ask(target, headers, document)
             except (ConnectionError, HTTPException):
                 # A server may close an idle connection just when it is asked, and says so at once.
-                if self._is_aborted or not reused or time.monotonic() - began > SOON_S:
+                if self._aborted.is_set() or not reused or time.monotonic() - began > SOON_S:
                     raise
                 self.close()
                 response = self._connection.ask(target, headers, document)

@@ -219,7 +219,7 @@ class Recorder:
 
 
 def _check_namespaces(recorded: Sequence[str | None], wanted: Sequence[str]) -> None:
-    if not set(recorded) <= set(wanted or [None]):
+    if any(name not in wanted if wanted else name is not None for name in recorded):
         before = " ".join(f"-n {name}" for name in sorted(filter(None, recorded))) or "all namespaces"
         raise OtherNamespaces(
             f"this cluster was recorded with {before}: keep that, or begin a new record with `--cluster NAME`"

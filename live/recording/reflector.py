@@ -117,6 +117,8 @@ class Reflector:
                 cause, self.version = "expired", ""
             case RequestRefused(code=HTTPStatus.OK):
                 self.version = ""  # the next watch would have the same line that cannot be read
+            case _:
+                pass
         return WatchBroke(self._scope, since, cause, problem)
 
     # Watches
