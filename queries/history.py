@@ -5,7 +5,7 @@ The cost depends on the number of the object's events, not on the length of the 
 
 import heapq
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import islice
+from itertools import groupby, islice
 from typing import NamedTuple
 
 import msgspec
@@ -15,7 +15,7 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.explaining.changed_fields import changed_fields
 from ganger.domain.explaining.event_summaries import summary_of
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
-from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import (
     BindingFailed,
@@ -31,10 +31,14 @@ from ganger.domain.log.events import (
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_pod, read_status
+from ganger.queries.gaps import gaps_between
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 from ganger.store.tables import ATTEMPT
 from ganger.worker.cluster import Cluster
+
+_CATCHING_UP_US = 2 * SECOND
+"""An object that comes so soon after a gap may have been created in it."""
 
 
 class Entry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -67,13 +71,32 @@ def history(
     """The events about the object after position `after`, at most `limit` entries.
 
     `since` and `until` are times in microseconds, both included. An object that never existed has no entries.
-    Attempts of its group concern a Pod while it waits as a member.
+    Attempts of its group concern a Pod while it waits as a member. A gap of a record concerns all objects
+    that existed in it, or came with its end.
     """
+    subject = f"{kind.name}/{key}"
+    gaps = () if cluster.state.observed is None else _gap_entries(cluster, subject, since, until)
+    later_gaps = [entry for entry in gaps if entry.position > after]
     if since is not None:
         after = max(after, cluster.log.position_at(since - 1))
     last = None if until is None else cluster.log.position_at(until)
     events = events_of(cluster.log, kind, key, after=after, until=last, limit=limit)
-    yield from entries(events, f"{kind.name}/{key}", cluster.event)
+    own = entries(events, subject, cluster.event)
+    yield from islice(heapq.merge(own, later_gaps, key=lambda entry: entry.position), limit)
+
+
+def _gap_entries(cluster: Cluster, subject: str, since: int | None, until: int | None) -> Iterator[Entry]:
+    """The gaps in the life of `subject` between two times. Each is at the first event about it."""
+    first = next(cluster.log.history(subject, limit=1), None)
+    if first is None:
+        return
+    last = next(cluster.log.history(subject, limit=1, newest_first=True))
+    if last.type == f"{subject.partition('/')[0]}Deleted":
+        until = min(last.at, until or last.at)
+    since = max(first.at - _CATCHING_UP_US, since or 0)
+    for stored, gaps in groupby(gaps_between(cluster.log, since, until), key=lambda each: each.first):
+        summary = ". ".join(summary_of(each.gap, subject) for each in gaps)
+        yield msgspec.structs.replace(_entry(stored, subject, cluster.event, {}, {}), summary=summary)
 
 
 def entries(events: Iterable[StoredEvent], subject: str, event_at: Callable[[int], Event]) -> Iterator[Entry]:

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 from itertools import takewhile
 from typing import TypeAlias
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
@@ -54,11 +55,14 @@ def why(
     PluginError if a plugin of another package is enabled and cannot be used.
     """
     if cluster.state.observed is not None:
+        from ganger.queries.gaps import naming_gaps, not_watched_at
         from ganger.queries.observed_why import why_observed
 
         state = cluster.state_at(cluster.state.position if position is None else position)
         at = now if now is not None else cluster.clock.now() if position is None else state.at
-        return why_observed(cluster, state, kind, key, now=at, level=level, budget=budget)
+        with naming_gaps(cluster.log, at):
+            answer = why_observed(cluster, state, kind, key, now=at, level=level, budget=budget)
+        return replace(answer, not_watched=not_watched_at(cluster.log, at) or UNSET)
     if position is not None:
         state = cluster.state_at(position)
         past = PastCluster(cluster, state, state.at if now is None else now)

@@ -88,9 +88,11 @@ def _explanation(
         client = Client(server, settings.cluster)
         return client.why(kind, place, name, at=at, level=max(level, 1), deadline=deadline)
     from ganger.cli.open_cluster import open_for_reading
+    from ganger.queries.gaps import naming_gaps
     from ganger.queries.why import until, why
 
     with open_for_reading(settings) as cluster:
         position, now = moment_of(cluster, at) or (None, None)
-        kind, key = find_object(cluster, words, namespace, position)
+        with naming_gaps(cluster.log, now or cluster.clock.now()):
+            kind, key = find_object(cluster, words, namespace, position)
         return why(cluster, kind, key, position=position, now=now, level=level, budget=until(deadline))

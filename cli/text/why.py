@@ -49,6 +49,8 @@ def _page(explanation: Brief, level: int, *, past: bool = False, indent: int = 0
         at,
     )
     page.line("  ", explanation.summary or explanation.note)
+    for gap in explanation.not_watched or ():
+        page.line("  ", ("This may be out of date: ", "yellow"), gap)
     if not isinstance(explanation, Explanation):
         return page
     page.gap()

@@ -464,13 +464,17 @@ class HelpfulChange(ExplanationPart, frozen=True, kw_only=True):
 
 
 class Brief(ExplanationPart, frozen=True, kw_only=True):
-    """The short answer. `note` is one sentence by ganger about the current state."""
+    """The short answer. `note` is one sentence by ganger about the current state.
+
+    `not_watched` has a sentence for each gap of a record that the moment is in: the answer may be wrong.
+    """
 
     object: ObjectRef
     at: LogMoment
     verdict: VerdictKind
     summary: str = ""
     note: str = ""
+    not_watched: tuple[str, ...] | UnsetType = UNSET
 
     @property
     def placed(self) -> bool:
@@ -571,4 +575,5 @@ def at_level(explanation: Explanation, level: int) -> Brief:
         verdict=explanation.verdict,
         summary=explanation.summary,
         note=explanation.note,
+        not_watched=explanation.not_watched,
     )
