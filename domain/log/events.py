@@ -429,7 +429,7 @@ class NotUnderstood(Fact, frozen=True, kw_only=True):
     kind: str
 
 
-class PodOnNode(Fact, frozen=True, kw_only=True):
+class PodAndNode(Fact, frozen=True, kw_only=True):
     """A Pod and a node for it."""
 
     node: str
@@ -451,7 +451,7 @@ class Advised(Fact, frozen=True, kw_only=True):
 
     agreement: str
     at: int
-    binding: PodOnNode | None = None
+    binding: PodAndNode | None = None
     entity: str
     fault: str | None = None
     groups: tuple[GroupFinding, ...] = ()
@@ -459,7 +459,7 @@ class Advised(Fact, frozen=True, kw_only=True):
     message: str = ""
     not_judged: tuple[str, ...] = ()
     outcome: str
-    places: tuple[PodOnNode, ...] = ()
+    places: tuple[PodAndNode, ...] = ()
     preemption: PreemptionFinding | None = None
     scheduler: str
     shapes: tuple[ShapeFinding, ...] = ()

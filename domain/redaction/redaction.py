@@ -162,7 +162,7 @@ class Redactor:
             case ev.GroupAttempted():
                 return self._attempt(payload)
             case ev.Advised():
-                return self._advice(payload)
+                return self.advice(payload)
             case ev.SchedulerConfigured():
                 return self._configured(payload)
             case ev.PodAdded() | ev.PodUpdated() | ev.PodDeleted():
@@ -233,16 +233,18 @@ class Redactor:
             ),
         )
 
-    def _advice(self, advice: ev.Advised) -> ev.Advised:
+    def advice(self, advice: ev.Advised) -> ev.Advised:
+        """`advice` with pseudonyms, but for the texts of its findings."""
         return msgspec.structs.replace(
             self._attempt(advice),
-            binding=None if advice.binding is None else self._pod_on_node(advice.binding),
-            places=tuple(map(self._pod_on_node, advice.places)),
+            binding=None if advice.binding is None else self._pod_and_node(advice.binding),
+            not_judged=tuple(map(_word, advice.not_judged)),
+            places=tuple(map(self._pod_and_node, advice.places)),
             uid=self.name(advice.uid) if advice.uid else "",
         )
 
-    def _pod_on_node(self, place: ev.PodOnNode) -> ev.PodOnNode:
-        return ev.PodOnNode(node=self.name(place.node), pod=self.name(place.pod))
+    def _pod_and_node(self, place: ev.PodAndNode) -> ev.PodAndNode:
+        return ev.PodAndNode(node=self.name(place.node), pod=self.name(place.pod))
 
     def _attempt(self, attempt: _Findings) -> _Findings:
         return msgspec.structs.replace(
@@ -405,8 +407,7 @@ def without_texts(payload: ev.Payload) -> ev.Payload:
             return payload
         case ev.GroupAttempted() | ev.Advised():
             if isinstance(payload, ev.Advised):
-                not_judged = tuple(map(_word, payload.not_judged))
-                payload = replace(payload, message=_hidden(payload.message), not_judged=not_judged)
+                payload = replace(payload, message=_hidden(payload.message))
             answer = payload.preemption
             return replace(
                 payload,

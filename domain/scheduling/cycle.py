@@ -75,6 +75,16 @@ class Decision(msgspec.Struct, frozen=True):
         assert isinstance(first, GroupAttempted)
         return first
 
+    @property
+    def bindings(self) -> list[PodBound]:
+        """The Pods for which there is room, and where."""
+        return [payload for payload in self.payloads if isinstance(payload, PodBound)]
+
+    @property
+    def binds_all(self) -> bool:
+        """Whether there is room for all Pods that were tried."""
+        return len(self.bindings) == len(self.pods)
+
 
 def decide(state: State, now: int) -> Decision | None:
     """Try the first entity that is due at `now`; None if none is. `state` stays as it is."""

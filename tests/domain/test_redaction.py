@@ -14,6 +14,7 @@ SECRET = b"secret"
 TEXT = "Pod/secret/secret"
 """Stands in every field that takes a text, so that it is a subject, too."""
 OURS: dict[str, object] = {
+    "agreement": "",
     "answer": "",
     "fault": "",
     **dict.fromkeys(

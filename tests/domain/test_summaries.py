@@ -134,7 +134,7 @@ CASES = [
             at=0,
             entity=POD,
             outcome=ev.WOULD_START,
-            places=(ev.PodOnNode(node="n1", pod="default/a"),),
+            places=(ev.PodAndNode(node="n1", pod="default/a"),),
             scheduler="1",
             snapshot=1,
             uid="u",

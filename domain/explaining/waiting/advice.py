@@ -1,0 +1,106 @@
+"""Advice: what ganger finds on a State of a cluster that another scheduler runs.
+
+It follows from the State and the time alone, so a replay can make it again. The State stays as it is.
+"""
+
+from msgspec.structs import replace
+
+from ganger.domain.explaining.next_try import missing_below
+from ganger.domain.log import events as ev
+from ganger.domain.log.scheduler_version import SCHEDULER
+from ganger.domain.nodes.filter import evaluate, fits
+from ganger.domain.scheduling.cycle import decide_for
+from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity, Lane
+from ganger.domain.state.state import State
+
+
+def advice_on(state: State, entity: Entity, now: int) -> ev.Advised | None:
+    """What ganger finds for `entity`, which its scheduler does not start.
+
+    None if it lacks nothing and still is not tried: it has scheduling gates, or it is being deleted.
+    """
+    if entity.hold is not None:
+        missing = _missing(state, entity)
+        advice = _advice(state, entity.name, entity.uid, ev.INCOMPLETE, now)
+        return replace(advice, message=missing) if missing else None
+    decision = decide_for(state, entity, now)
+    attempt = decision.attempt
+    outcome = ev.WOULD_START if attempt.outcome == "scheduled" else attempt.outcome
+    return replace(
+        _advice(state, entity.name, entity.uid, outcome, now),
+        agreement=ev.DIFFERS if decision.binds_all else ev.AGREES,
+        fault=attempt.fault,
+        groups=attempt.groups,
+        places=tuple(ev.PodAndNode(node=each.node, pod=each.pod) for each in decision.bindings),
+        preemption=attempt.preemption,
+        shapes=attempt.shapes,
+        skipped=attempt.skipped,
+        victims=attempt.victims,
+    )
+
+
+def advice_on_binding(state: State, pod: Pod, node: str, now: int) -> ev.Advised | None:
+    """Why ganger's filters refuse `node` for `pod`; None if they do not, or if the node is not known.
+
+    Nominated Pods reserve nothing here: the other scheduler may have dropped their nominations.
+    """
+    usage = state.nodes.for_cycle(state.profile_for([pod]))
+    row = usage.columns.row.get(node)
+    ((_, shape),) = shaped(state, [pod])
+    if row is None or fits(usage, shape, row):
+        return None
+    found = evaluate(usage, shape)
+    reasons = (text for verdict in found.verdicts for text, nodes in verdict.reasons.items() if nodes[row])
+    return replace(
+        _advice(state, pod.subject, pod.uid, ev.WOULD_NOT_BIND, now),
+        agreement=ev.DIFFERS,
+        binding=ev.PodAndNode(node=node, pod=pod.key),
+        message=found.prefilter or ", ".join(sorted(reasons)),
+    )
+
+
+def advice_again(state: State, advice: ev.Advised) -> ev.Advised | None:
+    """What ganger finds on `state` for the question that `advice` answers; None if there is no such question.
+
+    What does not follow from a State is taken from `advice`: the version, `listed`, and what is not judged.
+    """
+    if advice.binding is None:
+        entity = state.queue.entities.get(advice.entity)
+        found = None if entity is None else advice_on(state, entity, advice.at)
+    else:
+        pod = state.pods.get(advice.binding.pod)
+        found = None if pod is None else advice_on_binding(state, pod, advice.binding.node, advice.at)
+    if found is None:
+        return None
+    return with_not_judged(
+        replace(found, listed=advice.listed, scheduler=advice.scheduler), advice.not_judged
+    )
+
+
+def with_not_judged(advice: ev.Advised, not_judged: tuple[str, ...]) -> ev.Advised:
+    """`advice` with what ganger does not model. If there is any, it neither agrees nor differs."""
+    return replace(advice, agreement=ev.NOT_JUDGED, not_judged=not_judged) if not_judged else advice
+
+
+def _advice(state: State, entity: str, uid: str, outcome: str, now: int) -> ev.Advised:
+    return ev.Advised(
+        agreement=ev.AGREES,
+        at=now,
+        entity=entity,
+        outcome=outcome,
+        scheduler=SCHEDULER,
+        snapshot=state.position,
+        uid=uid,
+    )
+
+
+def _missing(state: State, entity: Entity) -> str:
+    """The members or groups that `entity` lacks; empty if there are none."""
+    if entity.hold is not None and entity.hold.lane is Lane.INCOMPLETE:
+        return entity.hold.text
+    root = None if entity.is_pod else state.group_of(entity.name)
+    if root is None or not (missing := missing_below(state, root)):
+        return ""
+    return f"it lacks {', '.join(missing)} for its minimum of {root.min_count}"
