@@ -7,10 +7,10 @@ from ganger.domain.log.events import VerdictObserved
 from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM
+from ganger.live.advising.scheduler_verdicts import admission_of, refusal_of
 from ganger.live.foreign.adapter import Adapter
 from ganger.live.foreign.missing_quota import missing_quota
 from ganger.live.foreign.registry import adapter_of
-from ganger.queries.scheduler_verdicts import admission_of, refusal_of
 from ganger.worker.cluster import Cluster
 
 

@@ -11,8 +11,8 @@ from ganger.domain.kube.wording import named, number_of
 from ganger.domain.log.events import VerdictObserved
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.live.advising.scheduler_verdicts import verdicts_about
 from ganger.queries.find import owner_of
-from ganger.queries.scheduler_verdicts import verdicts_about
 from ganger.worker.cluster import Cluster
 
 _REASONS: Final = ("Preempted", "PreemptionByScheduler")

@@ -22,32 +22,34 @@ from ganger.domain.explaining.explanation import (
 from ganger.domain.explaining.next_try import missing_below, next_step_of
 from ganger.domain.explaining.pods import NODE_IS_GONE
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, WORKLOAD, Kind
-from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import SYSTEM
-from ganger.live.foreign.adapter import Adapter
-from ganger.live.foreign.registry import ADAPTERS, adapter_of, adapter_with_scheduler
-from ganger.live.memberships import also_called
-from ganger.live.verdicts import GATED
-from ganger.queries.missing_quota import with_missing_quota
-from ganger.queries.not_judged import (
+from ganger.live.advising.not_judged import (
     QUOTA,
     UNREAD_GROUP,
     UNREAD_NODES,
-    UNREAD_PODS,
     in_words,
     may_decide,
-    needs_beyond,
+    not_judged_for,
 )
+from ganger.live.advising.scheduler_verdicts import (
+    is_admitted,
+    messages_about,
+    refusal_of,
+    system_of,
+)
+from ganger.live.advising.unjudged_reasons import kind_of_reason, unjudged_reasons
+from ganger.live.advising.unread_objects import unread_nodes, was_read
+from ganger.live.foreign.adapter import Adapter
+from ganger.live.foreign.registry import ADAPTERS
+from ganger.live.memberships import also_called
+from ganger.live.verdicts import GATED
+from ganger.queries.missing_quota import with_missing_quota
 from ganger.queries.observed_preemptions import with_preemption
-from ganger.queries.scheduler_verdicts import admission_of, messages_about, refusal_of
 from ganger.queries.second_opinion import Opinion, SecondOpinion, entity_of, group_of
-from ganger.queries.unjudged_reasons import kind_of_reason, unjudged_reasons
-from ganger.queries.unread_objects import lacks_other_namespaces, unread_nodes, was_read
 from ganger.queries.wait import wait_in, with_wait
 from ganger.queries.why import HelpSearch, PastCluster, search_with
 from ganger.worker.cluster import Cluster
@@ -168,18 +170,12 @@ class _Question:
     @cached_property
     def system(self) -> Adapter | None:
         """The adapter for the system of the group; None if that is Kubernetes, or there is no group."""
-        if self.group is None or not self.group.foreign:
-            return None
-        manifest = self.cluster.manifest_at(self.group.manifest)
-        return adapter_of(manifest["metadata"]["annotations"][SYSTEM])
+        return system_of(self.cluster, self.group)
 
     @cached_property
     def admitted(self) -> bool | None:
         """Whether its system has admitted the group; None if that does not say so."""
-        if self.group is None or self.system is None:
-            return None
-        said = admission_of(self.cluster, self.state, self.group)
-        return None if said is None else said.status == "True"
+        return is_admitted(self.cluster, self.state, self.group)
 
     def _holder(self) -> Adapter | None:
         """The system that does not let it have Pods yet, or does not let these be scheduled."""
@@ -321,7 +317,9 @@ class _Question:
     def _fits(self, told: Explanation, opinion: Opinion, refused_then: bool | None) -> Explanation:
         """ganger would start it: the scheduler has refused it, or not tried it since something changed."""
         finding = opinion.room
-        not_judged = tuple(self._not_judged(refused_then))
+        not_judged = tuple(
+            not_judged_for(self.cluster, self.state, self.pods, self.group, refused_then=refused_then)
+        )
         reasons = unjudged_reasons(messages_about(self.cluster, self.state, self.record))
         if reasons:
             kind, said = kind_of_reason(reasons[0]), ", ".join(reasons)
@@ -375,19 +373,3 @@ class _Question:
     def _scheduler(self) -> str:
         """The name of the scheduler of its Pods."""
         return self.pods[0].spec.scheduler
-
-    def _not_judged(self, refused_then: bool | None) -> Iterator[str]:
-        """What may decide and ganger does not know.
-
-        If ganger refused it at the time of the refusal, the scheduler lacked room: then quota did not decide.
-        """
-        if refused_then is False and lacks_other_namespaces(self.state):
-            yield UNREAD_PODS
-        yield from needs_beyond(self.cluster, self.pods)
-        own = self.system if self.system is not None and self.system.schedules else None
-        names = sorted({pod.spec.scheduler for pod in self.pods} - {DEFAULT_SCHEDULER})
-        adapters = {name: own or adapter_with_scheduler(name) for name in names}
-        has_queues = any(each is not None and each.has_queues for each in adapters.values())
-        if has_queues and not refused_then and not self.admitted:
-            yield QUOTA
-        yield from (f"plugins of {name}" for name, adapter in adapters.items() if adapter is None)

@@ -10,14 +10,14 @@ from typing import Final, NamedTuple
 from ganger.domain.explaining.event_summaries import room_on
 from ganger.domain.explaining.findings import RecordedAttempt
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event, NodeDeleted, PodAdded, PodBound
+from ganger.domain.log.events import Event, NodeDeleted, PodAdded
 from ganger.domain.scheduling.cycle import Decision, decide_for
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.live.advising.scheduler_verdicts import Refusal
 from ganger.queries.if_admitted import if_admitted, one_by_one
-from ganger.queries.scheduler_verdicts import Refusal
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
@@ -38,11 +38,6 @@ class Opinion(NamedTuple):
         return self.decision.attempt.outcome != "scheduled"
 
     @property
-    def placed(self) -> list[PodBound]:
-        """The Pods for which there is room, and where."""
-        return [payload for payload in self.decision.payloads if isinstance(payload, PodBound)]
-
-    @property
     def recorded(self) -> RecordedAttempt:
         """The decision as if it stood in the log."""
         position = self.after.position
@@ -51,7 +46,7 @@ class Opinion(NamedTuple):
     @property
     def room(self) -> str:
         """For how many Pods there is room, and on which nodes."""
-        return room_on([payload.node for payload in self.placed], len(self.decision.pods))
+        return room_on([payload.node for payload in self.decision.bindings], len(self.decision.pods))
 
 
 class SecondOpinion:
@@ -95,22 +90,28 @@ class SecondOpinion:
         attempted = Event(state.position + 1, now, decision.attempt)  # alone, so that no Pod is evicted
         return Opinion(state, fold(state.copy(), [attempted]), decision)
 
-    def refused(self, state: State, refusal: Refusal) -> bool | None:
+    def refused(self, state: State, refusal: Refusal, *, listed: bool = False) -> bool | None:
         """Whether ganger refuses it, or part of it, on what there was at the `refusal` of a scheduler.
 
-        `state` is the present one. None if it was not there, or if that moment was pruned.
+        `state` is the present one. None if it was not there, or if that moment was pruned. With `listed`
+        the refusal was not watched.
         """
-        answers = []
-        for then in self._seen(state, refusal):
-            answers.append(self._refuses(then))
-            if answers[-1]:
-                return True
-        return next(iter(answers), None)
+        sources = "" if state.observed is None else state.observed.source
+        if listed or not {"watch", "audit"} & set(sources.split()):
+            return self._refuses(self._before_later_nodes(state, refusal))
+        seen = self._seen(state, refusal)
+        answer = next(map(self._refuses, seen), None)
+        return answer or any(self._is_tried(then) and self._refuses(then) for then in seen) or answer
+
+    def _is_tried(self, state: State) -> bool:
+        """Whether its scheduler may try it in `state`. kube-scheduler tries no gang that lacks members."""
+        entity, group = self._entity(state), self._group(state)
+        return entity is None or entity.hold is None or group is None or group.foreign
 
     def _refuses(self, state: State) -> bool | None:
         opinion = self.on(state)
         if opinion is not None:
-            return len(opinion.placed) < len(opinion.decision.pods)
+            return not opinion.decision.binds_all
         return None if self._entity(state) is None else True  # it lacks members
 
     def _seen(self, state: State, refusal: Refusal) -> Iterator[State]:
@@ -119,10 +120,6 @@ class SecondOpinion:
         It writes what it says a moment after it has decided, and what it decides about others at the same
         time can come later still. So other States within that second count, too.
         """
-        sources = "" if state.observed is None else state.observed.source
-        if not {"watch", "audit"} & set(sources.split()):
-            yield self._before_later_nodes(state, refusal)
-            return
         entity, cluster, log = self._entity(state), self.cluster, self.cluster.log
         changed = entity is None or state.queue.awake(entity)
         begins = log.begins_after()

@@ -17,8 +17,8 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.snapshot_codec import FORMAT, encode_state
 from ganger.domain.state.state import State
+from ganger.live.advising.scheduler_verdicts import names_no_cause
 from ganger.queries.history import attempt_of, newest_of
-from ganger.queries.scheduler_verdicts import names_no_cause
 from ganger.store.beginnings import Beginning, Start, StateLine
 from ganger.store.chain import Head
 from ganger.store.log import PAGE, EventLog, before_beginning

@@ -8,7 +8,7 @@ import pytest
 from build import group, node, pod
 from ganger.domain.explaining.explanation import CauseKind
 from ganger.domain.kube.kinds import kind_named
-from ganger.queries.unjudged_reasons import kind_of_reason, unjudged_reasons
+from ganger.live.advising.unjudged_reasons import kind_of_reason, unjudged_reasons
 from ganger.queries.why import until, why
 from observed import added, observed
 

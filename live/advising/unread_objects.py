@@ -13,6 +13,9 @@ from ganger.domain.state.state import State
 from ganger.live.later_list import LISTS
 from ganger.worker.cluster import Cluster
 
+SOME_NAMESPACES: Final = (
+    "only some namespaces are recorded: Pods of others use the Nodes too, and are not known"
+)
 _SAVE_NODES: Final = "Save them with `kubectl get nodes -o yaml` and give that file, too"
 
 
@@ -43,7 +46,9 @@ def unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
 
 
 def lacks_other_namespaces(state: State) -> bool:
-    """Whether Pods of one namespace alone were listed, though those of others use the same Nodes."""
+    """Whether Pods of some namespaces alone were read, though those of others use the same Nodes."""
+    if state.observed is not None and SOME_NAMESPACES in state.observed.lacks:
+        return True
     return is_list(state) and len({pod.namespace for pod in state.pods.values()}) == 1
 
 

@@ -8,7 +8,9 @@ from ganger.domain.log.events import VerdictObserved
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.foreign.registry import is_vague
+from ganger.domain.state.stored_manifests import SYSTEM
+from ganger.live.foreign.adapter import Adapter
+from ganger.live.foreign.registry import adapter_of, is_vague
 from ganger.live.verdicts import ADMITTED, EVENT
 from ganger.worker.cluster import Cluster
 
@@ -68,6 +70,19 @@ def admission_of(cluster: Cluster, state: State, group: Group) -> VerdictObserve
     """What another system says last of whether `group` may have Pods; None if it says nothing."""
     said = _verdicts(cluster, state, [group.subject])
     return next((each.words for each in said if each.words.condition == ADMITTED), None)
+
+
+def is_admitted(cluster: Cluster, state: State, group: Group | None) -> bool | None:
+    """Whether its system has admitted `group`; None if that does not say so."""
+    said = admission_of(cluster, state, group) if group is not None and group.foreign else None
+    return None if said is None else said.status == "True"
+
+
+def system_of(cluster: Cluster, group: Group | None) -> Adapter | None:
+    """The adapter for the system of `group`; None if that is Kubernetes, or there is no group."""
+    if group is None or not group.foreign:
+        return None
+    return adapter_of(cluster.manifest_at(group.manifest)["metadata"]["annotations"][SYSTEM])
 
 
 def verdicts_about(cluster: Cluster, state: State, group: Group) -> Iterator[VerdictObserved]:

@@ -1,0 +1,1 @@
+"""What ganger finds for a cluster that another scheduler runs, and whether the two agree."""

@@ -1,0 +1,81 @@
+"""What may decide about a Pod of an observed cluster that ganger does not judge.
+
+Each has a name, which `why -o json` prints in `notJudged`.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any, Final
+
+from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.state import State
+from ganger.live.advising.scheduler_verdicts import is_admitted, system_of
+from ganger.live.advising.unread_objects import lacks_other_namespaces
+from ganger.live.foreign.adapter import Adapter
+from ganger.live.foreign.registry import adapter_with_scheduler
+from ganger.worker.cluster import Cluster
+
+VOLUMES: Final = CauseKind.VOLUMES.value
+RESOURCE_CLAIMS: Final = CauseKind.RESOURCE_CLAIMS.value
+QUOTA: Final = "quota"
+UNREAD_GROUP: Final = "unreadGroup"
+UNREAD_NODES: Final = "unreadNodes"
+UNREAD_PODS: Final = "unreadPods"
+
+_IN_SENTENCES: Final = {
+    VOLUMES: "its volumes",
+    RESOURCE_CLAIMS: "its resource claims",
+    QUOTA: "the quota of its queue",
+    UNREAD_PODS: "the Pods of other namespaces, which were not read,",
+}
+
+
+def not_judged_for(
+    cluster: Cluster, state: State, pods: Sequence[Pod], group: Group | None, *, refused_then: bool | None
+) -> Iterator[str]:
+    """What may decide about `pods` of `group`, for which ganger finds room.
+
+    If ganger refused them at the time of the refusal, the scheduler lacked room: then quota did not decide.
+    """
+    if refused_then is False and lacks_other_namespaces(state):
+        yield UNREAD_PODS
+    yield from _needs_beyond(cluster, pods)
+    has_queues = any(
+        each is not None and each.has_queues for each in _schedulers(cluster, pods, group).values()
+    )
+    if has_queues and not refused_then and not is_admitted(cluster, state, group):
+        yield QUOTA
+    yield from unknown_plugins(cluster, pods, group)
+
+
+def unknown_plugins(cluster: Cluster, pods: Sequence[Pod], group: Group | None) -> list[str]:
+    """`plugins of NAME` for each scheduler of `pods` that ganger does not know."""
+    return [f"plugins of {name}" for name, each in _schedulers(cluster, pods, group).items() if each is None]
+
+
+def _schedulers(cluster: Cluster, pods: Sequence[Pod], group: Group | None) -> dict[str, Adapter | None]:
+    """The schedulers of `pods` but for the default one, with their adapters."""
+    system = system_of(cluster, group)
+    own = system if system is not None and system.schedules else None
+    names = sorted({pod.spec.scheduler for pod in pods} - {DEFAULT_SCHEDULER})
+    return {name: own or adapter_with_scheduler(name) for name in names}
+
+
+def _needs_beyond(cluster: Cluster, pods: Iterable[Pod]) -> Iterator[str]:
+    """What `pods` need and ganger does not know."""
+    manifests = cluster.manifests_at({pod.manifest for pod in pods}).values()
+    specs: list[dict[str, Any]] = [manifest.get("spec") or {} for manifest in manifests]
+    for need in (VOLUMES, RESOURCE_CLAIMS):
+        if any(spec.get(need) for spec in specs):
+            yield need
+
+
+def may_decide(not_judged: Sequence[str]) -> str:
+    """`its volumes may decide`."""
+    return f"{' and '.join(_IN_SENTENCES.get(each, f'the {each}') for each in not_judged)} may decide"
+
+
+def in_words(not_judged: str) -> str:
+    """`its volumes`."""
+    return _IN_SENTENCES.get(not_judged, "another plugin")
