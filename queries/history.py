@@ -18,6 +18,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import (
+    Advised,
     BindingFailed,
     Event,
     GroupAttempted,
@@ -25,12 +26,14 @@ from ganger.domain.log.events import (
     PodAdded,
     PodBound,
     PodDeleted,
+    PodPlaced,
     PodUpdated,
     VerdictObserved,
 )
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_pod, read_status
+from ganger.live.advising.logged_advice import ADVISED, advice_in
 from ganger.queries.gaps import gaps_between
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
@@ -167,7 +170,7 @@ def _waits(own: Iterable[StoredEvent]) -> Iterator[_Wait]:
 def _ends_wait(payload: Payload) -> bool:
     if isinstance(payload, PodUpdated):
         return payload.node is not None or ends_pod(payload)
-    return isinstance(payload, PodBound | PodDeleted)
+    return isinstance(payload, PodBound | PodPlaced | PodDeleted)
 
 
 def ends_pod(payload: Payload) -> bool:
@@ -190,7 +193,7 @@ def _attempts_during(log: EventLog, wait: _Wait, *, after: int, until: int | Non
     """The attempts for a Pod that waited as `wait`, between two positions."""
     last = min((end for end in (wait.end, until) if end is not None), default=None)
     for stored in _of_group(log, f"PodGroup/{wait.group}", after=max(after, wait.start), until=last):
-        if stored.type == ATTEMPT and attempt_of(stored).snapshot >= wait.start:
+        if stored.type in (ATTEMPT, ADVISED) and decision_of(stored).snapshot >= wait.start:
             yield stored
 
 
@@ -222,6 +225,11 @@ def newest_of(log: EventLog, kind: str, subject: str, *, after: int = 0, until: 
 def attempt_of(stored: StoredEvent) -> GroupAttempted:
     """The decoded attempt. Raises CorruptLog if `stored` is another event."""
     return attempt_in(CURRENT.event(stored.type, stored.line))
+
+
+def decision_of(stored: StoredEvent) -> GroupAttempted | Advised:
+    """The decoded attempt or advice. Raises CorruptLog if `stored` is another event."""
+    return advice_in(stored) if stored.type == ADVISED else attempt_of(stored)
 
 
 def _entry(

@@ -12,7 +12,7 @@ from typing import BinaryIO
 
 from ganger.domain.errors import GangerError
 from ganger.domain.log.envelope import decode_line, encode_line
-from ganger.domain.log.events import GroupAttempted, Payload, SchedulerConfigured
+from ganger.domain.log.events import ALL_ADVICE, Advised, GroupAttempted, Payload, SchedulerConfigured
 from ganger.domain.log.hash_chain import chain
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.log.upcasters import CURRENT, draft
@@ -21,6 +21,8 @@ from ganger.domain.redaction.redaction import Redactor, numeric_keys, without_te
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshot_codec import FORMAT, encode_state
 from ganger.domain.state.state import State
+from ganger.live.advising.logged_advice import advice_in
+from ganger.replay.advise_again import AdviceAgain
 from ganger.replay.decide_again import DecisionsAgain, read_attempt
 from ganger.replay.simulate import ACTOR as TRACE
 from ganger.store.beginnings import Beginning, StateLine
@@ -130,6 +132,9 @@ class _RedactedLog:
         self._last = last
         self._state = State()
         self._again = DecisionsAgain(self._state, log.of_type(ATTEMPT, until=last))
+        logged = log.history(ALL_ADVICE, until=last)
+        advice = ((each.position, redactor.advice(advice_in(each))) for each in logged)
+        self._advice = AdviceAgain(self._state, advice)
         self._expected: deque[Payload] = deque()
         self._batch: int | None = None
 
@@ -139,6 +144,7 @@ class _RedactedLog:
         checker = ChainChecker()
         for stored in self._log.read(0, self._last):
             self._again.look()
+            self._advice.look()
             envelope = checker.check(stored)
             written = self._rewritten(stored, envelope.batch)
             made = draft(written, actor=self._actor(envelope.actor), cause=envelope.cause)
@@ -159,6 +165,8 @@ class _RedactedLog:
     def _rewritten(self, stored: StoredEvent, batch: int) -> Payload:
         payload = CURRENT.event(stored.type, stored.line).payload
         redacted = self._redactor.payload(payload)
+        if isinstance(redacted, Advised):
+            return self._advised_again(stored.position, redacted)
         if isinstance(payload, GroupAttempted):
             if self._expected:
                 raise self._differs(stored.position)
@@ -175,6 +183,14 @@ class _RedactedLog:
         if decided is None or without_texts(decided) != redacted:
             raise self._differs(stored.position)
         return decided
+
+    def _advised_again(self, position: int, redacted: Advised) -> Advised:
+        again = self._advice.take(position)
+        if redacted.scheduler != SCHEDULER:
+            return redacted
+        if again is None or without_texts(again) != redacted:
+            raise self._differs(position)
+        return again
 
     def _differs(self, position: int) -> CannotRedact:
         return CannotRedact(

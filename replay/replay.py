@@ -2,7 +2,7 @@
 
 Decisions are deterministic. So the batch of each attempt must be the same byte for byte when it is decided
 again, on the State of its snapshot and at the recorded time. No event between snapshot and commit may make
-the decision invalid. The first difference is reported.
+the decision invalid. Advice is made again, too, and counts as an attempt. The first difference is reported.
 """
 
 from collections import deque
@@ -13,12 +13,22 @@ from typing import Any, Protocol
 import msgspec
 
 from ganger.domain.log.envelope import Envelope
-from ganger.domain.log.events import VERSIONS, Fact, GroupAttempted, PodBound, PodEvicted, PodNominated
+from ganger.domain.log.events import (
+    VERSIONS,
+    Advised,
+    Fact,
+    GroupAttempted,
+    PodBound,
+    PodEvicted,
+    PodNominated,
+)
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshot_codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
+from ganger.live.advising.logged_advice import ADVISED, advice_in
+from ganger.replay.advise_again import AdviceAgain
 from ganger.replay.decide_again import DecisionsAgain, LoggedAttempt, read_attempt
 from ganger.store.beginnings import Start
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, StoredEvent
@@ -179,6 +189,8 @@ class _Replay:
         self._begins = self._state.position
         self._checker = ChainChecker(EMPTY_HEAD if beginning is None else beginning.head)
         self._again = DecisionsAgain(self._state, source.attempts())
+        advice = ((each.position, advice_in(each)) for each in source.events() if each.type == ADVISED)
+        self._advice = AdviceAgain(self._state, advice)
         self._attempts = 0
         self._unseen = 0
         self._elsewhere: dict[str, int] = {}
@@ -195,6 +207,7 @@ class _Replay:
         divergence = None
         for stored in self._source.events():
             self._again.look()
+            self._advice.look()
             divergence = self._compare(stored, self._checker.check(stored))
             if divergence is not None:
                 break
@@ -223,6 +236,8 @@ class _Replay:
         )
 
     def _compare(self, stored: StoredEvent, envelope: Envelope) -> Divergence | None:
+        if stored.type == ADVISED:
+            return self._leftover() or self._compare_advice(stored, envelope)
         if stored.type == ATTEMPT:
             left = self._leftover()
             if left is not None:
@@ -246,13 +261,24 @@ class _Replay:
         decided = self._expected.popleft() if self._expected else None
         return None if recorded == decided else diverged(stored.position, recorded, decided, self._attempt)
 
+    def _compare_advice(self, stored: StoredEvent, envelope: Envelope) -> Divergence | None:
+        advice, again = advice_in(stored), self._advice.take(stored.position)
+        if not self._can_decide(advice):
+            return None
+        self._attempts += 1
+        recorded, decided = self._recorded(stored, envelope), None if again is None else _encode(again)
+        if recorded == decided:
+            return None
+        found = diverged(stored.position, recorded, decided)
+        return msgspec.structs.replace(found, entity=advice.entity, snapshot=advice.snapshot)
+
     def _recorded(self, stored: StoredEvent, envelope: Envelope) -> bytes:
         """The payload of `stored`, encoded by this program."""
         if envelope.version == VERSIONS[stored.type]:
             return bytes(envelope.payload)
         return _encode(CURRENT.event(stored.type, stored.line).payload)
 
-    def _can_decide(self, attempt: GroupAttempted) -> bool:
+    def _can_decide(self, attempt: GroupAttempted | Advised) -> bool:
         """Whether to repeat `attempt`. If not, it is counted."""
         if attempt.scheduler != SCHEDULER:
             self._elsewhere[attempt.scheduler] = self._elsewhere.get(attempt.scheduler, 0) + 1

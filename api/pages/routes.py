@@ -36,13 +36,13 @@ from ganger.domain.errors import NotFound
 from ganger.domain.explaining.explanation import LEVELS, Explanation
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, not_found
 from ganger.domain.state.totals import totals_of
-from ganger.queries.history import Entry, attempt_of, entries, events_of
+from ganger.live.advising.logged_advice import newest_decisions
+from ganger.queries.history import Entry, decision_of, entries, events_of
 from ganger.queries.job_progress import JobProgress, last_phases, progress_of
 from ganger.queries.kept_help import HelpQuestion
 from ganger.queries.queue import queue_of
 from ganger.queries.why import why
 from ganger.store.log import stream_names
-from ganger.store.tables import ATTEMPT
 from ganger.worker.cluster import Cluster
 
 ROWS: Final = 200
@@ -224,6 +224,6 @@ class _Decision(NamedTuple):
 def _decisions(cluster: Cluster, until: int, *, limit: int) -> Iterator[_Decision]:
     """The attempts up to position `until`, newest first."""
     event_at = cache(cluster.event)  # many refer to the findings of an earlier one
-    for stored in cluster.log.of_type(ATTEMPT, until=until, limit=limit, newest_first=True):
-        entity = attempt_of(stored).entity
+    for stored in newest_decisions(cluster, until=until, limit=limit):
+        entity = decision_of(stored).entity
         yield _Decision(entity, next(entries([stored], entity, event_at)))

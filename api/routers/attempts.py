@@ -18,9 +18,12 @@ from ganger.api.subjects import subject_of
 from ganger.domain.errors import NotFound
 from ganger.domain.explaining.event_summaries import OUTCOMES
 from ganger.domain.log.envelope import decode_line
+from ganger.domain.log.events import INCOMPLETE, WOULD_NOT_BIND, WOULD_START
+from ganger.live.advising.logged_advice import ADVISED, newest_decisions
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 from ganger.store.tables import ATTEMPT
+from ganger.worker.cluster import Cluster
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=ScanRoute)
 
@@ -39,9 +42,11 @@ class _AttemptLine(msgspec.Struct):
 
 _decode = msgspec.json.Decoder(_AttemptLine).decode
 
+_OUTCOMES = (*OUTCOMES, WOULD_START, INCOMPLETE, WOULD_NOT_BIND)
+
 Before = Annotated[int | None, Query(ge=1, description="only attempts before this position")]
 Entity = Annotated[str | None, Query(description="only attempts of this entity: PodGroup/default/trainer")]
-Outcome = Annotated[str | None, Query(description=f"only attempts with this outcome: {', '.join(OUTCOMES)}")]
+Outcome = Annotated[str | None, Query(description=f"only attempts with this outcome: {', '.join(_OUTCOMES)}")]
 
 
 @router.get(
@@ -57,13 +62,13 @@ def attempts(
     before: Before = None,
     limit: Limit = 100,
 ) -> Response:
-    """Each with its findings. `/attempts/{position}` also has the decision."""
-    if outcome is not None and outcome not in OUTCOMES:
-        raise bad_value("outcome", outcome, f"must be one of {', '.join(OUTCOMES)}")
+    """Each with its findings. `/attempts/{position}` also has the decision. A recorded cluster has advice."""
+    if outcome is not None and outcome not in _OUTCOMES:
+        raise bad_value("outcome", outcome, f"must be one of {', '.join(_OUTCOMES)}")
     check_reached(served.cluster, after, "after")
     until = None if before is None else before - 1
     subject = None if entity is None else subject_of(entity)
-    found = _attempts(served.cluster.log, subject, outcome, after, until)
+    found = _attempts(served.cluster, subject, outcome, after, until)
     page = list(islice(found, limit))
     more = len(page) == limit and next(found, None) is not None
     return bytes_reply(items_body(page, next=page[-1].position if more else None))
@@ -78,28 +83,28 @@ def attempt(served: Existing, position: Position) -> Response:
     """The attempt at a position with its decision, and the earlier attempt whose findings it repeats."""
     log = served.cluster.log
     event = log.get(position)
-    if event is None or event.type != ATTEMPT:
+    if event is None or event.type not in (ATTEMPT, ADVISED):
         raise NotFound(f'attempts "{position}" not found', name=str(position), kind="attempts")
     same_as = _decode(event.line).payload.same_as
     findings = None if same_as is None else log.get(same_as)
     body = b'{"attempt":%b,"decided":[%b],"findings":%b}' % (
         item(event),
-        b",".join(map(item, _rest_of_batch(log, position))),
+        b",".join(map(item, _rest_of_batch(log, position) if event.type == ATTEMPT else ())),
         b"null" if findings is None else item(findings),
     )
     return bytes_reply(body)
 
 
 def _attempts(
-    log: EventLog, subject: str | None, outcome: str | None, after: int, until: int | None
+    cluster: Cluster, subject: str | None, outcome: str | None, after: int, until: int | None
 ) -> Iterator[StoredEvent]:
     """The selected attempts after `after` and up to `until`, newest first."""
     if subject is None:
-        found = log.of_type(ATTEMPT, after=after, until=until, newest_first=True)
+        found = newest_decisions(cluster, after=after, until=until)
     else:
-        found = log.history(subject, after=after, until=until, newest_first=True)
+        found = cluster.log.history(subject, after=after, until=until, newest_first=True)
     for event in found:
-        if event.type == ATTEMPT:
+        if event.type in (ATTEMPT, ADVISED):
             payload = _decode(event.line).payload
             if outcome in (None, payload.outcome) and subject in (None, payload.entity):
                 yield event

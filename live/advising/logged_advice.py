@@ -1,0 +1,27 @@
+"""Reads advice from a log."""
+
+from collections.abc import Iterator
+
+from ganger.domain.log.events import ALL_ADVICE, Advised
+from ganger.domain.log.upcasters import CURRENT
+from ganger.store.chain import StoredEvent
+from ganger.store.tables import ATTEMPT
+from ganger.worker.cluster import Cluster
+
+ADVISED = Advised.__name__
+
+
+def advice_in(stored: StoredEvent) -> Advised:
+    """The payload of `stored`, which must be advice."""
+    advice = CURRENT.event(stored.type, stored.line).payload
+    assert isinstance(advice, Advised)
+    return advice
+
+
+def newest_decisions(
+    cluster: Cluster, *, after: int = 0, until: int | None, limit: int | None = None
+) -> Iterator[StoredEvent]:
+    """What ganger decided, newest first: advice if another scheduler runs the cluster, else attempts."""
+    if cluster.is_observed:
+        return cluster.log.history(ALL_ADVICE, after=after, until=until, limit=limit, newest_first=True)
+    return cluster.log.of_type(ATTEMPT, after=after, until=until, limit=limit, newest_first=True)
