@@ -1,0 +1,131 @@
+"""Advice for the log of a recorded cluster: once for each entity and finding."""
+
+import hashlib
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, TypeVar
+
+from ganger.domain.explaining.waiting.advice import advice_on
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.envelope import canonical
+from ganger.domain.log.events import Advised, Event
+from ganger.domain.state.state import State
+from ganger.live.advising.logged_advice import ADVISED, advice_in
+from ganger.live.advising.second_scheduler import SecondScheduler
+from ganger.worker.cluster import Cluster
+
+INCOMPLETE_AFTER_US: Final = 5 * SECOND
+"""Each gang is incomplete while its Pods are created. It gets advice once it has not changed for so long."""
+
+TURN_US: Final = SECOND // 10
+"""No decision begins after a call has taken so long. The next call goes on, so recording does not wait."""
+
+MOST_UNSEEN: Final = 20_000
+"""If it is more events behind, the adviser skips them and begins again as after a list."""
+
+_Item = TypeVar("_Item")
+
+
+class Adviser:
+    """Gives advice on all that is written to `cluster` after the first call of `advice`. For one thread."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self._scheduler: SecondScheduler | None = None
+        self._unseen: deque[Event] = deque()
+        self._listed: deque[str] = deque()
+        self._findings: dict[str, bytes] = {}
+        """The digest of the last advice, by entity."""
+        self._began = 0
+        """The position up to which the log may have advice that `_findings` has not."""
+        self._looked = (0, 0)
+        """Position and time of the last look for incomplete groups."""
+        cluster.listen(self._note)
+
+    def advice(self) -> list[Advised]:
+        """The new advice, which the caller has to write. Call it after each batch, and when time has passed.
+
+        The first call, also after `pause`, says that the log has all kinds of objects.
+        """
+        if len(self._unseen) > MOST_UNSEEN:
+            self.pause()
+        scheduler = self._scheduler or self._begin()
+        end = self._cluster.clock.now() + TURN_US
+        try:
+            found = [
+                *scheduler.follow(self._taken(self._unseen, end)),
+                *self._on_listed(scheduler, self._taken(self._listed, end)),
+                *self._on_incomplete(scheduler.state),
+            ]
+            return [advice for advice in found if self._is_news(advice, scheduler.state)]
+        except BaseException:
+            self.pause()  # its State may have stopped within the batch
+            raise
+
+    def pause(self) -> None:
+        """Give no advice on what is written from now on: a kind is being listed, or is not watched."""
+        self._scheduler = None
+        self._unseen.clear()
+        self._findings.clear()
+
+    def _note(self, _: State, events: Sequence[Event]) -> None:
+        if self._scheduler is not None:
+            self._unseen.extend(events)
+
+    def _begin(self) -> SecondScheduler:
+        with self._cluster.lock:
+            scheduler = self._scheduler = SecondScheduler(self._cluster, self._cluster.state.copy())
+        self._listed = deque(scheduler.refused())
+        self._began = scheduler.state.position
+        self._looked = self._began, self._cluster.clock.now()
+        return scheduler
+
+    def _taken(self, waiting: deque[_Item], end: int) -> Iterator[_Item]:
+        while waiting and self._cluster.clock.now() < end:
+            yield waiting.popleft()
+
+    def _on_listed(self, scheduler: SecondScheduler, names: Iterable[str]) -> Iterator[Advised]:
+        """Advice on refusals from before the beginning that have none yet."""
+        for name in names:
+            entity = scheduler.state.queue.entities.get(name)
+            if entity is None or entity.snapshot > self._began or self._last(entity.name, entity.snapshot):
+                continue
+            if (advice := scheduler.on_listed(entity.name)) is not None:
+                yield advice
+
+    def _on_incomplete(self, state: State) -> Iterator[Advised]:
+        """Advice on groups that lack members or groups, and have not changed since the last look."""
+        (position, at), now = self._looked, self._cluster.clock.now()
+        if self._unseen or now < at + INCOMPLETE_AFTER_US:
+            return
+        self._looked = state.position, now
+        entities = state.queue.entities
+        self._findings = {name: digest for name, digest in self._findings.items() if name in entities}
+        for entity in entities.values():
+            settled = entity.hold is not None and entity.changed <= position
+            if settled and (advice := advice_on(state, entity, now)) is not None:
+                yield advice
+
+    def _is_news(self, advice: Advised, state: State) -> bool:
+        before, entity = self._findings.get(advice.entity), state.queue.entities.get(advice.entity)
+        is_old = entity is None or entity.arrival <= self._began
+        if before is None and is_old and (last := self._last(advice.entity, 0)) is not None:
+            before = finding_digest(last)
+        self._findings[advice.entity] = finding_digest(advice)
+        return self._findings[advice.entity] != before
+
+    def _last(self, entity: str, after: int) -> Advised | None:
+        """The newest advice for `entity` in the log after a position."""
+        events = self._cluster.log.history(entity, after=after, newest_first=True)
+        return next((advice_in(stored) for stored in events if stored.type == ADVISED), None)
+
+
+def finding_digest(advice: Advised) -> bytes:
+    """Equal for advice with the same texts. Free amounts and chosen nodes change with each other Pod."""
+    texts = [
+        advice.message,
+        *(each.message for each in advice.groups),
+        *(each.message for each in advice.shapes),
+    ]
+    found = advice.entity, advice.uid, advice.outcome, advice.agreement, advice.not_judged, texts
+    return hashlib.sha256(canonical(found)).digest()

@@ -1,0 +1,116 @@
+"""Follows the events of an observed cluster, and decides where its scheduler has decided.
+
+A batch can hold a refusal and then the node that lifts it. So the State after the batch is the wrong one to
+decide on. This keeps a State of its own, and stops at each refusal and before each binding.
+
+A scheduler tells one attempt in many verdicts: one for each member and each group. ganger decides at the
+first. A verdict belongs to a new attempt if its object has had one already, if members have changed, or if
+`ATTEMPT_TOLD_WITHIN_US` has passed.
+"""
+
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.explaining.waiting.advice import advice_on, advice_on_binding, with_not_judged
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log import events as ev
+from ganger.domain.state.objects import DISRUPTION_TARGET
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.state import State
+from ganger.live.advising.not_judged import UNREAD_PODS, not_judged_for, unknown_plugins
+from ganger.live.advising.unjudged_reasons import kind_of_reason, unjudged_reasons
+from ganger.live.advising.unread_objects import lacks_other_namespaces
+from ganger.worker.cluster import Cluster
+
+ATTEMPT_TOLD_WITHIN_US: Final = 10 * SECOND
+
+
+class _ToldAttempt(NamedTuple):
+    """An attempt of the other scheduler: its first verdict, and the subjects and conditions of all."""
+
+    position: int
+    at: int
+    told: set[tuple[str, str]]
+
+
+class SecondScheduler:
+    """Gives advice and writes nothing. It changes `state`, which is one of `cluster`."""
+
+    def __init__(self, cluster: Cluster, state: State) -> None:
+        self.state = state
+        self._cluster = cluster
+        self._attempts: dict[str, _ToldAttempt] = {}
+        """The recent ones by entity, the oldest first."""
+
+    def follow(self, events: Iterable[ev.Event]) -> Iterator[ev.Advised]:
+        """Fold `events`, which follow the State. The advice on their refusals and refused bindings."""
+        for event in events:
+            match event.payload:
+                case ev.PodPlaced(pod=key, node=node) | ev.PodUpdated(key=key, node=str(node)):
+                    advice = self._on_binding(key, node, event.at)
+                case _:
+                    advice = None
+            fold(self.state, (event,))
+            if isinstance(event.payload, ev.VerdictObserved):
+                advice = self._on_verdict(event.payload)
+            if advice is not None:
+                yield advice
+
+    def refused(self) -> list[str]:
+        """The names of the entities that their scheduler has refused, and that still wait."""
+        return [name for name, entity in self.state.queue.entities.items() if entity.rejected]
+
+    def on_listed(self, name: str) -> ev.Advised | None:
+        """The advice for an entity whose refusal was found in a list; None if it is not to be tried."""
+        entity = self.state.queue.entities.get(name)
+        advice = None if entity is None or not entity.rejected else self._on_refusal(entity)
+        return None if advice is None else replace(advice, listed=True)
+
+    def _on_binding(self, key: str, node: str, at: int) -> ev.Advised | None:
+        pod = self.state.pods[key]
+        advice = advice_on_binding(self.state, pod, node, at) if pod.node is None else None
+        if advice is None:
+            return None
+        group = self.state.groups.get(pod.group or "")
+        not_judged = unknown_plugins(self._cluster, [pod], group)
+        if pod.spec.shape.peer is not None and lacks_other_namespaces(self.state):
+            not_judged.append(UNREAD_PODS)  # its affinity may be to those
+        return with_not_judged(advice, tuple(not_judged))
+
+    def _on_verdict(self, verdict: ev.VerdictObserved) -> ev.Advised | None:
+        # A Kubernetes Event that counts repeats is written up to half an hour after the attempt.
+        if verdict.status != "False" or verdict.condition == DISRUPTION_TARGET or verdict.attempts > 1:
+            return None
+        state = self.state
+        kind, _, key = verdict.subject.partition("/")
+        entity = state.entity_of(state.pods[key]) if kind == "Pod" else state.entity_with(kind, key)
+        if entity is None or not self._begins_attempt(entity, verdict):
+            return None
+        return self._on_refusal(entity)
+
+    def _begins_attempt(self, entity: Entity, verdict: ev.VerdictObserved) -> bool:
+        attempts, now = self._attempts, self.state.at
+        while attempts and attempts[oldest := next(iter(attempts))].at + ATTEMPT_TOLD_WITHIN_US < now:
+            del attempts[oldest]
+        last, about = attempts.get(entity.name), (verdict.subject, verdict.condition)
+        if last is not None and about not in last.told and entity.changed < last.position:
+            last.told.add(about)
+            return False
+        attempts.pop(entity.name, None)
+        attempts[entity.name] = _ToldAttempt(self.state.position, now, {about})
+        return True
+
+    def _on_refusal(self, entity: Entity) -> ev.Advised | None:
+        state = self.state
+        advice = advice_on(state, entity, state.at) if entity.hold is None else None
+        if advice is None or advice.agreement == ev.AGREES:
+            return advice
+        pods = list(state.pending_of(entity))
+        reasons = unjudged_reasons(pod.condition.message for pod in pods if pod.condition is not None)
+        named = (kind_of_reason(reason).value for reason in reasons)
+        group = None if entity.is_pod else state.group_of(entity.name)
+        others = not_judged_for(self._cluster, state, pods, group, refused_then=False)
+        return with_not_judged(advice, tuple(dict.fromkeys((*named, *others))))
