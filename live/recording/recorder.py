@@ -14,10 +14,12 @@ from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, GapCause, NotUnderstood, NotWatched
+from ganger.live.advising.unread_objects import SOME_NAMESPACES
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.identity import uid_of_cluster
 from ganger.live.api_server.watches import newest_version
 from ganger.live.observer import Observation
+from ganger.live.recording.advising import RecorderAdvice
 from ganger.live.recording.arrivals import (
     Arrival,
     Changed,
@@ -42,9 +44,6 @@ HEARTBEAT_US: Final = 10 * SECOND
 PAUSED_US: Final = 10 * SECOND
 """A turn of the loop that takes so long is a gap: the machine has slept, for example."""
 RETRY_S: Final = 0.5
-SOME_NAMESPACES: Final = (
-    "only some namespaces are recorded: Pods of others use the Nodes too, and are not known"
-)
 
 _OUTAGES: Final = (ClockWrong, StoreFull, StoreLocked, StoreReadOnly, StoreUnavailable)
 
@@ -84,6 +83,8 @@ class Recorder:
         if self._writer.written_at is not None:
             unended = [gap for _, gap in gaps_by_kind(cluster.log) if gap.until is None]
             self._gaps.resume(self._resources, unended, self._writer.written_at)
+        unlisted = set(map(Scope.of, self._collections)) - versions.keys()
+        self._advice = RecorderAdvice(cluster, self._gaps, unlisted)
         self._sorter = Sorter()
         self._reflectors = Reflectors(
             client, namespaces, self._sorter.put, identity=identity, now=self._now, versions=versions
@@ -118,10 +119,12 @@ class Recorder:
         arrivals, oldest = self._sorter.take()
         self._note_delay("paused", PAUSED_US)
         for arrival in arrivals:
+            self._advice.note(arrival)
             self._accept(arrival)
         self._facts += self._gaps.due(self._now())
         if self._seen or self._versions or self._facts or self._now() - self._committed_at >= HEARTBEAT_US:
             self._flush()
+        self._advise()
         self._count(arrivals, oldest)
         self._warn()
 
@@ -162,6 +165,12 @@ class Recorder:
         seen, versions, facts = self._seen, self._versions, self._facts
         self._seen, self._versions, self._facts = [], {}, []
         self._commit(lambda: self._writer.write(seen, versions, facts))
+
+    def _advise(self) -> None:
+        if advice := self._advice.due():
+            self._commit(lambda: self._writer.write((), {}, advice))
+            with self.progress.changing() as figures:
+                figures.agreements.update(each.agreement for each in advice)
 
     def _commit(self, write: Callable[[], list[Event]]) -> None:
         try:

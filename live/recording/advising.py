@@ -1,0 +1,58 @@
+"""When a recorder asks for advice: only while its log has the whole cluster."""
+
+import logging
+from collections.abc import Iterable
+from typing import Final
+
+from ganger.domain.kube.kinds import EVENT, NODE, POD
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import Advised
+from ganger.live.advising.adviser import Adviser
+from ganger.live.recording.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBroke
+from ganger.live.recording.gaps import SHORTEST_US, Gaps
+from ganger.worker.cluster import Cluster
+
+PAUSE_AFTER_ERROR_US: Final = 60 * SECOND
+
+_NEEDED: Final = (NODE.plural, POD.plural)
+"""There is no advice without these. Another kind that cannot be read is not waited for."""
+
+log = logging.getLogger("ganger.recorder")
+
+
+class RecorderAdvice:
+    """The advice of one recorder, which has no list of `unlisted` yet."""
+
+    def __init__(self, cluster: Cluster, gaps: Gaps, unlisted: Iterable[Scope]) -> None:
+        self._adviser = Adviser(cluster)
+        self._now = cluster.clock.now
+        self._gaps = gaps
+        self._unlisted = {scope for scope in unlisted if scope.kind != EVENT.name}
+        self._paused_until = 0
+
+    def note(self, arrival: Arrival) -> None:
+        """Take note of an arrival before it is written."""
+        if arrival.scope.kind == EVENT.name:
+            return
+        match arrival:
+            case ListPart():
+                self._unlisted.add(arrival.scope)
+            case ListEnded():
+                self._unlisted.discard(arrival.scope)
+                self._adviser.pause()
+            case WatchBroke() if arrival.problem and arrival.scope.resource not in _NEEDED:
+                self._unlisted.discard(arrival.scope)
+
+    def due(self) -> list[Advised]:
+        """The advice that the log must get now. An error is logged and pauses advice, but not recording."""
+        now = self._now()
+        is_behind = any(now - (self._gaps.since(resource) or now) >= SHORTEST_US for resource in _NEEDED)
+        if self._unlisted or is_behind or now < self._paused_until:
+            self._adviser.pause()
+            return []
+        try:
+            return self._adviser.advice()
+        except Exception as error:  # noqa: BLE001 — what is not recorded is lost for ever
+            log.warning("advice has failed and pauses for a minute; recording goes on: %r", error)
+            self._paused_until = now + PAUSE_AFTER_ERROR_US
+            return []
