@@ -1,11 +1,11 @@
 """Clusters that ganger observes, made of recordings or of a few objects."""
 
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
 from tempfile import mkdtemp
-from typing import Any
+from typing import Any, NamedTuple
 
 from ganger.live.files import Tally, opened_source
 from ganger.live.following import follow
@@ -15,6 +15,7 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 
 RECORDINGS = Path(__file__).resolve().parent / "recordings"
+NATIVE = sorted([*RECORDINGS.glob("*.jsonl"), *RECORDINGS.glob("generic-workload/*")])
 FOREIGN = RECORDINGS / "clusters" / "foreign"
 
 Change = dict[str, Any]
@@ -62,3 +63,22 @@ def observed(folder: Path, changes: Iterable[Change], *, listed: bool = False) -
         with opened_source(file, file.name, Tally()) as source:
             assert follow(cluster, clock, [source]) == []
         yield cluster
+
+
+class FirstRefusal(NamedTuple):
+    """The first condition `PodScheduled=False` of a Pod, and how many changes were watched by then."""
+
+    pod: str
+    message: str
+    changes: int
+
+
+def first_refusals(changes: Sequence[Change]) -> list[FirstRefusal]:
+    found: dict[str, FirstRefusal] = {}
+    for number, change in enumerate(changes, 1):
+        body = change["object"]
+        for condition in body.get("status", {}).get("conditions") or () if body["kind"] == "Pod" else ():
+            if (condition["type"], condition["status"]) == ("PodScheduled", "False"):
+                key = f"{body['metadata']['namespace']}/{body['metadata']['name']}"
+                found.setdefault(body["metadata"]["uid"], FirstRefusal(key, condition["message"], number))
+    return list(found.values())

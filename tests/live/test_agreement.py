@@ -1,8 +1,6 @@
 """Whenever a scheduler refuses something in a recording, ganger refuses it on what there was, too."""
 
-from collections.abc import Sequence
 from pathlib import Path
-from typing import NamedTuple
 
 import pytest
 
@@ -10,9 +8,9 @@ from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.log.events import VerdictObserved
 from ganger.queries.why import why
 from ganger.worker.cluster import Cluster
-from observed import FOREIGN, RECORDINGS, Change, observed, read_changes
+from observed import FOREIGN, NATIVE, RECORDINGS, first_refusals, observed, read_changes
 
-ALL = sorted([*RECORDINGS.glob("*.jsonl"), *RECORDINGS.glob("generic-workload/*"), *FOREIGN.glob("*/*")])
+ALL = sorted([*NATIVE, *FOREIGN.glob("*/*")])
 
 UNDER_WAY = {"volcano/preempted.jsonl": 2}
 """Refusals because of Pods that were placed in the same session, of which the log has the binding later."""
@@ -42,30 +40,11 @@ def test_ganger_refuses_what_the_scheduler_refuses(path: Path, tmp_path: Path) -
     assert len(disagreements) == UNDER_WAY.get("/".join(path.parts[-2:]), 0), disagreements
 
 
-class _Refused(NamedTuple):
-    """The first condition `PodScheduled=False` of a Pod, and how many changes were watched by then."""
-
-    pod: str
-    message: str
-    changes: int
-
-
-def _first_refusals(changes: Sequence[Change]) -> list[_Refused]:
-    found: dict[str, _Refused] = {}
-    for number, change in enumerate(changes, 1):
-        body = change["object"]
-        for condition in body.get("status", {}).get("conditions") or () if body["kind"] == "Pod" else ():
-            if (condition["type"], condition["status"]) == ("PodScheduled", "False"):
-                key = f"{body['metadata']['namespace']}/{body['metadata']['name']}"
-                found.setdefault(body["metadata"]["uid"], _Refused(key, condition["message"], number))
-    return list(found.values())
-
-
 def test_why_has_both_opinions_of_every_refused_pod(tmp_path: Path) -> None:
     count = 0
-    for path in [*RECORDINGS.glob("*.jsonl"), *RECORDINGS.glob("generic-workload/*")]:
+    for path in NATIVE:
         changes = read_changes(path)
-        for refused in _first_refusals(changes):
+        for refused in first_refusals(changes):
             with observed(tmp_path, changes[: refused.changes]) as cluster:
                 told = why(cluster, POD, refused.pod, level=0)
             assert told.scheduler is not None

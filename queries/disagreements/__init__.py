@@ -1,0 +1,1 @@
+"""Where ganger and the scheduler of an observed cluster differ."""

@@ -1,0 +1,176 @@
+"""The disagreements of a log: advice that differs, unless the scheduler may have seen another State."""
+
+from collections.abc import Iterable, Iterator
+
+import msgspec
+
+from ganger.domain.errors import BadRequest
+from ganger.domain.explaining.event_summaries import finding_in
+from ganger.domain.explaining.waiting.advice import advice_on_binding
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.log.events import ALL_ADVICE, DIFFERING_ADVICE, DIFFERS, Advised, Event, PodDeleted
+from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.state import State
+from ganger.live.advising.adviser import finding_digest
+from ganger.live.advising.logged_advice import advice_in
+from ganger.live.advising.scheduler_verdicts import messages_about, refusal_of
+from ganger.live.advising.second_scheduler import ATTEMPT_TOLD_WITHIN_US, SecondScheduler
+from ganger.live.advising.unjudged_reasons import unjudged_reasons
+from ganger.live.advising.unread_objects import is_list
+from ganger.queries.disagreements.plain_manifests import Manifest
+from ganger.queries.disagreements.smallest_example import smallest_example
+from ganger.queries.moments import Moment
+from ganger.queries.second_opinion import SecondOpinion
+from ganger.worker.cluster import Cluster, first_state
+from ganger.worker.object_views import record_of
+
+
+class SchedulerDisagreement(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """`scheduler` has `said` one thing about `entity`, and ganger has another `finding`.
+
+    `outcome` is `wouldStart` or `wouldNotBind`. `position` is that of the State on which ganger decided.
+    `manifests` show ganger's side in an empty cluster. If there are none, `note` says why.
+    """
+
+    position: int
+    at: str
+    entity: str
+    outcome: str
+    scheduler: str
+    said: str
+    finding: str
+    manifests: tuple[Manifest, ...]
+    note: str
+
+
+class DisagreementList(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """Disagreements, newest first. `more` is whether the limit left out older differences.
+
+    `explained` counts the differences that the moments around them explain.
+    """
+
+    items: tuple[SchedulerDisagreement, ...]
+    explained: int
+    more: bool
+
+
+def disagreements(
+    cluster: Cluster,
+    *,
+    since: Moment | None = None,
+    until: Moment | None = None,
+    entity: str | None = None,
+    limit: int,
+) -> DisagreementList:
+    """At most `limit` disagreements between two moments, of one `entity` or of all.
+
+    Raises BadRequest if ganger is the scheduler of the cluster.
+    """
+    if not cluster.is_observed:
+        raise BadRequest(
+            f"cluster {cluster.log.stream!r} has no other scheduler to compare with: use a cluster of"
+            " `ganger record`, or `ganger disagreements` with -f or --context"
+        )
+    first = max(cluster.log.begins_after(), 0 if since is None else since.position)
+    last = cluster.position if until is None else until.position
+    items: list[SchedulerDisagreement] = []
+    explained = 0
+    for advice in _differing(cluster, first, last):
+        if entity not in (None, advice.entity) or (since is not None and advice.at < since.now):
+            continue
+        if len(items) == limit:
+            return DisagreementList(items=tuple(items), explained=explained, more=True)
+        if (found := _confirmed(cluster, advice)) is None:
+            explained += 1
+        else:
+            items.append(found)
+    return DisagreementList(items=tuple(items), explained=explained, more=False)
+
+
+def _differing(cluster: Cluster, first: int, last: int) -> Iterator[Advised]:
+    """The advice that differs between two positions, newest first. Without a recorder, it is made now."""
+    found: Iterable[Advised]
+    if _is_recorded(cluster):
+        found = map(advice_in, cluster.log.history(DIFFERING_ADVICE, after=first, newest_first=True))
+    else:
+        made = {finding_digest(each): each for each in _advice_now(cluster) if each.agreement == DIFFERS}
+        found = sorted(made.values(), key=lambda advice: -advice.snapshot)
+    return (advice for advice in found if first <= advice.snapshot <= last)
+
+
+def _is_recorded(cluster: Cluster) -> bool:
+    """Whether a recorder wrote the log. Files with watch events do not say which cluster they are of."""
+    observed = cluster.state.observed
+    if observed is not None and observed.source == "watch" and observed.cluster:
+        return True
+    return any(cluster.log.history(ALL_ADVICE, limit=1))
+
+
+def _advice_now(cluster: Cluster) -> Iterator[Advised]:
+    if is_list(cluster.state):
+        scheduler = SecondScheduler(cluster, cluster.state_at(cluster.position))
+        yield from filter(None, map(scheduler.on_listed, scheduler.refused()))
+        return
+    scheduler = SecondScheduler(cluster, first_state(cluster.log))
+    events = (CURRENT.event(stored.type, stored.line) for stored in cluster.log.read())
+    yield from scheduler.follow(events)
+
+
+def _confirmed(cluster: Cluster, advice: Advised) -> SchedulerDisagreement | None:
+    """The disagreement in `advice`; None if the moments around it explain the difference."""
+    state = cluster.state_at(advice.snapshot)
+    words = (_refusal if advice.binding is None else _binding)(cluster, state, advice)
+    if words is None:
+        return None
+    manifests, note = smallest_example(cluster, state, advice)
+    return SchedulerDisagreement(
+        position=advice.snapshot,
+        at=rfc3339(advice.at),
+        entity=advice.entity,
+        outcome=advice.outcome,
+        scheduler=words[0],
+        said=words[1],
+        finding=finding_in(advice),
+        manifests=manifests,
+        note=note,
+    )
+
+
+def _refusal(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str] | None:
+    """The scheduler and its message. None if ganger refuses on a State that the scheduler may have seen, or
+    if a later verdict of the attempt names what ganger does not model."""
+    record = record_of(state, *advice.entity.split("/", 1))
+    assert isinstance(record, Pod | Group)
+    refusal = refusal_of(cluster, state, record)
+    if refusal is None:
+        return None
+    later = state if advice.listed else _state_at_time(cluster, advice.at + ATTEMPT_TOLD_WITHIN_US)
+    if unjudged_reasons(messages_about(cluster, later, record)):
+        return None
+    soon = state if advice.listed else _state_at_time(cluster, advice.at + SECOND)
+    if SecondOpinion(cluster, advice.entity, advice.at).refused(soon, refusal, listed=advice.listed):
+        return None
+    return refusal.words.scheduler, refusal.words.message
+
+
+def _binding(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str] | None:
+    """The scheduler and what it did. None if the Pod fits there a second earlier or later.
+
+    A node can change while a binding is on its way, and bindings arrive in another order than they were
+    decided in.
+    """
+    assert advice.binding is not None
+    pod, node = state.pods[advice.binding.pod], advice.binding.node
+    for at in (advice.at - SECOND, advice.at + SECOND):
+        other = _state_at_time(cluster, at)
+        if (same := other.pods.get(pod.key)) is not None:
+            fold(other, [Event(other.position + 1, other.at, PodDeleted(key=same.key, uid=same.uid))])
+        if node in other.node_records and advice_on_binding(other, pod, node, at) is None:
+            return None
+    return pod.spec.scheduler, f"bound it to {node}"
+
+
+def _state_at_time(cluster: Cluster, at: int) -> State:
+    return cluster.state_at(cluster.log.position_at(at))

@@ -1,0 +1,129 @@
+"""The smallest manifests that show a disagreement.
+
+ganger can check its own side only. So an object is left out only if that keeps the other side, too:
+
+- ganger would start what the scheduler refused. With fewer nodes, the scheduler still refuses. With fewer
+  Pods on a node it might not. So nodes are left out, and each node that stays keeps all its Pods.
+- ganger refuses a binding. With fewer Pods on the node, the scheduler still binds. So Pods are left out for
+  as long as ganger gives the same reason.
+
+Pods that affinity or spread rules count stay in both cases, with their nodes. Spread rules count empty
+domains, too, so with them all nodes stay.
+"""
+
+from collections.abc import Callable, Collection, Sequence
+from itertools import count
+from typing import Final
+
+from ganger.domain.errors import Refused
+from ganger.domain.explaining.waiting.advice import advice_again
+from ganger.domain.kube.kinds import NAMESPACE
+from ganger.domain.log.events import Advised, Event
+from ganger.domain.nodes.topology_counts import topology_counts
+from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.state.objects import Pod, PodStage
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.state import State
+from ganger.queries.disagreements.plain_manifests import (
+    Manifest,
+    plain_group,
+    plain_node,
+    plain_object,
+    plain_pod,
+)
+from ganger.worker.batch import Batch
+from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import records_of
+
+MOST_ADMISSIONS: Final = 10_000
+"""The search for a smaller example ends when it has admitted so many objects, which takes seconds."""
+
+
+def smallest_example(cluster: Cluster, state: State, advice: Advised) -> tuple[tuple[Manifest, ...], str]:
+    """Manifests that give `advice` again in an empty cluster, and a note if they are missing or too many.
+
+    `state` is that of its snapshot.
+    """
+    example = _Example(cluster, state, advice)
+    try:
+        if not example.shows(example.optional):
+            return (), "no manifests: the difference depends on what manifests cannot say, such as a deletion"
+    except Refused as error:
+        return (), f"no manifests: ganger does not admit the objects: {error}"
+    needed = _fewest(example.optional, lambda kept: not example.is_spent and example.shows(kept))
+    return tuple(example.manifests(needed)), "fewer manifests may show it, too" if example.is_spent else ""
+
+
+def _fewest(names: Sequence[str], enough: Callable[[Sequence[str]], bool]) -> Sequence[str]:
+    """`names` without all that need not stay: large parts are tried first, single names last."""
+    size = len(names)
+    while size:
+        for start in reversed(range(0, len(names), size)):
+            if enough(fewer := [*names[:start], *names[start + size :]]):
+                names = fewer
+        size //= 2
+    return names
+
+
+class _Example:
+    """The objects around `advice`. `optional` names those that may go: Pods for a binding, else nodes."""
+
+    def __init__(self, cluster: Cluster, state: State, advice: Advised) -> None:
+        self._cluster, self._state, self._advice = cluster, state, advice
+        self._admitted = 0
+        places = advice.places if advice.binding is None else (advice.binding,)
+        self._chosen = {place.node for place in places}
+        self._waiting = [state.pods[place.pod] for place in places]
+        self._groups = [group for found in advice.groups if (group := state.group_of(found.group))]
+        self._leaves = {group.key for group in self._groups}
+        bound = [pod for pod in state.pods.values() if state.stage_of(pod) is PodStage.BOUND]
+        self._needed = _counted_by_rules(state, self._waiting, bound)
+        self._needed.update(pod.key for pod in bound if pod.group in self._leaves)
+        self._bound = [pod for pod in bound if pod.node in self._chosen or pod.key in self._needed]
+        others = {pod.key for pod in self._bound} - self._needed
+        self.optional = sorted(self._chosen if advice.binding is None else others)
+
+    @property
+    def is_spent(self) -> bool:
+        """Whether the search has to end."""
+        return self._admitted > MOST_ADMISSIONS
+
+    def shows(self, kept: Collection[str]) -> bool:
+        """Whether ganger finds the same with these of the optional objects. Raises a Refused."""
+        state, uids, advice = State(), map(str, count(1)), self._advice
+        state.config = self._state.config
+        batch = Batch(state, self._cluster.manifest_at, now=advice.at, new_uid=uids.__next__)
+        for manifest in self.manifests(kept):
+            batch.apply(manifest, namespace=None)
+            self._admitted += 1
+        fold(state, (Event(position, advice.at, each) for position, each in enumerate(batch.payloads, 1)))
+        found = advice_again(state, advice)
+        return found is not None and (found.agreement, found.message) == (advice.agreement, advice.message)
+
+    def manifests(self, kept: Collection[str]) -> list[Manifest]:
+        """The example with these of the optional objects. Nodes that are only counted are cordoned."""
+        state, kept = self._state, set(kept)
+        usable = kept if self._advice.binding is None else self._chosen
+        bound = [pod for pod in self._bound if pod.key in self._needed or pod.key in kept or pod.node in kept]
+        pods = [*bound, *self._waiting]
+        spreads = any(rule.hard for pod in self._waiting for rule in pod.spec.shape.spread)
+        used, names = {*usable, *(pod.node for pod in bound)}, {pod.namespace for pod in pods}
+        nodes = [node for name, node in state.node_records.items() if spreads or name in used]
+        namespaces = [each for name, each in records_of(state, NAMESPACE.name).items() if name in names]
+        read = self._cluster.manifests_at(
+            [each.manifest for each in [*namespaces, *nodes, *self._groups, *pods]]
+        )
+        return [
+            *(plain_object(read[each.manifest]) for each in namespaces),
+            *(plain_node(read[node.manifest], cordoned=node.key not in usable) for node in nodes),
+            *(plain_group(read[group.manifest], group) for group in self._groups),
+            *(plain_pod(read[pod.manifest], pod, in_group=pod.group in self._leaves) for pod in pods),
+        ]
+
+
+def _counted_by_rules(state: State, waiting: Sequence[Pod], bound: Sequence[Pod]) -> set[str]:
+    """The keys of those of `bound` that affinity or spread rules count for one of `waiting`."""
+    usage = state.nodes.for_cycle(state.profile_for(waiting))
+    shapes = {shape for _, shape in shaped(state, waiting)}
+    rules = [counts for shape in shapes if (counts := topology_counts(usage, shape)) is not None]
+    return {pod.key for counts in rules for pod in bound if counts.is_affected_by(state.peer(pod))}
