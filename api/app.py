@@ -22,6 +22,7 @@ from ganger.api.routers import (
     attempts,
     config,
     diff,
+    disagreements,
     discovery,
     health,
     history,
@@ -93,6 +94,7 @@ def create_app(
         queue.router,
         config.router,
         diff.router,
+        disagreements.router,
         whatif.router,
     )
     for router in (*own, timeline.router, attempts.router, log.router, state.router, replay.router):

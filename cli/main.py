@@ -59,6 +59,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
     },
     "Running clusters": {
         "record": "Record a running cluster, so that you can ask about its past.",
+        "disagreements": "Print where ganger and the scheduler of a cluster decide differently.",
         "dump-command": "Print the kubectl command that saves all that an answer needs.",
     },
     "Simulation": {
@@ -71,6 +72,8 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "completion": "Print the completion script for a shell.",
     },
 }
+_FOLDERS = {"Running clusters": "running", "About ganger": "about"}
+"""The sections whose commands are in a folder of their own."""
 COMMANDS = {name: text for commands in SECTIONS.values() for name, text in commands.items()}
 
 
@@ -85,7 +88,7 @@ class Commands(click.Group):
         """The subcommand of this name, None if there is none."""
         if cmd_name not in COMMANDS:
             return None
-        folder = "about." if cmd_name in SECTIONS["About ganger"] else ""
+        folder = next((f"{name}." for title, name in _FOLDERS.items() if cmd_name in SECTIONS[title]), "")
         module = folder + cmd_name.replace("-", "_")
         command: click.Command = import_module(f"ganger.cli.commands.{module}").command
         return command

@@ -32,7 +32,7 @@ QUESTIONS_BY_POST: Final = frozenset({f"{_OWN}/whatif", f"{_OWN}/replay"})
 
 READER_PATHS: Final = (
     _PAGES.path,
-    *(f"{_OWN}/{name}" for name in "queue timeline attempts diff disagreements log config".split()),
+    *(f"{_OWN}/{name}" for name in "queue timeline attempts diff log config".split()),
 )
 """The non-resource URLs for readers of single namespaces. Their answers name only what the user sees."""
 
@@ -58,6 +58,7 @@ def access_rules() -> Mapping[str, AccessRule]:
         f"GET {_OWN}/log/{{position}}": log,
         f"GET {_OWN}/attempts/{{position}}": _always(PathRight("get", f"{_OWN}/attempts")),
         f"GET {_OWN}/state": _always(PathRight("get", f"{_OWN}/state"), right_to_see()),
+        f"GET {_OWN}/disagreements": _always(PathRight("get", f"{_OWN}/disagreements"), right_to_see()),
         f"PUT {_OWN}/config": _always(PathRight("put", f"{_OWN}/config")),
         f"POST {_OWN}/replay": _always(PathRight("post", f"{_OWN}/replay"), right_to_see()),
         f"POST {_OWN}/whatif": _always(ResourceRight("create", "pods", subresource="whatif"), right_to_see()),

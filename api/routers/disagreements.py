@@ -1,0 +1,35 @@
+"""Where ganger and the scheduler of a recorded cluster decide differently."""
+
+from typing import Annotated
+
+from fastapi import APIRouter, Query
+from fastapi.responses import Response
+
+from ganger.api.clusters import Existing
+from ganger.api.concurrency_limits import ScanRoute
+from ganger.api.queries import moment
+from ganger.api.replies import json_reply
+from ganger.api.schemas import answers
+from ganger.queries.disagreements.listing import DisagreementList, disagreements
+
+router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=ScanRoute)
+
+Bound = Annotated[str | None, Query(description="a position, a time or an age such as -2h")]
+
+
+@router.get(
+    "/disagreements",
+    summary="Disagreements with the cluster's scheduler, newest first",
+    responses=answers(DisagreementList, 400, 404, 410, 429),
+)
+def list_disagreements(
+    served: Existing,
+    since: Bound = None,
+    until: Bound = None,
+    limit: Annotated[int, Query(ge=1, le=100, description="at most so many")] = 20,
+) -> Response:
+    """Each with the smallest manifests that show it. For clusters that another scheduler runs."""
+    cluster = served.cluster
+    first = None if since is None else moment(cluster, since, "since", may_precede=True)
+    last = None if until is None else moment(cluster, until, "until")
+    return json_reply(disagreements(cluster, since=first, until=last, limit=limit))
