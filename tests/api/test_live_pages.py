@@ -1,5 +1,6 @@
 """An open page follows the log. The server is another process than the writer."""
 
+import time
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -83,6 +84,19 @@ def test_a_gang_starts_on_its_open_page_before_the_slow_parts_come(page: Page, c
     loaded = page.context.new_page()
     loaded.goto(page.url)
     page.wait_for_function(f"parts => ({SHOWN_PARTS})() == parts", arg=loaded.evaluate(SHOWN_PARTS))
+
+
+def test_a_page_turns_within_a_second_of_the_commit(page: Page, cluster: Cluster) -> None:
+    """One of ten changes is enough, since other tests can keep the machine busy."""
+
+    def seconds_until_shown(name: str) -> float:
+        _open(page, cluster, GANG)
+        cluster.apply([pod(name, cpu="1", group="g")])
+        committed = time.monotonic()
+        page.wait_for_function("name => document.body.textContent.includes(name)", arg=name)
+        return time.monotonic() - committed
+
+    assert any(seconds_until_shown(f"newcomer-{number}") < 1 for number in range(10))
 
 
 def test_a_gang_which_waits_again_gets_its_slow_parts(page: Page, cluster: Cluster) -> None:
