@@ -59,6 +59,7 @@ def _gantt(cluster: Cluster, page: PageFrame, answer: Explanation) -> Mapping[st
     return {
         "chart": chart._replace(rows=[own_row, *(row for each, row in rows.items() if each in most)]),
         "others": chart._replace(rows=[row for each, row in rows.items() if each not in most]),
+        "later": sum(parse_rfc3339(each.created) > since for each in found.held),
         "left_out": found.more_held,
         "waited": None if started is None else started - since,
         "started": last and last.time,

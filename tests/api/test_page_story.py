@@ -101,7 +101,12 @@ def test_a_gang_that_was_deleted_while_it_waited_shows_which_jobs_had_the_nodes(
 
 def test_a_running_gang_says_how_long_it_waited(started: Api) -> None:
     text = _text(started)
-    for said in ("Started: 2 members running", "5 hours waited", "4 hours on 2 nodes so far"):
+    for said in (
+        "Started: 2 members running",
+        "5 hours waited",
+        "1 of these jobs came later",
+        "4 hours on 2 nodes so far",
+    ):
         assert said in text
 
 
