@@ -28,7 +28,7 @@ from ganger.store.files.compression import decompressed, read_lines
 from ganger.store.files.importing import CHUNK, write_archive
 from ganger.store.fork_origins import Origin, read_origin
 from ganger.store.log import EventLog, stream_names
-from ganger.store.tables import idempotency, streams
+from ganger.store.tables import idempotency, recorder_pages, streams
 from ganger.store.verify import check_beginning
 
 FORMAT: Final = "ganger-backup"
@@ -66,16 +66,26 @@ class _Header(msgspec.Struct, frozen=True, kw_only=True):
     version: int
 
 
-class _Cluster(msgspec.Struct, frozen=True, kw_only=True):
+class _RecorderPage(msgspec.Struct, frozen=True, kw_only=True):
+    """A page of `store.recorder_pages`."""
+
+    at: int
+    body: bytes
+    number: int
+
+
+class _Cluster(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The line before the log of a cluster; `keys` idempotency keys follow the log.
 
-    `epoch` is that of its lease, `origin` says where a fork was made from another cluster.
+    `epoch` is that of its lease, `origin` says where a fork was made from another cluster. A recorder
+    resumes from the pages in `recorder`.
     """
 
     epoch: int
     keys: int
     name: str
     origin: Origin | None
+    recorder: list[_RecorderPage] = []
 
 
 class _Key(msgspec.Struct, frozen=True, kw_only=True):
@@ -155,6 +165,7 @@ def restore_backup(store: Store, file: BinaryIO, *, progress: Progress | None = 
                 store, connection, cluster.name, archive, origin=cluster.origin, progress=told
             )
             _write_keys(connection, row.id, keys)
+            _write_pages(connection, row.id, cluster.recorder)
             lease = update(streams).where(streams.c.id == row.id)
             connection.execute(lease.values(lease_epoch=cluster.epoch + TAKEOVERS))
             saved.append(Saved(cluster.name, Head(row.position, row.hash, row.at_us)))
@@ -218,11 +229,15 @@ def _streams(connection: Connection) -> list[_Stream]:
 
 def _cluster(connection: Connection, stream: _Stream) -> _Cluster:
     keys = select(func.count()).where(idempotency.c.stream_id == stream.id)
+    pages = select(recorder_pages).where(recorder_pages.c.stream_id == stream.id).order_by("number")
     return _Cluster(
         epoch=stream.epoch,
         keys=connection.execute(keys).scalar_one(),
         name=stream.name,
         origin=read_origin(connection, stream.name),
+        recorder=[
+            _RecorderPage(at=row.at_us, body=row.body, number=row.number) for row in connection.execute(pages)
+        ],
     )
 
 
@@ -332,6 +347,13 @@ def _parse_header(line: bytes) -> _Header:
         f"this backup has format version {claim.version}, this ganger reads version {VERSION}:"
         " use a newer ganger"
     )
+
+
+def _write_pages(connection: Connection, stream_id: int, pages: list[_RecorderPage]) -> None:
+    """No recorder has epoch 0, so one from before the restore cannot write."""
+    rows = [{"number": page.number + TAKEOVERS, "at_us": page.at, "body": page.body} for page in pages]
+    if rows:
+        connection.execute(insert(recorder_pages).values(stream_id=stream_id, epoch=0), rows)
 
 
 def _write_keys(connection: Connection, stream_id: int, keys: Iterator[_Key]) -> None:
