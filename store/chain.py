@@ -1,4 +1,4 @@
-"""Checks the hash chain, event by event, over the stored bytes."""
+"""Checks the hash chain, event by event, over the bytes of the lines."""
 
 from typing import NamedTuple
 
@@ -61,11 +61,7 @@ class ChainChecker:
     def check_line(self, line: bytes, digest: bytes) -> Envelope:
         """Check an event of which only the line and its hash are stored."""
         position = self._position + 1
-        try:
-            follows = chain(self._hash, line) == digest
-        except TypeError as error:  # SQLite keeps any type in any column
-            raise CorruptLog(f"the line is not bytes: {error}", position=position) from error
-        if not follows:
+        if chain(self._hash, line) != digest:
             raise CorruptLog("the hash does not match the line and the hash before it", position=position)
         try:
             envelope = decode_line(line)

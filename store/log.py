@@ -18,6 +18,7 @@ from ganger.store.databases.backend import StreamRow
 from ganger.store.engine import Store
 from ganger.store.errors import ConnectionLost, StoreError
 from ganger.store.fork_origins import read_origin
+from ganger.store.retention.stored_lines import unpacked
 from ganger.store.tables import beginnings, events, idempotency, objects, streams, subjects
 
 PAGE: Final = 1000
@@ -544,7 +545,7 @@ def _fetch(
     result = connection.execute(query, parameters)
     rows = result.cursor.fetchall()
     result.close()
-    return list(map(_as_event, rows))
+    return unpacked(list(map(_as_event, rows)))
 
 
 _as_event: Callable[[Iterable[object]], StoredEvent] = partial(tuple.__new__, StoredEvent)

@@ -61,7 +61,7 @@ events = Table(
     Column("position", BigInteger, primary_key=True, autoincrement=False),
     Column("type", _Name, nullable=False),  # a copy of what is in the line, as `at_us` is
     Column("at_us", BigInteger, nullable=False),
-    Column("line", LargeBinary, nullable=False),
+    Column("line", LargeBinary, nullable=False),  # see store.retention.stored_lines
     Column("hash", LargeBinary, nullable=False),
 )
 # Their migrations limit them to the types `ATTEMPT` and `PLACEMENT`. `postgresql_where` here would import

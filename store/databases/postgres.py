@@ -12,6 +12,7 @@ from ganger.store import errors
 from ganger.store.change_feed import readable
 from ganger.store.databases.backend import DiskUse, Rows, StreamRow
 from ganger.store.databases.listen import CHANNEL, Listener, notice
+from ganger.store.retention.stored_lines import packed
 from ganger.store.tables import metadata
 
 COPY_FROM = 256
@@ -243,7 +244,7 @@ def _write_at_once(connection: Connection, rows: Rows) -> bool:
     parameters = [
         *_move_parameters(rows),
         *_columns(rows.objects, 3),
-        *_columns(rows.events, 6),
+        *_columns(packed(rows.events), 6),
         *_columns(rows.subjects, 3),
     ]
     statement = _WRITE_EVENTS + _NOTIFY
@@ -279,7 +280,7 @@ def _copy(connection: Connection, rows: Rows) -> None:
     with driver.cursor() as cursor:
         for table, content in (
             ("objects", rows.objects),
-            ("events", rows.events),
+            ("events", packed(rows.events)),
             ("subjects", rows.subjects),
             ("idempotency", rows.keys),
         ):

@@ -11,6 +11,7 @@ from ganger.domain.log.hash_chain import GENESIS
 from ganger.store import errors
 from ganger.store.databases.backend import DiskUse, Rows, StreamRow
 from ganger.store.databases.poll import FilePoll
+from ganger.store.retention.stored_lines import packed
 
 PAGE_SIZE = 8192
 """Bytes. With 4096, lines of more than a kilobyte cost twice the writes; larger gains nothing."""
@@ -122,7 +123,7 @@ class SQLite:
         if rows.events:
             run(
                 "INSERT INTO events (stream_id, position, type, at_us, line, hash) VALUES (?, ?, ?, ?, ?, ?)",
-                list(rows.events),
+                packed(rows.events),
             )
         if rows.subjects:
             run("INSERT INTO subjects (stream_id, object_id, position) VALUES (?, ?, ?)", list(rows.subjects))

@@ -1,0 +1,72 @@
+"""Lines as the database has them: those of recorded clusters are compressed, each by itself.
+
+A plain line begins with `{`. A compressed one is a zstd frame, which names its dictionary. Hashes, exports
+and backups have the plain bytes. Stores depend on the dictionary, so it never changes (decision 0036).
+"""
+
+import threading
+from collections.abc import Sequence
+from functools import cache
+from pathlib import Path
+from typing import Final
+
+import zstandard
+
+from ganger.domain.errors import CorruptLog
+from ganger.store.chain import StoredEvent
+from ganger.store.databases.backend import EventRow
+
+DICTIONARY: Final = Path(__file__).with_name("lines-40001.zdict")
+
+_OBSERVED: Final = b'{"actor":"observer"'
+_FRAME: Final = zstandard.FRAME_HEADER
+_MOST_LINE: Final = 1 << 30
+
+
+def packed(rows: Sequence[EventRow]) -> list[EventRow]:
+    """`rows` as they are stored."""
+    return [
+        (*row[:4], _zstd().compress(row[4]), row[5]) if row[4].startswith(_OBSERVED) else row for row in rows
+    ]
+
+
+def unpacked(stored: list[StoredEvent]) -> list[StoredEvent]:
+    """Events with their plain lines. Raises CorruptLog, with the position."""
+    try:
+        for event in stored:
+            if event.line < b"{":
+                break
+        else:
+            return stored  # all are plain: a frame begins with `(`
+    except TypeError as error:  # SQLite keeps any type in any column
+        raise CorruptLog("the line is not bytes", position=event.position) from error
+    return [
+        StoredEvent(position, kind, at, plain_line(line, position), digest)
+        for position, kind, at, line, digest in stored
+    ]
+
+
+def plain_line(stored: bytes, position: int) -> bytes:
+    """The line that is stored as `stored` at `position`. Raises CorruptLog."""
+    try:
+        if not bytes.startswith(stored, _FRAME):
+            return stored
+        if zstandard.frame_content_size(stored) > _MOST_LINE:  # so much memory would be allocated
+            raise CorruptLog("the compressed line has a wrong size", position=position)
+        return _zstd().decompress(stored)
+    except (zstandard.ZstdError, TypeError) as error:
+        raise CorruptLog(f"the line cannot be decompressed: {error}", position=position) from error
+
+
+class _Zstd(threading.local):
+    """Contexts of zstd, which threads must not share."""
+
+    def __init__(self, content: bytes) -> None:
+        dictionary = zstandard.ZstdCompressionDict(content)
+        self.compress = zstandard.ZstdCompressor(level=1, dict_data=dictionary).compress
+        self.decompress = zstandard.ZstdDecompressor(dict_data=dictionary).decompress
+
+
+@cache
+def _zstd() -> _Zstd:
+    return _Zstd(DICTIONARY.read_bytes())
