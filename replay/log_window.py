@@ -11,13 +11,14 @@ from typing import Final
 from ganger.domain.explaining.explain import attempt_at
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.events import VerdictObserved
+from ganger.domain.log.events import CLUSTER, NotWatched, VerdictObserved
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.snapshot_codec import FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.live.advising.scheduler_verdicts import names_no_cause
+from ganger.live.recording.logged_gaps import gaps_by_kind
 from ganger.queries.history import attempt_of, newest_of
 from ganger.store.beginnings import Beginning, Start, StateLine
 from ganger.store.chain import Head
@@ -78,6 +79,7 @@ def carried_positions(log: EventLog, state: State) -> list[int]:
     decided = any(log.of_type(ATTEMPT, until=state.position, limit=1))
     if observed:
         found.update(first.position for first in log.read_positions([1]))  # its ClusterObserved
+        found.update(_lasting_gaps(log, state.position))
     for kind in KINDS:
         for record in records_of(state, kind.name).values():
             found.add(record.manifest)
@@ -101,6 +103,15 @@ def _repeated_attempts(log: EventLog, positions: Sequence[int]) -> Iterator[int]
         for event in log.read_positions(positions[first : first + PAGE]):
             if event.type == ATTEMPT and (same_as := attempt_of(event).same_as) is not None:
                 yield same_as
+
+
+def _lasting_gaps(log: EventLog, position: int) -> Iterator[int]:
+    """The events about gaps that have not ended for all their kinds at `position`."""
+    lasting = {gap.since for _, gap in gaps_by_kind(log, position) if gap.until is None}
+    for stored in log.history(CLUSTER, until=position):
+        fact = CURRENT.event(stored.type, stored.line).payload
+        if isinstance(fact, NotWatched) and fact.since in lasting:
+            yield stored.position
 
 
 def _observations_about(log: EventLog, state: State, record: Pod | Group) -> set[int]:

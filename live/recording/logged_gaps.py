@@ -17,10 +17,10 @@ class LoggedGap(NamedTuple):
     gap: NotWatched
 
 
-def gaps_by_kind(log: EventLog) -> list[LoggedGap]:
-    """All gaps of the log, each of one kind, by their beginning."""
+def gaps_by_kind(log: EventLog, until: int | None = None) -> list[LoggedGap]:
+    """All gaps of the log up to position `until`, each of one kind, by their beginning."""
     found: dict[tuple[int, str], LoggedGap] = {}
-    for stored in log.history(CLUSTER):
+    for stored in log.history(CLUSTER, until=until):
         fact = CURRENT.event(stored.type, stored.line).payload
         if isinstance(fact, NotWatched):
             for kind in fact.kinds:
