@@ -52,6 +52,21 @@ class AgeOrMoment(MomentText):
         return super().convert(f"-{value}" if _OF_STORES.fullmatch(f"-{value}") else value, param, ctx)
 
 
+class Retention(click.ParamType):
+    """How long events are kept: `30d`."""
+
+    name = "AGE"
+
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        """`value` in microseconds."""
+        from ganger.queries.moments import span_of
+
+        try:
+            return span_of(value) or self.fail(f"{value!r} must be longer than 0", param, ctx)
+        except ValueError as error:
+            self.fail(f"{value!r} {error}", param, ctx)
+
+
 def moment_of(
     cluster: "Cluster", text: str | None, option: str = "--at", *, may_precede: bool = False
 ) -> "Moment | None":

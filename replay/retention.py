@@ -1,8 +1,7 @@
 """Pruning: a log becomes a window of itself, so that a store stops growing."""
 
-import logging
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
@@ -19,8 +18,6 @@ PRUNES_PER_RETENTION: Final = 30
 """A log that keeps 30 days is pruned once a day. Each time costs a query for every Pod."""
 
 RETRY_S: Final = 300.0
-
-logger = logging.getLogger(__name__)
 
 
 class Pruned(NamedTuple):
@@ -57,13 +54,15 @@ def prune(cluster: Cluster, until: int, *, dry_run: bool = False, progress: Prog
 
 
 @contextmanager
-def retaining(cluster: Cluster, retention_us: int) -> Iterator[None]:
+def retaining(cluster: Cluster, retention_us: int, tell: Callable[[str], None]) -> Iterator[None]:
     """Prune what is older than `retention_us` in another thread, now and from time to time.
 
-    A failure is logged, and tried again later.
+    `tell` gets a line for each result. A failure is tried again later.
     """
     stop = threading.Event()
-    thread = threading.Thread(target=_retain, args=(cluster, retention_us, stop), name="retain", daemon=True)
+    thread = threading.Thread(
+        target=_retain, args=(cluster, retention_us, tell, stop), name="retain", daemon=True
+    )
     thread.start()
     try:
         yield
@@ -72,7 +71,7 @@ def retaining(cluster: Cluster, retention_us: int) -> Iterator[None]:
         thread.join(timeout=5)  # a long run ends with the process, which is safe
 
 
-def _retain(cluster: Cluster, retention_us: int, stop: threading.Event) -> None:
+def _retain(cluster: Cluster, retention_us: int, tell: Callable[[str], None], stop: threading.Event) -> None:
     every_s = max(1.0, retention_us / SECOND / PRUNES_PER_RETENTION)
     pause_s = 0.0
     while not stop.wait(pause_s):
@@ -80,8 +79,8 @@ def _retain(cluster: Cluster, retention_us: int, stop: threading.Event) -> None:
             pruned = prune(cluster, cluster.log.position_at(cluster.clock.now() - retention_us))
         except GangerError as error:
             pause_s = min(every_s, RETRY_S)
-            logger.warning("the log was not pruned, next try in %d s: %s", pause_s, error)
+            tell(f"the log was not pruned, next try in {pause_s:.0f}s: {error}")
             continue
         pause_s = every_s
         if pruned.removed:
-            logger.info("pruned %s up to position %d", so_many(pruned.removed, "event"), pruned.base.position)
+            tell(f"pruned {so_many(pruned.removed, 'event')} up to position {pruned.base.position}")

@@ -42,6 +42,13 @@ def test_commands_answer_after_a_prune(ganger: Ganger, recording: str | None) ->
     assert ganger.out("--cluster", "copy", "log", "import", "pruned.log") == head
 
 
+@pytest.mark.parametrize("age", ["0d", "30", "-1d", "1y"])
+def test_a_retention_must_be_an_age(ganger: Ganger, age: str) -> None:
+    result = ganger("record", "--retain", age)
+    assert result.code == 2
+    assert f"{age!r} must be" in result.err
+
+
 def test_size_counts_each_cluster_and_type(ganger: Ganger, store: Store, location: str) -> None:
     log = EventLog(store, "a")
     log.append([*drafts(3), draft("p0", kind="PodBound")], at=1)

@@ -1,6 +1,6 @@
 """`ganger record`."""
 
-from contextlib import closing
+from contextlib import closing, nullcontext
 from dataclasses import fields
 from pathlib import Path
 from typing import Literal
@@ -11,6 +11,7 @@ from ganger.api.auth.server_options import ServerOptions
 from ganger.cli import options
 from ganger.cli.commands.serve import serve_options
 from ganger.cli.console import note, notes_from
+from ganger.cli.moments import Retention
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.stop_signals import Ending
 
@@ -52,6 +53,9 @@ KEEPS_ALL = (
     help="Address of --metrics-port.",
 )
 @click.option(
+    "--retain", type=Retention(), help="Prune events older than this, such as 30d. Default: keep all."
+)
+@click.option(
     "--serve",
     "serves",
     is_flag=True,
@@ -67,6 +71,7 @@ def command(
     keep: Literal["scheduling", "all"],
     metrics_port: int | None,
     metrics_host: str,
+    retain: int | None,
     serves: bool,
     serving: ServerOptions,
 ) -> None:
@@ -85,6 +90,7 @@ def command(
         from ganger.live.api_server.client import ApiClient
         from ganger.live.api_server.opening import find_access
         from ganger.live.recording.recorder import Recorder
+        from ganger.replay.retention import retaining
 
         with (
             closing(ApiClient(find_access(context, kubeconfig))) as client,
@@ -96,6 +102,7 @@ def command(
                 note(KEEPS_ALL)
             with (
                 monitored(settings.cluster, recorder.progress, metrics_host, metrics_port),
+                nullcontext() if retain is None else retaining(cluster, retain, note),
                 recording(recorder, ending),
             ):
                 if serves:
