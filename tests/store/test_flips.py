@@ -114,6 +114,8 @@ def _flip_all(log: EventLog, table: Table, stream_id: int, skipped: set[str]) ->
 def _flipped(value: object) -> list[object]:
     """`value` with a bit flipped, in every seventh of its bytes."""
     match value:
+        case None:
+            return [b"\x01"]
         case int():
             return [value ^ 1, value ^ 64]
         case str():
