@@ -7,7 +7,7 @@ from ganger.domain.explaining.explanation import EntityAhead, QueuePlace
 from ganger.domain.explaining.queue_listing import what_helps
 from ganger.domain.explaining.uncounted_members import uncounted
 from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
-from ganger.domain.kube.wording import number_of, pods_named, so_many
+from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Members, Pod
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
 from ganger.domain.state.state import State
@@ -122,9 +122,8 @@ def _grace_of(ending: Iterable[Pod]) -> str:
     asked = [(pod, pod.deletion) for pod in ending if pod.deletion is not None]
     kept = [pod for pod, deletion in asked if pod.held_back and not deletion.grace]
     if kept:
-        return (
-            f"; {pods_named(kept)} {number_of(len(kept), 'stays', 'stay')} until its finalizers are removed"
-        )
+        pods = f"{number_of(len(kept), 'Pod', 'Pods')} {named(str(pod.key) for pod in kept)}"
+        return f"; {pods} {number_of(len(kept), 'stays', 'stay')} until its finalizers are removed"
     until = max((each.at + each.grace * SECOND for _, each in asked if each.grace), default=None)
     return "" if until is None else f", grace period until {rfc3339(until)}"
 
