@@ -1,0 +1,98 @@
+"""Which namespaces have ever used a word. This tells whose name it is where a text gives no namespace."""
+
+import re
+import threading
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import Final, Self
+
+import msgspec
+
+from ganger.domain.kube.kinds import NAMESPACE
+from ganger.store.log import EventLog
+
+WORD: Final = re.compile(r"\w(?:[\w.-]*\w)?", re.ASCII)
+"""A name, a uid, or the value of a label."""
+
+_NOTHING: Final = msgspec.Raw(b"")
+_NAME: Final = re.compile(r'"name":"([^"]+)"')
+
+
+class _NamingManifest(msgspec.Struct):
+    metadata: msgspec.Raw = _NOTHING
+    spec: msgspec.Raw = _NOTHING
+    status: msgspec.Raw = _NOTHING
+
+
+class _NamingPayload(msgspec.Struct):
+    object: _NamingManifest | None = None
+    victims: tuple[str, ...] = ()
+
+
+class _NamingLine(msgspec.Struct):
+    subjects: tuple[str, ...]
+    payload: _NamingPayload
+
+
+_decode = msgspec.json.Decoder(_NamingLine).decode
+
+
+def namespace_of(subject: str) -> str | None:
+    """The namespace which the object is in, or which it is. None for other cluster-wide objects."""
+    kind, *key = subject.split("/")
+    return key[0] if len(key) > 1 or (key and kind == NAMESPACE.name) else None
+
+
+class NameIndex:
+    """The words of all manifests in a log, also of deleted objects. It is empty until `caught_up`."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._position = 0
+        self._words: defaultdict[str | None, set[str]] = defaultdict(set)
+        self._names: set[str] = set()
+
+    def caught_up(self, log: EventLog) -> Self:
+        """The index, after it has read the events of `log` which are new."""
+        with self._lock:
+            begins_after = log.begins_after()
+            if self._position < begins_after and (beginning := log.beginning()) is not None:
+                for line in beginning.carried:
+                    self._add(line)
+                self._position = begins_after
+            for event in log.read(self._position):
+                self._add(event.line)
+                self._position = event.position
+        return self
+
+    def is_namespace(self, word: str) -> bool:
+        return word in self._words
+
+    def is_name(self, word: str) -> bool:
+        """Whether a namespace, an object in one, or its owner has this name."""
+        return word in self._names
+
+    def namespaces_with(self, word: str) -> list[str | None]:
+        """The namespaces which have used `word`. None stands for cluster-wide objects."""
+        return [namespace for namespace, words in self._words.copy().items() if word in words]
+
+    def _add(self, line: bytes) -> None:
+        event = _decode(line)
+        home = None
+        for subject in (*event.subjects, *(f"Pod/{key}" for key in event.payload.victims)):
+            namespace, key = namespace_of(subject), subject.split("/")[1:]
+            self._words[namespace].update(key)
+            if namespace is not None:
+                home = namespace
+                self._names.update(key)
+        if (manifest := event.payload.object) is None:
+            return
+        self._words[home].update(_words_in(manifest.metadata), _words_in(manifest.spec))
+        if home is None:
+            self._words[home].update(_words_in(manifest.status))
+        else:  # without the status, in which a scheduler can name objects of other namespaces
+            self._names.update(_NAME.findall(str(manifest.metadata, "utf-8")))
+
+
+def _words_in(raw: msgspec.Raw) -> Iterator[str]:
+    return (word for word in WORD.findall(str(raw, "utf-8")) if not word.isdecimal())

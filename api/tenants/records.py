@@ -1,0 +1,101 @@
+"""Hides other namespaces in data: in decoded JSON, and in the values of a page.
+
+Every text is filtered, whatever its field is called. A record about a hidden object loses more: it keeps its
+numbers and the fields in `_KEPT`. So a new field is hidden until it is added there.
+"""
+
+from collections.abc import Mapping
+from copy import copy
+from enum import Enum
+from types import NoneType
+from typing import Any, Final
+
+import msgspec
+
+from ganger.api.tenants.texts import HIDDEN, TextFilter
+from ganger.domain.kube.kinds import NAMESPACE
+
+_ABOUT_OTHERS: Final = ("apiVersion", "by", "preemptor")
+"""A record with a hidden object in a field is about that object, unless it is one of these fields."""
+
+_WRAPPED: Final = ("event", "metadata", "object")
+"""A record is also about the same object as the record in one of these fields."""
+
+_KEPT: Final = frozenset(
+    {"at", "begin", "created", "due", "end", "since", "started", "time", "until"}
+    | {"change", "fate", "kind", "lane", "outcome", "state", "type"}
+    | {"amount", "resource"}
+    | {"event", "periods", "with", "without"}
+)
+"""Times, states, amounts, and records which have those."""
+
+_WITHOUT_NAMES: Final = (NoneType, msgspec.UnsetType, int, float, Enum, range)
+
+_AS_WRITTEN: Final = ("apiVersion", "metadata", "spec")
+"""The parts of a visible manifest which stay as they are, since clients write them back."""
+
+
+def filtered(value: Any, texts: TextFilter, *, hidden: bool = False) -> Any:
+    """A copy of `value` without hidden names. `hidden`: it is a part of a record about a hidden object.
+
+    Raises TypeError for a value whose fields cannot be read.
+    """
+    if isinstance(value, _WITHOUT_NAMES):
+        return value
+    if isinstance(value, str):
+        shown = texts(value)
+        return value if shown == value else shown  # Markup stays Markup only if it is unchanged
+    if isinstance(value, msgspec.Raw):
+        return filtered(msgspec.json.decode(value), texts, hidden=hidden)
+    if isinstance(value, Mapping):
+        return {filtered(name, texts): each for name, each in _record(value, texts, hidden=hidden).items()}
+    if type(value) in (list, tuple):
+        return type(value)(filtered(each, texts, hidden=hidden) for each in value)
+    return _instance(value, texts, hidden=hidden)
+
+
+def _instance(value: Any, texts: TextFilter, *, hidden: bool) -> Any:
+    if isinstance(value, msgspec.Struct):
+        return msgspec.structs.replace(value, **_record(msgspec.structs.asdict(value), texts, hidden=hidden))
+    if hasattr(value, "_asdict"):
+        return value._replace(**_record(value._asdict(), texts, hidden=hidden))
+    if callable(value):
+        raise TypeError(f"cannot hide the names that {value!r} returns")
+    shown = copy(value)
+    vars(shown).update(_record(vars(value), texts, hidden=hidden))
+    return shown
+
+
+def _record(fields: Mapping[str, Any], texts: TextFilter, *, hidden: bool) -> dict[str, Any]:
+    if hidden or _is_hidden(fields, texts):
+        return {
+            name: filtered(each, texts, hidden=True) if name in _KEPT else _emptied(each, texts)
+            for name, each in fields.items()
+        }
+    as_written = _AS_WRITTEN if "metadata" in fields else ("apiVersion",)
+    return {name: each if name in as_written else filtered(each, texts) for name, each in fields.items()}
+
+
+def _is_hidden(fields: Mapping[str, Any], texts: TextFilter) -> bool:
+    if "payload" in fields:
+        return any(map(texts.hides, fields["subjects"]))
+    is_namespace = fields.get("kind") == NAMESPACE.name
+    namespace = fields.get("metadata", fields).get("name") if is_namespace else fields.get("namespace")
+    if namespace and isinstance(namespace, str):
+        return not texts.sees(namespace)
+    named = (each for name, each in fields.items() if isinstance(each, str) and name not in _ABOUT_OTHERS)
+    wrapped = (each for name in _WRAPPED if isinstance(each := fields.get(name), Mapping))
+    return any(map(texts.hides, named)) or any(_is_hidden(each, texts) for each in wrapped)
+
+
+def _emptied(value: Any, texts: TextFilter) -> Any:
+    """Only the numbers and subjects of `value`."""
+    if isinstance(value, _WITHOUT_NAMES):
+        return value
+    if isinstance(value, str):
+        return texts(value) if not value or value.startswith("Node/") or texts.namespace_in(value) else HIDDEN
+    if type(value) in (list, tuple):
+        return type(value)(_emptied(each, texts) for each in value if isinstance(each, str))
+    if isinstance(value, Mapping | msgspec.Raw):
+        return {}
+    return filtered(value, texts, hidden=True)
