@@ -38,6 +38,7 @@ from ganger.api.routers import (
     why,
 )
 from ganger.api.schemas import schemas_of_answers
+from ganger.api.tenants.answers import TenantFilter
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.domain.nodes.plugins.installed import load_with
 from ganger.worker.load_plugins import plugin_in_packages
@@ -108,6 +109,7 @@ def create_app(
         app.include_router(router)
     add_error_handlers(app)
     app.add_middleware(Shortcut)
+    app.add_middleware(TenantFilter)
     app.add_middleware(Guard, routes=app.routes)
     app.add_middleware(ClusterPrefix)
     app.add_middleware(Compression)

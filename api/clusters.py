@@ -4,7 +4,7 @@ import asyncio
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Annotated, Final, cast
 
@@ -16,6 +16,7 @@ from ganger.api.errors import bad_value
 from ganger.api.kubernetes.watch_stream import Broadcast
 from ganger.api.log_stream import Tail
 from ganger.api.metrics import Metrics
+from ganger.api.tenants.names import NameIndex
 from ganger.domain.errors import NotFound
 from ganger.queries.kept_help import KeptHelp
 from ganger.replay.tried_help import HelpTrials
@@ -47,6 +48,7 @@ class Served:
     broadcast: Broadcast
     help: KeptHelp
     trials: HelpTrials
+    names: NameIndex = field(default_factory=NameIndex)
     user: str | None = None
 
     def used_by(self, user: str | None) -> "Served":

@@ -17,6 +17,7 @@ from ganger.api.errors import bad_parameter, bad_value, ganger_error
 from ganger.api.pages.links import ROOT, Links
 from ganger.api.pages.lists import LISTED
 from ganger.api.pages.templating import PageInParts, html, part
+from ganger.api.tenants.answers import page_values
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.state.state import State
@@ -94,6 +95,7 @@ class PageFrame:
         self.now = Links(request, None)
         self.chosen = _given(request, "at", "level", *_OF_CHART)
         self._values = _frame(request, at) | {"position": state.position, "time": rfc3339(now)}
+        self._values["changed"] = self.changed
         is_over = at is None and state.position > 0 and now - state.at > DAY
         self._values["ended"] = rfc3339(state.at) if is_over else None
 
@@ -102,13 +104,17 @@ class PageFrame:
         if self._values["at"] is None:
             self._values["stream"] = self.now.events(subjects, after=self.position)
 
+    def searched_for(self, name: str) -> None:
+        """Keep `name` in the search field and in the page's own address."""
+        self._values |= {"searched": name, "here": self.now.to("/find", object=name)}
+
     def changed(self, query: Mapping[str, object]) -> str:
         """The link to this page with other parameters. The rest of those in `chosen` stay."""
         return self.now.to(self._request.url.path.removeprefix(ROOT), **{**self.chosen, **query})
 
     def html(self, template: str, **values: object) -> Response:
         """The whole page."""
-        return html(template, self._values | values)
+        return html(template, self._values | page_values(self._request, values))
 
     async def later_part(self, template: str, find: Callable[[], Mapping[str, object]]) -> str:
         """A part of the page with the values that `find` returns, which may take long.
@@ -117,16 +123,16 @@ class PageFrame:
         """
         try:
             async with slots_of(self._request).questions.taken(self._request):
-                values = {"error": "", **await run_in_threadpool(find)}
+                values = await run_in_threadpool(lambda: page_values(self._request, {"error": "", **find()}))
         except GangerError as error:
             await ganger_error(self._request, error)  # logs errors of the server
-            values = {"error": str(error)}
+            values = await _error_values(self._request, error)
         return part(template, self._values | values)
 
 
 def page_without_moment(request: Request, template: str, **values: object) -> Response:
     """A page which shows no State."""
-    return html(template, _frame(request, None) | values)
+    return html(template, _frame(request, None) | page_values(request, values))
 
 
 def _here(request: Request) -> str:
@@ -155,7 +161,14 @@ def _given(request: Request, *names: str) -> dict[str, str]:
 
 async def _error_page(request: Request, error: GangerError) -> Response:
     reply = await ganger_error(request, error)  # logs errors of the server
-    values = _frame(request, None) | {"title": "Not shown", "error": str(error)}
+    values = _frame(request, None) | {"title": "Not shown"} | await _error_values(request, error)
     page = html("error.html", values, code=reply.status_code)
     page.headers.update({name: value for name, value in reply.headers.items() if name == "retry-after"})
     return page
+
+
+async def _error_values(request: Request, error: GangerError) -> dict[str, object]:
+    try:
+        return await run_in_threadpool(page_values, request, {"error": str(error)})
+    except GangerError as outage:  # the filter needs the store and the user's rights
+        return {"error": str(outage)}

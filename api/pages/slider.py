@@ -53,7 +53,6 @@ def _values(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None) -
         "after": [each.position for each in attempts if each.position > page.position],
         "moves": _moves(page, window, whole) | {"reset": chosen and page.changed({"from": None, "to": None})},
         "is_later": page.moment.now > window.end,
-        "changed": page.changed,
     }
 
 

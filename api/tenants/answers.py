@@ -1,0 +1,166 @@
+"""The one place through which all answers go to a user who does not see all namespaces.
+
+Routes compute and keep their answers with all names. JSON, streams and plain text are filtered on their way
+out. A page is sent only if it was made of `page_values`. Any other answer is refused.
+"""
+
+import re
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any, Final
+from urllib.parse import quote, unquote_plus
+
+import msgspec
+from starlette.concurrency import run_in_threadpool
+from starlette.datastructures import MutableHeaders
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from ganger.api.auth.access import ACCESS, access_of
+from ganger.api.auth.rights import ResourceRight
+from ganger.api.cluster_prefix import KEY
+from ganger.api.errors import status_reply
+from ganger.api.tenants.names import WORD, NameIndex, namespace_of
+from ganger.api.tenants.records import filtered
+from ganger.api.tenants.texts import HIDDEN, TextFilter, in_plain_words
+from ganger.domain.errors import Forbidden, GangerError
+
+_ANSWER: Final = "ganger.filtered_answer"
+"""The key in a request's scope for its _FilteredAnswer, if it has one."""
+
+_UNFILTERED = re.compile(r"/(?:docs|openapi\.json|openapi/.*|(?:api/v1|apis/[^/]+/[^/]+)/[^/]+)")
+"""Descriptions of the API, and Kubernetes' lists of the whole cluster, which need a right for all of it."""
+
+_JSON_IN: Final = {
+    "application/json": re.compile(r".+"),
+    "application/x-ndjson": re.compile(r".+"),
+    "text/event-stream": re.compile(r"(?<=^data: ).+", re.MULTILINE),
+}
+"""The JSON documents in a body, by media type. Each is one line."""
+
+_HIDDEN_LINK = re.compile(rf"<a [^>]*/(?:{re.escape(HIDDEN)}|{quote(HIDDEN)})[^>]*>(.*?)</a>", re.DOTALL)
+
+
+class TenantFilter:
+    """Filters the answers of `app`. It stands behind the Guard, which knows the user."""
+
+    def __init__(self, app: ASGIApp) -> None:
+        self._app = app
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if ACCESS not in scope or access_of(scope).sees_all or _UNFILTERED.fullmatch(scope["path"]):
+            await self._app(scope, receive, send)
+            return
+        answer = scope[_ANSWER] = _FilteredAnswer(scope, receive, send)
+        await self._app(scope, answer.receive, answer.send)
+        await answer.finish()
+
+
+def page_values(request: Mapping[str, Any], values: Mapping[str, object]) -> dict[str, object]:
+    """The `values` for a template, as the user may see them. It can wait, so call it in a thread."""
+    answer = request.get(_ANSWER)
+    if answer is None:
+        return dict(values)
+    answer.is_filtered_page = True
+    texts = answer.texts()
+    return {name: filtered(value, texts) for name, value in values.items()}
+
+
+def sight_of(request: Mapping[str, Any]) -> Callable[[str], bool]:
+    """Whether the user sees an object, by its subject. Lists and searches leave out the others with it.
+
+    It can wait, so call it in a thread, and not with a lock.
+    """
+    access = access_of(request)
+    return lambda subject: access.sees_all or (home := namespace_of(subject)) is None or access.sees(home)
+
+
+class _FilteredAnswer:
+    """One answer on its way out. A stream goes line by line; any other answer goes with `finish`."""
+
+    def __init__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        self.is_filtered_page = False
+        self._scope, self._receive, self._send = scope, receive, send
+        self._access = access_of(scope)
+        self._asked = {each.namespace for each in self._access.granted() if isinstance(each, ResourceRight)}
+        self._cluster = scope.get(KEY, scope["app"].state.clusters.default)
+        self._request = bytearray(f"{self._cluster} {scope['path']} ".encode() + scope["query_string"] + b" ")
+        self._start: Message = {}
+        self._is_stream = False
+        self._unsent = b""
+
+    def texts(self) -> TextFilter:
+        """A filter which knows all names up to now. So make it after the data that it is for."""
+        served = self._scope["app"].state.clusters.opened(self._cluster)
+        index = NameIndex() if served is None else served.names.caught_up(served.cluster.log)
+        written = set(WORD.findall(unquote_plus(self._request.decode("latin-1"))))
+        return TextFilter(index, partial(self._sees, index), written)
+
+    def _sees(self, index: NameIndex, namespace: str) -> bool:
+        """The namespace of an allowed request counts, too. Kubernetes is asked only about real namespaces."""
+        return namespace in self._asked or (index.is_namespace(namespace) and self._access.sees(namespace))
+
+    async def receive(self) -> Message:
+        message = await self._receive()
+        self._request += message.get("body", b"")
+        return message
+
+    async def send(self, message: Message) -> None:
+        if message["type"] == "http.response.start":
+            self._start = message
+            self._is_stream = "content-length" not in self._headers
+            if self._is_stream:
+                await run_in_threadpool(self._filter_headers)
+                await self._send(self._start)
+            return
+        self._unsent += message.get("body", b"")
+        if self._is_stream:
+            in_lines = message.get("more_body") and not self.is_filtered_page
+            end = self._unsent.rfind(b"\n") + 1 if in_lines else len(self._unsent)
+            whole, self._unsent = self._unsent[:end], self._unsent[end:]
+            await self._send({**message, "body": await run_in_threadpool(self._filtered_body, whole)})
+
+    async def finish(self) -> None:
+        if self._is_stream or not self._start:
+            return
+        try:
+            await run_in_threadpool(self._filter_headers)
+            body = await run_in_threadpool(self._filtered_body, self._unsent)
+        except GangerError as error:
+            await status_reply(error)(self._scope, self._receive, self._send)
+            return
+        self._headers["content-length"] = str(len(body))
+        await self._send(self._start)
+        await self._send({"type": "http.response.body", "body": body})
+
+    @property
+    def _headers(self) -> MutableHeaders:
+        return MutableHeaders(scope=self._start)
+
+    def _filter_headers(self) -> None:
+        del self._headers["etag"]  # it is a hash of what was not filtered
+        self._start["headers"] = [
+            (name, self.texts()(value.decode()).encode() if name in (b"location", b"warning") else value)
+            for name, value in self._start["headers"]
+        ]
+
+    def _filtered_body(self, body: bytes) -> bytes:
+        """Raises Forbidden for a media type which cannot be filtered."""
+        if not body:
+            return body
+        media_type = self._headers.get("content-type", "").partition(";")[0]
+        if media_type == "text/html" and self.is_filtered_page:
+            return in_plain_words(_HIDDEN_LINK.sub(r"<span>\1</span>", body.decode())).encode()
+        texts = self.texts()
+        if media_type == "text/plain":
+            return texts(body.decode()).encode()
+        if media_type in _JSON_IN:
+            return (
+                _JSON_IN[media_type]
+                .sub(lambda found: _filtered_json(found[0], texts), body.decode())
+                .encode()
+            )
+        raise Forbidden(f"forbidden: this answer ({media_type}) is only for users who see all namespaces")
+
+
+def _filtered_json(document: str, texts: TextFilter) -> str:
+    return msgspec.json.encode(filtered(msgspec.json.decode(document), texts)).decode()
