@@ -4,8 +4,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Annotated
 
-from fastapi import Path, Query
+from fastapi import Path, Query, Request
 
+from ganger.api.auth.access import access_of
 from ganger.api.errors import bad_value
 from ganger.domain.errors import Expired
 from ganger.domain.state.state import State
@@ -54,6 +55,17 @@ def state_in(cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]:
     with cluster.lock:
         cluster.refresh()
         yield cluster.state, cluster.clock.now()
+
+
+@contextmanager
+def state_for(request: Request, cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]:
+    """As `state_in`, for a context that asks for the user's rights. The scheduler must not wait for those."""
+    with state_in(cluster, at) as (state, now):
+        if access_of(request).sees_all:
+            yield state, now
+            return
+        unlocked = state.copy()
+    yield unlocked, now
 
 
 def time(cluster: Cluster, field: str, text: str | None) -> int | None:

@@ -1,5 +1,10 @@
 """Reading names of objects in ganger's own routes."""
 
+from fastapi import Request
+
+from ganger.api.auth.access import access_of
+from ganger.api.auth.rights import right_to_see
+from ganger.api.tenants.names import namespace_of
 from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.kube.kinds import Kind, kind_named
 
@@ -17,9 +22,9 @@ def kind_in_path(text: str, *, namespaced: bool) -> Kind:
     return kind
 
 
-def subject_of(text: str, field: str = "entity") -> str:
+def subject_of(request: Request, text: str, field: str = "entity") -> str:
     """The subject in `text`, the value of the parameter `field`, such as `PodGroup/default/trainer` for
-    `pg/trainer`. Raises BadRequest."""
+    `pg/trainer`. Raises BadRequest, and Forbidden unless the user sees its namespace, which can wait."""
     word, _, key = text.partition("/")
     kind = kind_named(word)
     parts = key.split("/")
@@ -28,4 +33,8 @@ def subject_of(text: str, field: str = "entity") -> str:
     if len(parts) != 1 + kind.namespaced or not all(parts):
         form = "Kind/namespace/name" if kind.namespaced else "Kind/name"
         raise BadRequest(f'{field}: Invalid value: "{text}": must be of the form {form}')
-    return f"{kind.name}/{'/'.join(parts)}"
+    subject = f"{kind.name}/{'/'.join(parts)}"
+    access, namespace = access_of(request), namespace_of(subject)
+    if namespace is not None and not access.sees_all:
+        access.require(right_to_see(namespace))
+    return subject

@@ -6,7 +6,7 @@ know.
 """
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Any, Final, NamedTuple
 
@@ -211,9 +211,10 @@ def named_like(
     raise NotFound(f"nothing {where}has {text!r} in its name{hint}", name=text)
 
 
-def similar_objects(state: State, text: str) -> list[FoundObject]:
-    """Some objects which `text` may mean if it has a typing error."""
-    return _without_members(state, _similar(list(_candidates(state)), text))[:_MOST_LISTED]
+def similar_objects(state: State, text: str, sees: Callable[[str], bool]) -> list[FoundObject]:
+    """Some objects which `text` may mean if it has a typing error, among the subjects that one `sees`."""
+    candidates = [each for each in _candidates(state) if sees(each.subject)]
+    return _without_members(state, _similar(candidates, text))[:_MOST_LISTED]
 
 
 def _similar(candidates: Sequence[FoundObject], text: str) -> list[FoundObject]:

@@ -1,6 +1,6 @@
 """Lists the objects which a text may mean, also deleted ones. `find` chooses one among those which exist."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import Final, Literal, NamedTuple
 
@@ -29,25 +29,29 @@ class SearchResult(NamedTuple):
     owner: str
 
 
-def search(cluster: Cluster, state: State, text: str, *, limit: int) -> list[SearchResult]:
+def search(
+    cluster: Cluster, state: State, text: str, *, limit: int, sees: Callable[[str], bool]
+) -> list[SearchResult]:
     """At most `limit` objects for `[kind/][namespace/]part`, groups first, without the members of those.
 
     If some have exactly this name, only they count. The same holds next for the names of workloads.
+    Only the subjects that the user `sees` are searched.
     """
-    found = _matches(cluster, state, text.lower())
+    found = _matches(cluster, state, text.lower(), sees)
     subjects = {each.subject for each in found}
     outermost = (each for each in found if not subjects & _groups_of(cluster, state, each))
     listed = list(islice(outermost, limit)) or found[:limit]  # groups in a ring are members of each other
     return [_result(cluster, state, each) for each in listed]
 
 
-def _matches(cluster: Cluster, state: State, text: str) -> list[FoundObject]:
+def _matches(cluster: Cluster, state: State, text: str, sees: Callable[[str], bool]) -> list[FoundObject]:
     kind, part = _kind_and_part(text)
     named = [each for one in ([kind] if kind else _KINDS) for each in _named(cluster, state, one, part)]
+    named = [each for each in named if sees(each.subject)]
     exact = [each for each in named if _is_called(each.key, part)]
     if exact or kind:
         return exact or named
-    owned = owned_like(cluster, state, part)
+    owned = [each for each in owned_like(cluster, state, part) if sees(each.subject)]
     found = [each for each in owned if _is_called(each.asked, part)] or [*named, *owned]
     once = {each.subject: each for each in found}
     return sorted(once.values(), key=lambda each: _KINDS.index(each.kind))

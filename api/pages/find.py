@@ -11,6 +11,7 @@ from ganger.api.concurrency_limits import Slots, slots_of
 from ganger.api.pages.frame import At, PageFrame, PageRoute, exact_time, page_without_moment
 from ganger.api.pages.links import ROOT, Links
 from ganger.api.queries import state_in
+from ganger.api.tenants.answers import sight_of
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.queries.find import similar_objects
 from ganger.queries.moments import is_moment
@@ -54,7 +55,8 @@ def find(request: Request, served: Existing, text: SearchText = "", at: At = Non
         return RedirectResponse(links.to())
     with state_in(cluster, at) as (current, now):
         state = current.copy()  # the scheduler must not wait for a search
-    results = search(cluster, state, name, limit=RESULTS + 1)
+    sees = sight_of(request)
+    results = search(cluster, state, name, limit=RESULTS + 1, sees=sees)
     allowed = filter(access_of(request).opens, stream_names(cluster.log.store))
     clusters = [each for each in allowed if name in each.lower()]
     if len(results) == 1 and not clusters:
@@ -67,15 +69,15 @@ def find(request: Request, served: Existing, text: SearchText = "", at: At = Non
         return RedirectResponse(Links(request, moment).cluster(clusters[0]))
     if name.isdecimal() and not (results or clusters):
         return RedirectResponse(links.to(at=name))
-    return PageFrame(request, at, state, now).html(
+    page = PageFrame(request, at, state, now)
+    page.searched_for(name)
+    return page.html(
         "find.html",
         title="Find",
-        searched=name,
-        here=Links(request, None).to("/find", object=name),
         results=results[:RESULTS],
         more=len(results) > RESULTS,
         clusters=clusters,
-        similar=[] if results or clusters else similar_objects(state, name.rpartition("/")[2]),
+        similar=[] if results or clusters else similar_objects(state, name.rpartition("/")[2], sees),
     )
 
 

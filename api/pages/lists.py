@@ -56,10 +56,12 @@ def members_of(state: State, kind: Kind, key: str, *, limit: int) -> MemberNames
     return MemberNames(what, len(found), tuple(found[:limit]))
 
 
-def listing(state: State, kind: Kind, now: int, *, after: str, limit: int) -> Listing:
-    """At most `limit` objects of `kind` after the key `after`, with their lanes at `now` (µs)."""
+def listing(
+    state: State, kind: Kind, now: int, *, after: str, limit: int, sees: Callable[[str], bool]
+) -> Listing:
+    """At most `limit` objects that the user `sees` after the key `after`, with their lanes at `now` (µs)."""
     heads, keys, row = _LISTS[kind.name]
-    found = sorted(key for key in keys(state) if key > after)
+    found = sorted(key for key in keys(state) if key > after and sees(f"{kind.name}/{key}"))
     rows = tuple(Row(f"{kind.name}/{key}", key, *row(state, key, now)) for key in found[:limit])
     return Listing(heads, rows, found[limit - 1] if len(found) > limit else None)
 

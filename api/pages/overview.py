@@ -1,6 +1,6 @@
 """The part of the first page that says which jobs wait longest and why, or else what has happened."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import groupby
 from typing import Final, NamedTuple
 
@@ -28,10 +28,12 @@ class _LongWait(NamedTuple):
     headline: Headline
 
 
-async def overview_part(cluster: Cluster, page: PageFrame, waiters: Sequence[QueuedEntity]) -> str:
-    """The overview at the moment of the page, at which `waiters` are in the queue."""
+async def overview_part(
+    cluster: Cluster, page: PageFrame, waiters: Sequence[QueuedEntity], sees: Callable[[str], bool]
+) -> str:
+    """The overview of what the user `sees` at the moment of the page, at which `waiters` are in the queue."""
     if not waiters:
-        return await page.later_part("happened.html", lambda: _happened(cluster, page))
+        return await page.later_part("happened.html", lambda: _happened(cluster, page, sees))
     oldest = sorted(waiters, key=lambda each: (each.since, each.entity))[:JOBS]
     return await page.later_part(
         "waiting.html", lambda: {"waits": [_long_wait(cluster, page, each) for each in oldest]}
@@ -53,10 +55,11 @@ def _long_wait(cluster: Cluster, page: PageFrame, waiter: QueuedEntity) -> _Long
     return _LongWait(waiter, now - parse_rfc3339(waiter.since), headline)
 
 
-def _happened(cluster: Cluster, page: PageFrame) -> Mapping[str, object]:
-    jobs = longest_waits(cluster.state_at(page.position), JOBS)
+def _happened(cluster: Cluster, page: PageFrame, sees: Callable[[str], bool]) -> Mapping[str, object]:
+    jobs = longest_waits(cluster.state_at(page.position), JOBS, sees)
     newest = cluster.log.read(max(page.position - _EVENTS, cluster.log.begins_after()), page.position)
+    changes = (each for each in entries(newest, "", cluster.event) if all(map(sees, each.subjects)))
     return {
         "jobs": [(each, size_of(each), rfc3339(each.created + each.waited)) for each in jobs],
-        "changes": runs_of(entries(newest, "", cluster.event))[::-1][:JOBS],
+        "changes": runs_of(changes)[::-1][:JOBS],
     }

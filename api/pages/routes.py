@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from functools import cache, partial
+from itertools import islice
 from typing import Annotated, Final, NamedTuple
 
 from fastapi import APIRouter, Query, Request
@@ -30,8 +31,9 @@ from ganger.api.pages.overview import overview_part, runs_of
 from ganger.api.pages.slider import chart_part
 from ganger.api.pages.templating import LATER, with_later_parts
 from ganger.api.pages.would_help import help_part
-from ganger.api.queries import state_in
+from ganger.api.queries import state_for, state_in
 from ganger.api.subjects import kind_in_path
+from ganger.api.tenants.answers import sight_of
 from ganger.domain.errors import NotFound
 from ganger.domain.explaining.explanation import LEVELS, Explanation
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, not_found
@@ -104,7 +106,9 @@ def queue(request: Request, served: Existing, at: At = None, after: After = 0) -
         total=len(every),
         more=more,
     )
-    overview = [] if after else [partial(overview_part, served.cluster, page, every)]
+    sees = sight_of(request)
+    seen = [each for each in every if sees(each.entity)]
+    overview = [] if after else [partial(overview_part, served.cluster, page, seen, sees)]
     return with_later_parts(answer, partial(chart_part, served.cluster, page), *overview)
 
 
@@ -120,7 +124,7 @@ def decisions(
         page = PageFrame(request, at, state, now)
         page.follow(WHOLE_CLUSTER)
     last = page.position if before is None else min(before - 1, page.position)
-    found = list(_decisions(served.cluster, last, limit=ROWS + 1))
+    found = list(islice(_decisions(request, served.cluster, last), ROWS + 1))
     return page.html("decisions.html", title="Decisions", decisions=found[:ROWS], more=len(found) > ROWS)
 
 
@@ -132,8 +136,8 @@ def objects(request: Request, served: Existing, kind: str, at: At = None, after:
         raise NotFound(
             f"there is no list of {kind}; there are lists of {', '.join(each.plural for each in LISTED)}"
         )
-    with state_in(served.cluster, at) as (state, now):
-        found = listing(state, wanted, now, after=after, limit=ROWS)
+    with state_for(request, served.cluster, at) as (state, now):
+        found = listing(state, wanted, now, after=after, limit=ROWS, sees=sight_of(request))
         page = PageFrame(request, at, state, now)
         page.follow(WHOLE_CLUSTER)
     return page.html("objects.html", title=f"{wanted.name}s", kind=wanted, listing=found)
@@ -221,9 +225,11 @@ class _Decision(NamedTuple):
     entry: Entry
 
 
-def _decisions(cluster: Cluster, until: int, *, limit: int) -> Iterator[_Decision]:
-    """The attempts up to position `until`, newest first."""
+def _decisions(request: Request, cluster: Cluster, until: int) -> Iterator[_Decision]:
+    """The attempts that the user sees up to position `until`, newest first."""
     event_at = cache(cluster.event)  # many refer to the findings of an earlier one
+    sees, limit = sight_of(request), ROWS + 1 if access_of(request).sees_all else None
     for stored in newest_decisions(cluster, until=until, limit=limit):
         entity = decision_of(stored).entity
-        yield _Decision(entity, next(entries([stored], entity, event_at)))
+        if sees(entity):
+            yield _Decision(entity, next(entries([stored], entity, event_at)))

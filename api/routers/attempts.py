@@ -1,11 +1,11 @@
 """Attempts to schedule, with their findings and decisions."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import Annotated
 
 import msgspec
-from fastapi import APIRouter, Query
+from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
 from ganger.api.clusters import Existing
@@ -15,6 +15,7 @@ from ganger.api.queries import After, Limit, Position, check_reached
 from ganger.api.replies import bytes_reply, item, items_body
 from ganger.api.schemas import AttemptPage, AttemptRecord, answers
 from ganger.api.subjects import subject_of
+from ganger.api.tenants.answers import sight_of
 from ganger.domain.errors import NotFound
 from ganger.domain.explaining.event_summaries import OUTCOMES
 from ganger.domain.log.envelope import decode_line
@@ -55,6 +56,7 @@ Outcome = Annotated[str | None, Query(description=f"only attempts with this outc
     responses=answers(AttemptPage, 400, 404, 410, 429),
 )
 def attempts(
+    request: Request,
     served: Existing,
     entity: Entity = None,
     outcome: Outcome = None,
@@ -67,8 +69,8 @@ def attempts(
         raise bad_value("outcome", outcome, f"must be one of {', '.join(_OUTCOMES)}")
     check_reached(served.cluster, after, "after")
     until = None if before is None else before - 1
-    subject = None if entity is None else subject_of(entity)
-    found = _attempts(served.cluster, subject, outcome, after, until)
+    subject = None if entity is None else subject_of(request, entity)
+    found = _attempts(served.cluster, subject, outcome, after, until, sight_of(request))
     page = list(islice(found, limit))
     more = len(page) == limit and next(found, None) is not None
     return bytes_reply(items_body(page, next=page[-1].position if more else None))
@@ -96,7 +98,12 @@ def attempt(served: Existing, position: Position) -> Response:
 
 
 def _attempts(
-    cluster: Cluster, subject: str | None, outcome: str | None, after: int, until: int | None
+    cluster: Cluster,
+    subject: str | None,
+    outcome: str | None,
+    after: int,
+    until: int | None,
+    sees: Callable[[str], bool],
 ) -> Iterator[StoredEvent]:
     """The selected attempts after `after` and up to `until`, newest first."""
     if subject is None:
@@ -106,7 +113,11 @@ def _attempts(
     for event in found:
         if event.type in (ATTEMPT, ADVISED):
             payload = _decode(event.line).payload
-            if outcome in (None, payload.outcome) and subject in (None, payload.entity):
+            if (
+                outcome in (None, payload.outcome)
+                and subject in (None, payload.entity)
+                and sees(payload.entity)
+            ):
                 yield event
 
 

@@ -3,7 +3,7 @@
 from typing import Annotated, Any
 
 import msgspec
-from fastapi import APIRouter, Header, Query
+from fastapi import APIRouter, Header, Query, Request
 from fastapi.responses import Response, StreamingResponse
 from starlette.concurrency import run_in_threadpool
 
@@ -42,6 +42,7 @@ LastEventId = Annotated[
     responses=answers(LogPage, 400, 404, 410, texts=(LINES, MEDIA_TYPE)),
 )
 async def log(
+    request: Request,
     served: Existing,
     *,
     subject: Subjects = (),
@@ -55,7 +56,7 @@ async def log(
     They have no names, so `onmessage` of an `EventSource` gets them all.
     """
     events = served.cluster.log
-    subjects = [subject_of(each, "subject") for each in subject]
+    subjects = [await run_in_threadpool(subject_of, request, each, "subject") for each in subject]
     if MEDIA_TYPE in accept:
         field = "Last-Event-ID" if last_event_id else "after"
         start = position_of(last_event_id, field) if last_event_id else after

@@ -2,7 +2,7 @@
 
 from typing import Annotated
 
-from fastapi import APIRouter, Query
+from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
 from ganger.api.clusters import Existing
@@ -28,7 +28,12 @@ About = Annotated[
 
 @router.get("/timeline", summary="The cluster over time", responses=answers(Timeline, 400, 404, 410, 429))
 def cluster_over_time(
-    served: Existing, since: From = None, until: To = None, points: Points = USUAL_POINTS, about: About = None
+    request: Request,
+    served: Existing,
+    since: From = None,
+    until: To = None,
+    points: Points = USUAL_POINTS,
+    about: About = None,
 ) -> Response:
     """What nodes have, what is in use and what waits, at round times; and what happened to an object."""
     cluster = served.cluster
@@ -36,6 +41,6 @@ def cluster_over_time(
     last = None if until is None else moment(cluster, until, "to")
     subject = None
     if about is not None:
-        kind, _, key = subject_of(about, "object").partition("/")
+        kind, _, key = subject_of(request, about, "object").partition("/")
         subject = kind_named(kind), key
     return json_reply(timeline(cluster, first, last, points=points, about=subject))
