@@ -1,0 +1,235 @@
+"""No answer tells the reader of one namespace a name of another one. The administrator gets these names."""
+
+import json
+import re
+from collections.abc import Iterator, Sequence
+from itertools import product
+from pathlib import Path
+from urllib.parse import parse_qs, urlsplit
+
+import httpx2
+import pytest
+from fastapi.responses import HTMLResponse, Response, StreamingResponse
+from fastapi.testclient import TestClient
+from starlette.types import Receive, Scope, Send
+
+from api_world import BOOK, CORE, PODS, Api
+from build import pod
+from ganger.api.auth.access import ACCESS, UserAccess
+from ganger.api.log_stream import Tail
+from ganger.api.tenants.answers import TenantFilter
+from ganger.domain.kube.kinds import kind_named
+from html_pages import Page
+from tokens import bearer, require_tokens, token_of
+from two_tenants import THEIRS, observe, secrets_of, simulate
+
+READER, ADMIN = bearer("ada"), bearer("root")
+OURS = f"{BOOK}/namespaces/default"
+
+VARIANTS = {
+    "level": ["0&deadline=0", "2&deadline=0", "3&deadline=0"],
+    "wide": ["true"],
+    "watch": ["true&resourceVersion=1"],
+    "change": ["delete", "priority"],
+    "from": ["1"],
+    "limit": ["1"],
+}
+"""Values for the query parameters which change what an answer has."""
+
+
+@pytest.fixture(autouse=True)
+def _two_users(api: Api, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("ganger.api.kubernetes.watch_start.LONGEST_S", 0.0)  # a watch ends at the head
+    require_tokens(api, tmp_path, ada={"namespaces": ["default"]}, root={"namespaces": ["*"]})
+
+
+def _subjects(api: Api) -> list[str]:
+    """The reader's objects and the Nodes, also deleted ones."""
+    named = {one for each in api.served.cluster.log.read() for one in json.loads(each.line)["subjects"]}
+    return sorted(each for each in named if "/default/" in each or each.startswith("Node/"))
+
+
+def _paths(api: Api, route: str, subjects: Sequence[str]) -> set[str]:
+    if "{position}" in route:
+        return {route.format(position=each + 1) for each in range(api.served.cluster.position)}
+    objects = [(kind_named(each.partition("/")[0]), each.rpartition("/")[2]) for each in subjects]
+    fitting = [
+        (kind.plural, name)
+        for kind, name in objects
+        if f"/{kind.plural}/" in route or ("{kind}" in route and kind.namespaced == ("{namespace}" in route))
+    ]
+    fixed = {"namespace": "default", "group": "policy", "version": "v1"}
+    return {route.format(kind=kind, name=name, **fixed) for kind, name in fitting or [("pods", "default")]}
+
+
+def _requests(api: Api, past: int) -> Iterator[tuple[str, str, str]]:
+    """Route, method and URL of requests to every route in OpenAPI."""
+    subjects = _subjects(api)
+    variants = VARIANTS | {"at": [str(past)], "object": subjects}
+    for route, operations in api.app.openapi()["paths"].items():
+        for path, (method, operation) in product(sorted(_paths(api, route, subjects)), operations.items()):
+            names = [each["name"] for each in operation.get("parameters", ()) if method == "get"]
+            queries = [f"?{name}={value}" for name in names for value in variants.get(name, ())]
+            yield from ((route, method, path + query) for query in ("", *queries))
+
+
+def _checked(api: Api, secrets: re.Pattern[str], method: str, url: str) -> httpx2.Response:
+    reply = api.client.request(method, url, headers=READER)
+    assert reply.status_code < 500, (url, reply.text)
+    leak = secrets.search(whole := f"{reply.headers} {reply.text}")
+    assert leak is None, (url, whole[max(leak.start() - 200, 0) : leak.end() + 50])
+    return reply
+
+
+def _filtered_routes(api: Api, past: int) -> set[str]:
+    """Check all routes. Returns the last word of those which answer both users, and have names for one."""
+    secrets, found = secrets_of(api), set()
+    for route, method, url in _requests(api, past):
+        is_new = _checked(api, secrets, method, url).is_success and route not in found
+        if is_new and secrets.search(api.client.request(method, url, headers=ADMIN).text):
+            found.add(route)
+    return {route.removesuffix("/{position}").rpartition("/")[2] for route in found}
+
+
+def _filtered_pages(api: Api, past: int) -> set[str]:
+    """Check all pages that links lead to, now and at `past`. Returns those with names for the admin."""
+    secrets, found = secrets_of(api), set()
+    urls = ["/ui", f"/ui?at={past}", "/ui/find?object=r", "/ui/find?object=holders"]
+    for url in urls:
+        reply = _checked(api, secrets, "GET", url)
+        assert reply.status_code != 403, f"a link leads to {url}"
+        assert "</html>" in reply.text, f"a later part of {url} has failed"
+        path = urlsplit(url).path
+        if path not in found and secrets.search(api.client.get(url, headers=ADMIN).text):
+            found.add(path)
+        for link in Page(reply.text).links:
+            query = parse_qs(urlsplit(link).query)
+            is_other_moment = query.get("at", [str(past)]) != [str(past)]
+            is_variant = query.keys() & {"from", "resource"} or query.get("level", ["3"]) != ["3"]
+            if re.match(r"/ui[^.]*(\?|$)", link) and link not in urls and not (is_other_moment or is_variant):
+                urls.append(link)
+    return found
+
+
+def test_no_route_names_the_other_tenant(api: Api) -> None:
+    filtered = _filtered_routes(api, simulate(api)[1])
+    assert filtered >= set("attempts diff events history log map queue timeline whatif why".split())
+
+
+def test_no_page_names_the_other_tenant(api: Api) -> None:
+    filtered = {each.rpartition("/")[2] for each in _filtered_pages(api, simulate(api)[1])}
+    assert filtered >= set("ui decisions find pods podgroups n1 tree train urgent victim web whatif".split())
+
+
+@pytest.mark.parametrize("system", ["coscheduling", "kueue", "volcano"])
+def test_no_answer_about_an_observed_cluster_names_it(api: Api, tmp_path: Path, system: str) -> None:
+    observe(api, tmp_path, system)
+    past = api.served.cluster.position * 3 // 4
+    assert _filtered_routes(api, past) >= {"history", "log", "why"}
+    assert _filtered_pages(api, past) >= {"/ui/pods", "/ui/nodes/n1"}
+
+
+@pytest.mark.parametrize("accept", ["text/event-stream", "application/x-ndjson"])
+def test_a_follower_gets_every_position(api: Api, monkeypatch: pytest.MonkeyPatch, accept: str) -> None:
+    async def end(tail: Tail, *_: object) -> None:
+        tail.close()
+
+    head = simulate(api)[-1]
+    monkeypatch.setattr(Tail, "wait", end)
+    text = api.client.get(f"{BOOK}/log?limit=1000", headers=READER | {"Accept": accept}).text
+    assert not secrets_of(api).search(text)
+    assert re.findall(r'"position":(\d+)', text) == [str(each + 1) for each in range(head)]
+
+
+def test_answers_keep_their_amounts_and_the_own_names(api: Api) -> None:
+    url = f"{OURS}/pods/twin-0/why?at={simulate(api)[-1]}"
+    whole, shown = api.get(url, **ADMIN), api.get(url, **READER)
+    assert api.get(url, **ADMIN) == whole  # the kept answer is not changed
+    hidden = {"object": "Pod/(hidden)/(hidden)", "workload": "Job/(hidden)/(hidden)"}
+    assert shown["holders"] == [each | hidden for each in whole["holders"]]
+    assert whole["overtakenBy"][0]["object"] == f"Pod/{THEIRS}/twin-0"
+    assert shown["overtakenBy"] == [each | hidden for each in whole["overtakenBy"]]
+    assert (shown["object"], shown["shapes"]) == (whole["object"], whole["shapes"])
+    assert "delete a Pod in another namespace (priority 0, 6 cpu)" in str(shown["wouldHelp"])
+    page = Page(api.client.get("/ui/namespaces/default/podgroups/train", headers=READER).text)
+    assert "a job in another namespace (6 cpu since" in page.text
+
+
+def test_own_manifests_stay_as_they_are(api: Api) -> None:
+    simulate(api)
+    api.served.cluster.apply([pod("a", annotations={"peer": f"{THEIRS}/zzholder"})])
+    assert api.get(PODS, **READER) == api.get(PODS, **ADMIN)
+
+
+def test_a_right_guess_gets_the_answer_of_a_wrong_one(api: Api) -> None:
+    def answer(url: str, user: dict[str, str], start: str) -> str:
+        reply = api.client.get(url.replace("zz", start), headers=user, follow_redirects=False)
+        return f"{reply.status_code} {reply.headers.get('location')} {reply.text}".replace(start, "zz")
+
+    simulate(api)
+    for url in (
+        *(f"/ui/find?object={each}" for each in ("zzholder", "zzrush", "zzjob", "zzteam", "zzteam/twin-0")),
+        "/ui/find?object=zzleef",
+        "/ui/pods?after=zzteam/zzm",
+        "/ui/namespaces/zzteam",
+        "/ui/namespaces/default/pods/zzholder",
+        f"{OURS}/pods/zzholder/why",
+        f"{BOOK}/namespaces/zzteam/pods/zzrusher/history",
+        f"{BOOK}/attempts?entity=pg/zzteam/zzrush",
+        f"{BOOK}/timeline?object=pg/zzteam/zzleaf",
+        f"{BOOK}/log?subject=pod/zzteam/zzholder",
+        f"{BOOK}/log?subject=ns/zzteam",
+        f"{CORE}/namespaces/zzteam",
+    ):
+        assert answer(url, READER, "zz") == answer(url, READER, "yy"), url
+        assert answer(url, ADMIN, "zz") != answer(url, ADMIN, "yy"), url
+
+
+def test_no_names_are_read_for_a_user_who_sees_all(api: Api) -> None:
+    simulate(api)
+    for user, is_read in ((ADMIN, False), (READER, True)):
+        api.client.get("/ui", headers=user).raise_for_status()
+        assert api.served.names.is_namespace(THEIRS) is is_read
+
+
+def _from_a_new_route(api: Api, reply: Response) -> httpx2.Response:
+    access = UserAccess(api.app.state.policy.authority.account_of(token_of("ada")))
+
+    async def app(scope: Scope, receive: Receive, send: Send) -> None:
+        await TenantFilter(reply)({**scope, "app": api.app, ACCESS: access}, receive, send)
+
+    theirs = [pod(name, namespace=THEIRS) for name in ("llama", "big-llama", "twin-0", "nodes")]
+    api.served.cluster.apply([*theirs, pod("twin-0"), pod("a", namespace="batch")])
+    return TestClient(app).get("/new")
+
+
+@pytest.mark.parametrize("reply", [HTMLResponse("llama"), Response("llama", media_type="text/csv")])
+def test_an_answer_which_cannot_be_filtered_is_refused(api: Api, reply: Response) -> None:
+    assert _from_a_new_route(api, reply).status_code == 403
+
+
+def test_new_fields_are_hidden_also_across_the_chunks_of_a_stream(api: Api) -> None:
+    line = json.dumps({"rival": f"Pod/{THEIRS}/llama", "pods": 2, "new": "x", "by_name": {"llama": 1}}) + "\n"
+    reply = _from_a_new_route(api, StreamingResponse(iter(line), media_type="application/json"))
+    assert reply.json() == {"rival": "Pod/(hidden)/(hidden)", "pods": 2, "new": "(hidden)", "by_name": {}}
+
+
+@pytest.mark.parametrize(
+    ("text", "shown"),
+    [
+        ("Pod default/twin-0 or Pod zzteam/twin-0.", "Pod default/twin-0 or a Pod in another namespace."),
+        ("Pods zzteam/a, zzteam/b use 6", "Pods in other namespaces use 6"),
+        ("preempted by workload unrecorded/a", "preempted by a workload in another namespace"),
+        ("reclaimed for <zzteam/llama>", "reclaimed for <a job in another namespace>"),
+        ("twin-0 waits for big-llama", "twin-0 waits for (hidden)"),
+        ('for job llama in "zzteam"', 'for job (hidden) in "(hidden)"'),
+        ('pending{namespace="zzteam"} 1', 'pending{namespace="(hidden)"} 1'),
+        ("by pod 0dfe27dd-c579-473d-a533-d5af012b0e4a on n1", "by pod (hidden) on n1"),
+        ("0/3 nodes match Pod's node affinity/selector", None),
+        ("didn't match pod affinity/anti-affinity rules", None),
+        ("Insufficient nvidia.com/gpu since 2026-01-01T00:00:00Z", None),
+        ('cannot get resource "pods/why"', None),
+    ],
+)
+def test_names_in_sentences(api: Api, text: str, shown: str | None) -> None:
+    assert _from_a_new_route(api, Response(text, media_type="text/plain")).text == (shown or text)
