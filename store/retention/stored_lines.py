@@ -6,7 +6,9 @@ and backups have the plain bytes. Stores depend on the dictionary, so it never c
 
 import threading
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import cache
+from operator import itemgetter
 from pathlib import Path
 from typing import Final
 
@@ -21,6 +23,7 @@ DICTIONARY: Final = Path(__file__).with_name("lines-40001.zdict")
 _OBSERVED: Final = b'{"actor":"observer"'
 _FRAME: Final = zstandard.FRAME_HEADER
 _MOST_LINE: Final = 1 << 30
+_line: Final = itemgetter(StoredEvent._fields.index("line"))
 
 
 def packed(rows: Sequence[EventRow]) -> list[EventRow]:
@@ -32,14 +35,9 @@ def packed(rows: Sequence[EventRow]) -> list[EventRow]:
 
 def unpacked(stored: list[StoredEvent]) -> list[StoredEvent]:
     """Events with their plain lines. Raises CorruptLog, with the position."""
-    try:
-        for event in stored:
-            if event.line < b"{":
-                break
-        else:
-            return stored  # all are plain: a frame begins with `(`
-    except TypeError as error:  # SQLite keeps any type in any column
-        raise CorruptLog("the line is not bytes", position=event.position) from error
+    with suppress(TypeError):  # SQLite keeps any type in any column: `plain_line` tells where
+        if min(map(_line, stored), default=b"") >= b"{":
+            return stored  # all are plain, since a frame begins with `(`
     return [
         StoredEvent(position, kind, at, plain_line(line, position), digest)
         for position, kind, at, line, digest in stored
