@@ -215,7 +215,7 @@ class ApiClient:
         try:
             try:
                 response = self._connection.ask(target, headers, document)
-            except (ConnectionError, HTTPException):
+            except (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError, HTTPException):
                 # A server may close an idle connection just when it is asked, and says so at once.
                 if self._aborted.is_set() or not reused or time.monotonic() - began > SOON_S:
                     raise

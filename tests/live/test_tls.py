@@ -5,15 +5,17 @@ import ssl
 import threading
 from base64 import b64encode
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 import pytest
 import trustme
 
+from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import BadKubeconfig, ClusterError, CredentialsFailed
-from ganger.live.api_server.opening import open_cluster
-from scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
+from ganger.live.api_server.opening import find_access, open_cluster
+from scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
 
 ALL = 8
 """The objects of the small cluster."""
@@ -135,3 +137,13 @@ def _answer_in_plain_text(listener: socket.socket) -> None:
     with connection:
         connection.recv(10_000)
         connection.sendall(b"HTTP/1.1 400 Bad Request\r\n\r\n")
+
+
+def test_a_review_is_sent_again_if_the_server_has_closed_the_idle_connection(
+    secured: ScriptedApiServer, authority: trustme.CA, tmp_path: Path
+) -> None:
+    secured.answer("/review", made(True)._replace(ends=True))
+    trust = {"certificate-authority-data": _data(authority.cert_pem)}
+    access = find_access(kubeconfig=write_kubeconfig(tmp_path, secured.url, cluster=trust))
+    with closing(ApiClient(access)) as client:
+        assert all(client.review("/review", b"{}", bool) for _ in range(5))
