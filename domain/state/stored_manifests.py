@@ -32,6 +32,7 @@ _REMEMBERED_SPECS = 4096
 _GROUP = b'"schedulingGroup":{'
 """The start of the only part of a spec that differs between groups of one template."""
 
+_NODE = b'"nodeName":'
 _NO_LABELS = msgspec.Raw(b"{}")
 
 
@@ -76,6 +77,11 @@ class ObjectManifest(msgspec.Struct, gc=False):
     metadata: Metadata
 
 
+class _SpecNode(msgspec.Struct, gc=False, rename="camel"):
+    node_name: msgspec.Raw = msgspec.Raw()
+
+
+_decode_node = msgspec.json.Decoder(_SpecNode).decode
 _decode_pod = msgspec.json.Decoder(PodManifest).decode
 _decode_object = msgspec.json.Decoder(ObjectManifest).decode
 _decode_status = msgspec.json.Decoder(ObservedStatus).decode
@@ -173,22 +179,40 @@ class Specs:
         self._peers: dict[Peer, Peer] = {}
         self._specs: dict[SchedulingSpec, SchedulingSpec] = {}
         self._by_bytes: dict[bytes, SchedulingSpec] = {}
+        self._by_template: dict[bytes, SchedulingSpec] = {}
+        self._labels: dict[tuple[str, str], tuple[str, str]] = {}
 
     def read(self, manifest: PodManifest) -> SchedulingSpec:
-        """The spec of a Pod. The key of the cache is its bytes without the name of its group."""
+        """The spec of a Pod. The key of the cache is its bytes without the names of its group and node."""
         metadata = manifest.metadata
-        key = bytes(manifest.spec)
-        group = key.find(_GROUP)
+        template = bytes(manifest.spec)
+        if _NODE in template and (node := bytes(_decode_node(template).node_name)):
+            template = template.replace(_NODE + node, _NODE, 1)
+        group = template.find(_GROUP)
         if group >= 0:
-            key = key[:group] + key[key.index(b"}", group) :]
-        key = b"%b %b %b" % (metadata.namespace.encode(), metadata.labels, key)
+            template = template[:group] + template[template.index(b"}", group) :]
+        key = b"%b %b %b" % (metadata.namespace.encode(), metadata.labels, template)
         spec = self._by_bytes.get(key)
         if spec is None:
             if len(self._by_bytes) >= _REMEMBERED_SPECS:
                 self._forget()
-            spec = self.shared(_pod_spec(_plain(manifest.spec), metadata.namespace, read_labels(metadata)))
-            self._by_bytes[key] = spec
+            spec = self._by_bytes[key] = self._with_new_labels(manifest, template)
         return spec
+
+    def _with_new_labels(self, manifest: PodManifest, template: bytes) -> SchedulingSpec:
+        """Pods of Indexed Jobs and StatefulSets differ in a label. That changes their shape only if they have
+        rules about other Pods."""
+        namespace, labels = manifest.metadata.namespace, read_labels(manifest.metadata)
+        alike = self._by_template.get(template)
+        if alike is None:
+            plain = _plain(manifest.spec)
+            spec = self.shared(_pod_spec(plain, namespace, labels))
+            if spec.peer.terms is None and not plain.get("topologySpreadConstraints"):
+                self._by_template[template] = spec
+            return spec
+        pairs = sorted(labels.items())
+        peer = Peer(namespace=intern(namespace), labels=tuple(map(self._labels.setdefault, pairs, pairs)))
+        return self.shared(msgspec.structs.replace(alike, peer=peer))
 
     def shared(self, spec: SchedulingSpec) -> SchedulingSpec:
         """The first spec that was equal to `spec`, with the first equal shape and peer."""
@@ -202,7 +226,14 @@ class Specs:
 
     def _forget(self) -> None:
         """Clear the caches: most Pods in them may not exist any more."""
-        for known in (self._shapes, self._peers, self._specs, self._by_bytes):
+        for known in (
+            self._shapes,
+            self._peers,
+            self._specs,
+            self._by_bytes,
+            self._by_template,
+            self._labels,
+        ):
             known.clear()
 
 

@@ -1,0 +1,42 @@
+"""The caches of Specs change no result."""
+
+from itertools import product
+from typing import Any
+
+import msgspec
+
+from ganger.domain.log.envelope import canonical
+from ganger.domain.state.stored_manifests import PodManifest, Specs, read_pod
+
+
+def _pod(spec: dict[str, Any], namespace: str, index: str, node: str | None) -> PodManifest:
+    metadata = {"name": "p", "namespace": namespace, "labels": {"index": index, "job": "j"}}
+    placed = {} if node is None else {"nodeName": node}
+    return read_pod(msgspec.Raw(canonical({"metadata": metadata, "spec": spec | placed})))
+
+
+def _specs(node: str) -> list[dict[str, Any]]:
+    """Specs that depend on labels or the namespace, or have the bytes of a nodeName elsewhere."""
+    term = {
+        "topologyKey": "rack",
+        "labelSelector": {"matchLabels": {"nodeName": node}},
+        "matchLabelKeys": ["index"],
+    }
+    return [
+        {},
+        {"nodeSelector": {"nodeName": node}},
+        {"affinity": {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}},
+        {"topologySpreadConstraints": [{**term, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}]},
+    ]
+
+
+def test_a_spec_is_the_same_whatever_was_read_before() -> None:
+    specs = Specs()
+    for case in product([*_specs("n1"), *_specs("n2")], "ab", "01", (None, "n1", "n2")):
+        assert specs.read(_pod(*case)) == Specs().read(_pod(*case)), case
+
+
+def test_pods_of_a_job_share_their_equal_labels() -> None:
+    specs = Specs()
+    *_, one, other = (specs.read(_pod({}, "a", index, f"n{index}")) for index in "012")
+    assert one.peer.labels[1] is other.peer.labels[1]
