@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterable
 from typing import Any
 
+from build import START
 from ganger.domain.log.events import Event, Keep
 from ganger.live.observer import Change, Observation, is_read
 from ganger.live.recording.writer import RecordWriter
@@ -11,7 +12,13 @@ from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 
-NOW = 1_800_000_000_000_000
+NOW = START
+NODE = {
+    "apiVersion": "v1",
+    "kind": "Node",
+    "metadata": {"name": "n"},
+    "status": {"allocatable": {"cpu": "8", "pods": "9"}},
+}
 
 
 def cluster_of(log: EventLog) -> Cluster:

@@ -323,14 +323,14 @@ class Cluster:
 
         All are committed in one transaction, so that many callers share one sync of the disk. If a request
         fails while it is admitted, encoded or folded, its result is the error, and the others are not
-        affected. Raises Forbidden for an observed cluster, unless what was observed there is to be written.
+        affected. Raises Forbidden for an observed cluster.
         """
         unfoldable: dict[int, Exception] = {}
         admit_all = partial(self._admit_all, requests, actor, unfoldable)
         with self.lock:
             while True:
                 self.refresh()
-                if actor != OBSERVER and self.is_observed:
+                if self.is_observed:
                     raise Forbidden(
                         f"cluster {self.log.stream!r} is a record of a cluster that another scheduler runs, "
                         "and takes no changes: try them with `ganger whatif`"

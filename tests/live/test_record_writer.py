@@ -1,6 +1,7 @@
 """The writer of a recorded log: restarts, lists, failures, and what it remembers."""
 
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from functools import cache, partial
 from pathlib import Path
 from typing import Any
@@ -9,6 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ganger.domain.errors import Forbidden
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import PodAdded
 from ganger.domain.log.upcasters import CURRENT
@@ -20,12 +22,13 @@ from ganger.live.journal import Journal
 from ganger.live.observed_manifests import key_in
 from ganger.live.observer import Observation, Observer
 from ganger.live.recording.writer import RecordWriter
+from ganger.replay.retention import prune
 from ganger.store.engine import Store
 from ganger.store.errors import StoreFull
 from ganger.store.log import EventLog
 from ganger.store.recorder_pages import RecorderPages
 from observed import FOREIGN, RECORDINGS, read_changes
-from record_writing import NOW, cluster_of, listed_pod, observations_of, seen, told, writer_of
+from record_writing import NODE, NOW, cluster_of, listed_pod, observations_of, seen, told, writer_of
 
 PATHS = sorted([*RECORDINGS.glob("*.jsonl"), *FOREIGN.rglob("*.jsonl*")])
 EACH_RECORDING = pytest.mark.parametrize("path", PATHS, ids=lambda path: f"{path.parent.name}/{path.name}")
@@ -71,6 +74,8 @@ def test_restarts_change_no_byte_of_the_log(
     steady_log, log = new_log(), new_log()
     steady = writer_of(steady_log)
     for start, stop in zip([0, *stops], [*stops, len(observations)], strict=True):
+        if start and data.draw(st.booleans(), label="pruned"):
+            prune(cluster_of(log), log.head().position)
         restarted = writer_of(log)
         assert restarted.versions() == steady.versions()
         for writer in (steady, restarted):
@@ -245,3 +250,36 @@ def test_older_logs_kept_what_scheduling_reads(log: EventLog) -> None:
     old = first.line.replace(b'"version":2', b'"version":1')
     assert old != first.line
     assert CURRENT.event(first.type, old).payload == CURRENT.event(first.type, first.line).payload
+
+
+def test_another_cluster_or_keep_is_refused_and_disturbs_no_recorder(log: EventLog) -> None:
+    writer = writer_of(log)
+    with pytest.raises(Forbidden, match=r"another cluster .* uid-a there, uid-b here"):
+        writer_of(log, "uid-b")
+    with pytest.raises(Forbidden, match="recorded with --keep scheduling, not --keep all"):
+        writer_of(log, keep="all")
+    assert told(writer.write(_pods("a/p"), {})) == ["PodAdded a/p"]
+
+
+def test_a_simulated_log_is_refused(log: EventLog) -> None:
+    cluster_of(log).apply([NODE])
+    with pytest.raises(Forbidden, match="is a simulated one"):
+        writer_of(log)
+
+
+@pytest.mark.parametrize("late", [["a/p"], ["a/q"], []], ids=["the same", "another", "only versions"])
+def test_a_recorder_writes_nothing_once_the_next_has_begun(log: EventLog, late: list[str]) -> None:
+    old = writer_of(log)
+    old.versions()
+    new = writer_of(log)
+    new.write(_pods("a/p"), {"pods": "2"})
+    for _ in range(2):
+        with pytest.raises(Forbidden, match="another recorder has taken over"):
+            old.write(_pods(*late), {"pods": "1"})
+    assert (log.head().position, writer_of(log).versions()) == (2, {"pods": "2"})
+
+
+def test_of_clusters_that_begin_at_once_one_gets_the_log(log: EventLog) -> None:
+    with ThreadPoolExecutor() as pool:
+        begun = [pool.submit(writer_of, log, identity) for identity in "abcd"]
+    assert sorted(type(each.exception()).__name__ for each in begun) == [*["Forbidden"] * 3, "NoneType"]

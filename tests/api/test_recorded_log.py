@@ -1,0 +1,45 @@
+"""A server changes no recorded log."""
+
+from typing import Any
+
+import pytest
+
+from api_world import PODS, Api
+from ganger.store.log import EventLog
+from ganger.worker.loop import Worker
+from record_writing import NODE, listed_pod, seen, writer_of
+
+POD = listed_pod("default/p")
+
+
+def _record(api: Api) -> EventLog:
+    """A recorder begins after the server has opened the empty cluster. Its Pod would fit."""
+    log = api.served.cluster.log
+    writer_of(log).write([seen(NODE), seen(POD)], {})
+    return log
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "body"),
+    [
+        ("POST", PODS, listed_pod("default/new")),
+        ("PUT", f"{PODS}/p", POD),
+        ("PUT", f"{PODS}/p/status", POD),
+        ("PATCH", f"{PODS}/p", {"metadata": {"labels": {"a": "b"}}}),
+        ("DELETE", f"{PODS}/p", None),
+        ("DELETE", PODS, None),
+    ],
+)
+def test_writes_are_refused(api: Api, method: str, path: str, body: Any) -> None:
+    log = _record(api)
+    headers = {"content-type": "application/merge-patch+json"} if method == "PATCH" else {}
+    code, _, message = api.refused(method, path, json=body, headers=headers)
+    assert (code, log.head().position) == (403, 3)
+    assert "is a record of a cluster that another scheduler runs" in message
+
+
+def test_a_worker_that_was_there_first_schedules_nothing(api: Api) -> None:
+    worker = Worker(api.served.cluster)
+    log = _record(api)
+    worker.settle(api.clock)
+    assert log.head().position == 3

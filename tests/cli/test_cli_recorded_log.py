@@ -1,0 +1,52 @@
+"""A recorded log belongs to its cluster: only its recorder changes it, and all questions work on it."""
+
+import json
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from cli_world import Ganger
+from ganger.domain.errors import Forbidden
+from ganger.store.engine import open_store
+from ganger.store.log import EventLog
+from record_writing import NODE, cluster_of, listed_pod, seen, writer_of
+
+CONFIG = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
+POD = seen(listed_pod("default/p"))
+
+
+@pytest.fixture
+def recorded(folder: Path) -> Iterator[EventLog]:
+    """A record with a Pod that waits for a Node."""
+    (folder / "node.json").write_text(json.dumps(NODE))
+    (folder / "config.json").write_text(json.dumps(CONFIG))
+    with closing(open_store(str(folder / "ganger.db"), create=True, durable=False)) as store:
+        log = EventLog(store, "default")
+        writer_of(log).write([POD], {"pods": "7"})
+        yield log
+
+
+@pytest.mark.parametrize("line", ["run", "apply -f node.json", "delete pod p", "config set -f config.json"])
+def test_commands_refuse_to_change_it(ganger: Ganger, recorded: EventLog, line: str) -> None:
+    before = recorded.head()
+    assert "'default' is a record of a cluster that another scheduler runs" in ganger.error(*line.split())
+    assert recorded.head() == before
+
+
+def test_a_fork_takes_changes_but_no_recorder(ganger: Ganger, recorded: EventLog) -> None:
+    before, fork = recorded.head(), EventLog(recorded.store, "fork")
+    assert "1 of 1 jobs affected" in ganger("whatif", "-f", "node.json", "--save", "fork").out
+    assert cluster_of(fork).state.pods["default/p"].node == "n"
+    assert ganger("--cluster", "fork", "delete", "pod", "p").code == 0
+    assert recorded.head() == before
+    with pytest.raises(Forbidden, match="'fork' was imported or forked"):
+        writer_of(fork)
+
+
+def test_it_can_be_replayed_exported_and_imported(ganger: Ganger, recorded: EventLog) -> None:
+    for line in ("replay", "log export out.jsonl", "replay out.jsonl", "--cluster copy log import out.jsonl"):
+        assert ganger(*line.split()).code == 0, line
+    assert EventLog(recorded.store, "copy").head() == recorded.head()
+    assert "is a record" in ganger.error("--cluster", "copy", "delete", "pod", "p")
