@@ -64,7 +64,7 @@ class Shortcut:
         if resource is None or served is None:
             return None
         if scope["method"] == "POST" and name is None:
-            return _creation(served.used_by(access_of(scope).user), resource, namespace)
+            return _creation(served, resource, namespace)
         if scope["method"] == "GET" and name is not None and served.cluster.position:
             if Tables(Request(scope)).wanted:
                 return None
@@ -77,7 +77,8 @@ def _creation(served: Served, resource: Resource, namespace: str | None) -> _Ans
 
     async def create(request: Request) -> Response:
         manifest = await read_manifest(request, resource.kind, resource.api_version)
-        return await writing.create(served, unknown, namespace, manifest, dry_run=False)
+        as_user = served.used_by(access_of(request).user)
+        return await writing.create(as_user, unknown, namespace, manifest, dry_run=False)
 
     return create
 
