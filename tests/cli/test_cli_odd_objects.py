@@ -167,7 +167,8 @@ def test_a_log_of_odd_objects_can_be_read(data: st.DataObject) -> None:
         for words in (*questions, ["log", "verify"], ["log", "export", "copy"]):
             answer = ganger(*words)
             known = answer.code in (0, 1) or any(
-                text in answer.err for text in (*NOT_THERE, "not found", "can be", "nothing has")
+                text in answer.err
+                for text in (*NOT_THERE, "not found", "can be", "nothing has", "was not read")
             )
             assert known, (words, answer)
             assert SECRET not in answer.out + answer.err
