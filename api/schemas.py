@@ -20,6 +20,7 @@ from ganger.domain.explaining.explanation import Brief, Explanation
 from ganger.domain.explaining.node_map.parts import NodeMap
 from ganger.domain.explaining.queue_listing import QueueListing
 from ganger.domain.log.envelope import Envelope
+from ganger.queries.disagreements.listing import DisagreementList
 from ganger.queries.timeline import Timeline
 from ganger.replay.replay import ReplayResult
 from ganger.replay.tried_help import TriedHelp
@@ -172,6 +173,7 @@ _ANSWERS: Final = (
     StateDifference,
     Status,
     Timeline,
+    DisagreementList,
     NodeMap,
     TriedHelp,
     WhatIf,
