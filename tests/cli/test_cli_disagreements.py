@@ -194,3 +194,11 @@ def test_a_redacted_log_has_the_advice_and_no_name(ganger: Ganger, record: Advis
 @pytest.mark.usefixtures("book")
 def test_a_cluster_that_ganger_schedules_is_refused(ganger: Ganger) -> None:
     assert "has no other scheduler to compare with" in ganger.error("disagreements")
+
+
+def test_a_log_can_be_pruned_between_a_refusal_and_its_advice(ganger: Ganger, record: Advising) -> None:
+    (advice,) = record.see(refused(pod("a")), pod("later"))
+    record.see(refused(pod("b")))
+    assert ganger("log", "prune", "--before", str(advice.snapshot + 2)).code == 0
+    assert [each["entity"] for each in _listed(ganger)["items"]] == ["Pod/default/b"]
+    assert "1 attempt decided again" in ganger.out("replay")
