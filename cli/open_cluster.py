@@ -11,6 +11,7 @@ from ganger.cli.settings import Settings
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import StoreMissing
 from ganger.store.log import EventLog, stream_names
+from ganger.store.recorder_pages import recorded_until
 from ganger.worker.clocks import Clock, SystemClock, VirtualClock
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 
@@ -28,8 +29,8 @@ def open_for_reading(settings: Settings) -> Iterator[Cluster]:
         cluster = Cluster.open(store, settings.cluster, clock=SystemClock())
         if cluster.state.position == 0:
             raise _no_such_cluster(store, settings.cluster)
-        if cluster.state.observed is not None:
-            cluster.clock = VirtualClock(cluster.state.at)  # what a record has last is its present
+        if cluster.state.observed is not None and recorded_until(store, settings.cluster) is None:
+            cluster.clock = VirtualClock(cluster.state.at)  # what an import has last is its present
         yield cluster
         _print_notes(cluster)
 

@@ -2,14 +2,20 @@
 
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from typing import Final
 
 from msgspec.structs import replace
 
 from ganger.domain.errors import NotFound
 from ganger.domain.explaining.waiting.not_watched import gap_sentence
+from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import NotWatched
 from ganger.live.recording.logged_gaps import LoggedGap, gaps_by_kind
 from ganger.store.log import EventLog
+from ganger.store.recorder_pages import recorded_until
+
+OVERDUE_US: Final = 30 * SECOND
+"""A recorder that has not committed for so long has missed three heartbeats."""
 
 
 def gaps_between(log: EventLog, since: int, until: int | None) -> list[LoggedGap]:
@@ -23,8 +29,13 @@ def gaps_between(log: EventLog, since: int, until: int | None) -> list[LoggedGap
 
 
 def not_watched_at(log: EventLog, at: int) -> tuple[str, ...]:
-    """A sentence for each gap that a moment is in."""
-    return tuple(gap_sentence(each.gap) for each in gaps_between(log, at, at))
+    """A sentence for each gap that a moment is in, also for one that a killed recorder could not write."""
+    gaps = [each.gap for each in gaps_between(log, at, at)]
+    sentences = tuple(map(gap_sentence, gaps))
+    last = recorded_until(log.store, log.stream)
+    if last is None or at < last + OVERDUE_US or any(gap.cause == "stopped" for gap in gaps):
+        return sentences
+    return (f"nothing has been recorded since {rfc3339(last)}: check that `ganger record` runs", *sentences)
 
 
 @contextmanager
