@@ -7,8 +7,20 @@ from contextlib import contextmanager
 from copy import deepcopy
 from dataclasses import dataclass, field
 from threading import Lock
+from typing import Final
 
-from ganger.live.recording.arrivals import Arrival, Changed, ListBegan, ListEnded, ListPart, WatchBroke
+from ganger.live.recording.arrivals import (
+    Arrival,
+    Changed,
+    ListBegan,
+    ListEnded,
+    ListPart,
+    Scope,
+    WatchBegan,
+    WatchBroke,
+)
+
+_MORE_OBJECTS: Final = {"ADDED": 1, "MODIFIED": 0, "DELETED": -1}
 
 
 @dataclass
@@ -41,21 +53,35 @@ class Figures:
     """Advice, by how it compares with what the cluster's scheduler said."""
     counted_at: float = field(default_factory=time.monotonic)
     """When the loop has last set `behind_s`, by the monotonic clock."""
+    _objects: Counter[Scope] = field(default_factory=Counter)
+
+    def add_objects(self, scope: Scope, more: int) -> None:
+        """Count `more` objects, or fewer. After a restart, Events can be deleted that were never counted."""
+        more = max(more, -self._objects[scope])
+        self._objects[scope] += more
+        self.kinds[scope.resource].objects += more
 
     def count(self, arrival: Arrival) -> None:
         """Add what has come from a reflector."""
-        kind = self.kinds[arrival.scope.resource]
-        if isinstance(arrival, Changed | ListPart):
-            self.bytes_read += arrival.size
-        elif isinstance(arrival, ListBegan | ListEnded):
-            kind.listing = isinstance(arrival, ListBegan)
-            kind.lists += kind.listing
-        elif isinstance(arrival, WatchBroke):
-            kind.listing = arrival.cause == "listing"
-            kind.expired += arrival.cause == "expired"
-            kind.silent_connections += arrival.cause == "silent"
-        else:
-            kind.listing = False
+        scope = arrival.scope
+        kind = self.kinds[scope.resource]
+        match arrival:
+            case Changed(seen=seen):
+                self.bytes_read += arrival.size
+                self.add_objects(scope, 0 if seen is None else _MORE_OBJECTS[seen.change])
+            case ListBegan():
+                kind.listing = True
+                kind.lists += 1
+                self.add_objects(scope, -self._objects[scope])
+            case ListPart():
+                self.bytes_read += arrival.size
+                self.add_objects(scope, len(arrival.seen))
+            case ListEnded() | WatchBegan():
+                kind.listing = False
+            case WatchBroke(cause=cause):
+                kind.listing = cause == "listing"
+                kind.expired += cause == "expired"
+                kind.silent_connections += cause == "silent"
 
     def line(self, before: "Figures", seconds: float) -> str:
         """A report on the `seconds` since the figures were as `before`."""

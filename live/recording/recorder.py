@@ -7,6 +7,7 @@ next one goes on where the log ends. While the store is away, the loop waits, an
 import logging
 import time
 from collections.abc import Callable, Sequence
+from http import HTTPStatus
 from threading import Event as Flag
 from typing import Final
 
@@ -16,7 +17,9 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, GapCause, NotUnderstood, NotWatched
 from ganger.live.advising.unread_objects import SOME_NAMESPACES
 from ganger.live.api_server.client import ApiClient
+from ganger.live.api_server.errors import RequestRefused
 from ganger.live.api_server.identity import uid_of_cluster
+from ganger.live.api_server.lists import Collection
 from ganger.live.api_server.watches import newest_version
 from ganger.live.observer import Observation
 from ganger.live.recording.advising import RecorderAdvice
@@ -33,6 +36,7 @@ from ganger.live.recording.arrivals import (
 from ganger.live.recording.gaps import SHORTEST_US, Gaps
 from ganger.live.recording.logged_gaps import gaps_by_kind
 from ganger.live.recording.progress import RecorderProgress
+from ganger.live.recording.reflector import missing_rule
 from ganger.live.recording.reflectors import DISCOVER_EVERY_S, Reflectors, collections_of
 from ganger.live.recording.sorter import Sorter
 from ganger.live.recording.writer import Keep, RecordWriter
@@ -69,15 +73,19 @@ class Recorder:
         keep: Keep = "scheduling",
     ) -> None:
         self.progress = RecorderProgress()
+        self._cluster = cluster
         self._now = cluster.clock.now
         self._collections = collections_of(client, namespaces)
         for collection in self._collections:
             if collection.kind.name == POD.name:
-                newest_version(client, collection)
+                _check_allowed(client, collection)
         identity = uid_of_cluster(client)
         self._writer = RecordWriter(cluster, identity, keep, lacks=[SOME_NAMESPACES] if namespaces else [])
         versions = {Scope.named(name): version for name, version in self._writer.versions().items()}
         _check_namespaces([scope.namespace for scope in versions if scope.kind == POD.name], namespaces)
+        with self.progress.changing() as figures:
+            for scope in versions:
+                figures.add_objects(scope, self._writer.count(scope.api_group, scope.kind, scope.namespace))
         self._resources = {each.kind.resource for each in self._collections}
         self._gaps = Gaps()
         if self._writer.written_at is not None:
@@ -173,17 +181,24 @@ class Recorder:
                 figures.agreements.update(each.agreement for each in advice)
 
     def _commit(self, write: Callable[[], list[Event]]) -> None:
+        position = self._cluster.position
         try:
             events = write()
         except _OUTAGES as error:
             log.warning("%s; the recorder waits for the store", error)
-            events = self._after_outage(write)
+            events = self._after_outage(lambda: self._committed_after(position) or write())
             log.warning("the store can be written again")
             self._note_delay("store", SHORTEST_US)
         self._committed_at = self._now()
         with self.progress.changing() as figures:
             figures.events += len(events)
             figures.not_understood += sum(isinstance(event.payload, NotUnderstood) for event in events)
+
+    def _committed_after(self, position: int) -> list[Event]:
+        """The events of a commit whose answer was lost. Writing its changes again would repeat them."""
+        self._writer.versions()  # waits for the transaction of a lost connection
+        self._cluster.refresh()
+        return [self._cluster.event(each + 1) for each in range(position, self._cluster.position)]
 
     def _after_outage(self, write: Callable[[], list[Event]]) -> list[Event]:
         """Repeat `write` until it succeeds. Raises the store's error if the recorder is stopped first."""
@@ -225,6 +240,18 @@ class Recorder:
         if self._problems and not problems:
             log.warning("all kinds are watched again")
         self._problems = problems
+
+
+def _check_allowed(client: ApiClient, pods: Collection) -> None:
+    try:
+        newest_version(client, pods)
+    except RequestRefused as error:
+        if error.code != HTTPStatus.FORBIDDEN:
+            raise
+        hint = "; or record one namespace, with -n NAME" if pods.namespace is None else ""
+        raise RequestRefused(
+            f"{client.who} refuses to list Pods: {missing_rule(pods)}{hint}", code=error.code
+        ) from error
 
 
 def _check_namespaces(recorded: Sequence[str | None], wanted: Sequence[str]) -> None:

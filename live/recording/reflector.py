@@ -112,7 +112,7 @@ class Reflector:
             case CredentialsFailed():
                 cause = "unauthorized"
             case RequestRefused(code=HTTPStatus.FORBIDDEN):
-                cause, problem = "forbidden", _missing_rule(self.collection)
+                cause, problem = "forbidden", missing_rule(self.collection)
             case RequestRefused(code=HTTPStatus.GONE):
                 cause, self.version = "expired", ""
             case RequestRefused(code=HTTPStatus.OK):
@@ -198,7 +198,8 @@ class Reflector:
             page = page_of(self.client, self.collection, page.rest)
 
 
-def _missing_rule(collection: Collection) -> str:
+def missing_rule(collection: Collection) -> str:
+    """The rule of RBAC that allows to follow `collection`."""
     kind, namespace = collection
     role = "a ClusterRole" if namespace is None else f"a Role of namespace {namespace}"
     return f'missing in {role}: `list` and `watch` on `{kind.plural}` in API group "{kind.group}"'

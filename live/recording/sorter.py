@@ -88,6 +88,8 @@ class Sorter:
             self._release()
             self._ready.append(_Held(0, self._now_s(), arrival))
             self._shown.pop(scope, None)
+            if isinstance(arrival, ListEnded) and arrival.version:
+                self._shown[scope] = number_of_version(arrival.version)
             return
         reached = number_of_version(arrival.version) if isinstance(arrival, Changed) else 0
         self._shown[scope] = version = max(reached, self._shown.get(scope, 0))

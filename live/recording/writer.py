@@ -54,6 +54,10 @@ class RecordWriter:
         """The resourceVersions that were written last, by the names that the caller gave them."""
         return {name: version for name, version in self._recall().versions.items() if version}
 
+    def count(self, api_group: str, kind: str, namespace: str | None) -> int:
+        """How many objects of a kind are remembered."""
+        return len(set(self._names(api_group, kind, namespace)))
+
     def write(
         self, observations: Sequence[Observation], versions: Mapping[str, str], facts: Sequence[Payload] = ()
     ) -> list[Event]:

@@ -1,0 +1,234 @@
+"""A recorder in a thread, against an API server that changes."""
+
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from build import group, node, pod
+from changing_api_server import ChangingApiServer
+from ganger.domain.errors import NotFound
+from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, POD_GROUP
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import Event, NotWatched
+from ganger.live.api_server.client import ApiClient
+from ganger.live.api_server.errors import RequestRefused
+from ganger.live.api_server.opening import find_access
+from ganger.live.recording.recorder import OtherNamespaces, Recorder
+from ganger.live.recording.resources import RESOURCES
+from ganger.queries.gaps import gaps_between
+from ganger.queries.history import history
+from ganger.queries.why import why
+from ganger.store.engine import Store
+from ganger.store.errors import ConnectionLost, StoreFull
+from ganger.worker.clocks import SystemClock
+from ganger.worker.cluster import Cluster
+from growing import wait_for
+from scripted_api_server import write_kubeconfig
+
+
+class Recording:
+    """A cluster with a Node and a Pod, and its log."""
+
+    def __init__(self, server: ChangingApiServer, store: Store, folder: Path) -> None:
+        self.server = server
+        self.cluster = Cluster.open(store, "default", clock=SystemClock())
+        self._access = find_access(None, write_kubeconfig(folder, server.url))
+        server.put(NODE, node("n1"))
+        server.put(POD, pod("a", cpu=100))
+
+    @contextmanager
+    def running(self, *namespaces: str) -> Iterator[Recorder]:
+        """A recorder which watches all that it may."""
+        with closing(ApiClient(self._access)) as client, ThreadPoolExecutor(1) as threads:
+            recorder = Recorder(self.cluster, client, namespaces=namespaces)
+            self._task = threads.submit(recorder.run, discover_every_s=0.1)
+            try:
+                allowed = set(self.server.kinds) - self.server.forbidden
+                self.until(
+                    lambda: all(recorder.progress.figures().kinds[each.resource].watched for each in allowed)
+                )
+                yield recorder
+            finally:
+                recorder.stop()
+                self._task.result()
+
+    def until(self, condition: Callable[[], object]) -> None:
+        def holds() -> bool:
+            with self.cluster.lock:
+                return self._task.done() or bool(condition())
+
+        wait_for(holds)
+
+    def until_pods(self, *names: str) -> None:
+        self.until(lambda: {key.partition("/")[2] for key in self.cluster.state.pods} == set(names))
+
+    def skip(self, seconds: int) -> int:
+        self.cluster.clock.advance_to(self.cluster.clock.now() + seconds * SECOND)
+        return self.cluster.clock.now()
+
+    def types(self) -> list[str]:
+        return [each.type for each in self.cluster.log.read() if each.type not in ("NotWatched", "Advised")]
+
+    def gaps(self, cause: str) -> list[NotWatched]:
+        return [gap for _, gap in gaps_between(self.cluster.log, 0, None) if gap.cause == cause]
+
+
+@pytest.fixture
+def recording(sqlite_store: Store, tmp_path: Path) -> Iterator[Recording]:
+    with ChangingApiServer().running() as server:
+        yield Recording(server, sqlite_store, tmp_path)
+
+
+def test_a_restart_lists_nothing_and_tells_nothing_again(recording: Recording) -> None:
+    with recording.running():
+        pass
+    recording.server.put(POD, pod("b"))
+    with recording.running() as recorder:
+        recording.until_pods("a", "b")
+
+    figures = recorder.progress.figures()
+    assert recording.types()[-2:] == ["PodAdded", "PodAdded"]
+    assert sorted(recording.types()[:-2]) == ["ClusterObserved", "NamespaceAdded", "NodeAdded"]
+    assert (figures.kinds["pods"].lists, figures.kinds["pods"].objects) == (0, 2)
+    asked = {path.rpartition("/")[2] for path, _ in recording.server.requests}
+    assert asked - {plural for _, plural in RESOURCES} == {"api", "apis"}
+
+
+def test_why_and_history_name_a_gap_in_which_changes_were_lost(recording: Recording) -> None:
+    cluster, server = recording.cluster, recording.server
+    with recording.running():
+        before = cluster.clock.now()
+    night, position = recording.skip(3600), cluster.position
+    server.delete(POD, "default/a")
+    server.put(POD, pod("b"))
+    server.compact()
+    with recording.running() as recorder:
+        recording.until_pods("b")
+        recording.until(lambda: all(gap.until for gap in recording.gaps("stopped")))
+
+    (said,) = why(cluster, POD, "default/a", position=position, now=night).not_watched or ()
+    assert said.startswith("pods, nodes and 2 more kinds were not watched from ")
+    assert said.endswith(": the recorder did not run; only the result of their changes is known")
+    assert not why(cluster, POD, "default/a", position=position, now=before).not_watched
+    with pytest.raises(NotFound, match=said):
+        why(cluster, POD, "default/b", position=position, now=night)
+    assert [each.type for each in history(cluster, POD, "default/a")][-2:] == ["NotWatched", "PodDeleted"]
+    assert [each.summary for each in history(cluster, POD, "default/a", since=night, until=night)] == [said]
+    assert next(history(cluster, POD, "default/b")).summary == said
+    assert list(history(cluster, POD, "default/never")) == []
+    assert recorder.progress.figures().kinds["pods"].expired == 1
+
+
+def test_a_restored_cluster_is_listed_again(recording: Recording) -> None:
+    server = recording.server
+    server.put(POD, pod("b"))
+    with recording.running():
+        with server.changed:
+            server.history.pop()
+            server.cut()
+        recording.until_pods("a")
+        recording.until(lambda: any(gap.lost for gap in recording.gaps("restored")))
+
+
+def test_a_kind_comes_and_goes(recording: Recording) -> None:
+    recording.server.kinds.remove(POD_GROUP)
+    with recording.running():
+        recording.server.put(POD_GROUP, group("g", 2))
+        recording.server.kinds.append(POD_GROUP)
+        recording.until(lambda: "PodGroupAdded" in recording.types())
+        recording.server.kinds.remove(POD_GROUP)
+        recording.until(lambda: "PodGroupDeleted" in recording.types())
+
+
+def test_a_forbidden_kind_is_named_and_asked_for_again(
+    recording: Recording, caplog: pytest.LogCaptureFixture
+) -> None:
+    recording.server.forbidden.add(NODE)
+    with recording.running():
+        recording.skip(3)
+        recording.until(lambda: caplog.messages)
+        assert [(gap.kinds, gap.until) for gap in recording.gaps("forbidden")] == [(("nodes",), None)]
+        recording.server.forbidden.clear()
+        recording.until(lambda: recording.gaps("forbidden")[0].until)
+
+    assert "NodeAdded" in recording.types()
+    assert caplog.messages == [
+        'missing in a ClusterRole: `list` and `watch` on `nodes` in API group ""; the recorder keeps trying',
+        "all kinds are watched again",
+    ]
+
+
+def test_no_record_is_begun_without_pods(recording: Recording) -> None:
+    recording.server.forbidden.add(POD)
+    with pytest.raises(RequestRefused, match=r"`pods`.*-n NAME"), recording.running():
+        pass
+    assert recording.types() == []
+
+
+def test_namespaces_can_be_added_but_not_left_out(recording: Recording) -> None:
+    recording.server.forbidden.add(NAMESPACE)
+    for name in "bc":
+        recording.server.put(POD, pod(name, namespace=f"team-{name}"))
+    with recording.running("team-b"):
+        recording.until_pods("b")
+    with recording.running("team-b", "team-c"):
+        recording.until_pods("b", "c")
+    with pytest.raises(OtherNamespaces, match="with -n team-b -n team-c"), recording.running("team-b"):
+        pass
+
+
+@pytest.mark.parametrize("committed", [False, True], ids=["refused", "committed, but the answer is lost"])
+def test_the_recorder_waits_for_the_store(
+    recording: Recording, monkeypatch: pytest.MonkeyPatch, committed: bool
+) -> None:
+    append = recording.cluster.append_observed
+
+    def fail_once(payloads: Any, *more: Any) -> list[Event]:
+        if not payloads:
+            return append(payloads, *more)
+        monkeypatch.undo()
+        recording.skip(5)
+        if committed:
+            append(payloads, *more)
+            raise ConnectionLost("the connection was lost")
+        raise StoreFull("the disk is full")
+
+    with recording.running():
+        monkeypatch.setattr(recording.cluster, "append_observed", fail_once)
+        with recording.server.changed:
+            recording.server.put(POD, pod("b"))
+            recording.server.delete(POD, "default/b")
+            recording.server.put(POD, pod("c"))
+        recording.until_pods("a", "c")
+        recording.until(lambda: recording.gaps("store"))
+
+    assert recording.types()[4:] == ["PodAdded", "PodDeleted", "PodAdded"]
+
+
+def test_the_sleep_of_a_laptop_is_a_gap(recording: Recording) -> None:
+    with recording.running():
+        woke = recording.skip(3600)
+        recording.until(lambda: recording.gaps("paused"))
+
+    assert recording.gaps("paused")[-1].since <= woke - 3599 * SECOND
+
+
+def test_an_unreadable_object_stops_nothing(recording: Recording) -> None:
+    with recording.running() as recorder:
+        recording.server.put(POD, pod("odd", cpu="1e3Ki"))
+        recording.server.put(POD, pod("b"))
+        recording.until_pods("a", "b")
+
+    assert recorder.progress.figures().not_understood == 1
+
+
+def test_why_says_when_the_recorder_has_stopped_committing(recording: Recording) -> None:
+    with recording.running():
+        later = recording.cluster.clock.now() + 3600 * SECOND
+        said = why(recording.cluster, POD, "default/a", now=later).not_watched or ("",)
+
+    assert said[0].startswith("nothing has been recorded since ")
