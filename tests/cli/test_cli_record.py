@@ -1,0 +1,105 @@
+"""`ganger record` as users run it."""
+
+import re
+import signal
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import httpx2
+import pytest
+
+from build import group, node, pod
+from changing_api_server import ChangingApiServer
+from cli_world import Ganger
+from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, POD_GROUP
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.store.engine import upgrade_store
+from ganger.worker.clocks import wall_us
+from growing import wait_for
+from postgres import Postgres
+from record_process import RecordProcess
+
+
+@pytest.fixture
+def server() -> Iterator[ChangingApiServer]:
+    with ChangingApiServer().running() as server:
+        server.put(NODE, node("n1"))
+        server.put(POD_GROUP, group("llama", 3))
+        server.put(POD, pod("llama-0", cpu=100, group="llama"))
+        yield server
+
+
+@pytest.fixture
+def recorder(server: ChangingApiServer, folder: Path) -> Iterator[RecordProcess]:
+    with closing(RecordProcess(server.url, "ganger.db", folder)) as recorder:
+        yield recorder
+
+
+def test_from_nothing_to_why(recorder: RecordProcess, ganger: Ganger) -> None:
+    recorder.start("--keep", "all")
+    recorder.wait_for_note("4 kinds, 4 objects, ")
+    wait_for(lambda: "out of date" not in ganger("why", "podgroup/llama").out)
+
+    assert "1 of 3" in ganger("why", "podgroup/llama").out
+    assert recorder.stop(signal.SIGINT) == 130
+    assert "Secrets in them stay in the log" in recorder.notes()
+    assert recorder.notes().splitlines()[-1].startswith("stopped after ")
+    assert "the recorder did not run" in ganger("why", "podgroup/llama", "--level", "0").out
+    assert "the recorder did not run" in ganger.error("why", "bert", "--at", rfc3339_micro(wall_us()))
+
+
+def test_it_serves_while_it_records(recorder: RecordProcess, server: ChangingApiServer) -> None:
+    recorder.start("--serve", "--port", "0")
+    recorder.wait_for_note("Started server")
+    (url,) = re.findall(r"serving .* at (\S+)", recorder.notes())
+
+    server.put(POD, pod("late"))
+
+    with httpx2.Client(base_url=url, trust_env=False, timeout=60) as client:
+        wait_for(lambda: client.get("/api/v1/namespaces/default/pods/late").is_success)
+    assert recorder.stop() == 0
+
+
+@pytest.mark.usefixtures("postgres")
+def test_it_outlasts_a_crash_of_postgresql(server: ChangingApiServer, folder: Path, ganger: Ganger) -> None:
+    with closing(Postgres(fsync="off")) as postgres, postgres.database() as location:
+        upgrade_store(location)
+        with closing(RecordProcess(server.url, location, folder)) as recorder:
+            recorder.start()
+            postgres.stop()
+            server.put(POD, pod("late"))
+            recorder.wait_for_note("the recorder waits for the store")
+            postgres.start()
+
+            wait_for(lambda: "late" in ganger("--store", location, "get", "pods").out)
+            assert recorder.stop() == 0
+
+
+@pytest.mark.parametrize("options", ["", "--serve --port 0"])
+def test_a_replaced_cluster_ends_it_with_one_line(
+    recorder: RecordProcess, server: ChangingApiServer, options: str
+) -> None:
+    recorder.start(*options.split())
+
+    with server.changed:
+        server.cut()
+        server.delete(NAMESPACE, "kube-system")
+        server.put(NAMESPACE, {"metadata": {"name": "kube-system"}})
+
+    wait_for(lambda: not recorder.is_running())
+    assert recorder.stop() == 2
+    assert re.fullmatch("error: .* is now another cluster .*", recorder.notes().splitlines()[-1])
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ("--port 1", "--port needs --serve"),
+        ("-n a,b", "'a,b' must be a lowercase RFC 1123 label"),
+        ("--kubeconfig none", "none"),
+    ],
+)
+def test_wrong_use_creates_no_store(ganger: Ganger, folder: Path, options: str, expected: str) -> None:
+    assert expected in ganger.error("record", *options.split())
+    assert list(folder.iterdir()) == []
