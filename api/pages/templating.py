@@ -10,9 +10,11 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
 from ganger.api.pages import words
+from ganger.api.tenants.texts import HIDDEN
 from ganger.domain.explaining.explanation import title
 from ganger.domain.explaining.waiting.sentences import tried_when, waiting_line
 from ganger.domain.kube.readable_amounts import readable_quantity
+from ganger.queries.history import Entry
 
 STATIC: Final = Path(__file__).with_name("static")
 SCRIPTS: Final = sorted(path.name for path in STATIC.glob("*.js"))
@@ -32,6 +34,10 @@ _WORD = re.compile(r"^[^A-Z]+|[A-Z]+[^A-Z]*")
 
 def _amount(quantity: str, resource: str) -> str:
     return readable_quantity(resource, quantity)
+
+
+def _what_happened(entry: Entry) -> str:
+    return f"{entry.type} in another namespace" if entry.summary == HIDDEN else entry.summary
 
 
 def _breakable(name: str) -> Markup:
@@ -59,6 +65,7 @@ _environment.filters |= {
     "breakable": _breakable,
     "tried_when": tried_when,
     "waiting": waiting_line,
+    "what_happened": _what_happened,
     "whole_times": words.with_times,
 }
 

@@ -4,6 +4,7 @@ Every text is filtered, whatever its field is called. A record about a hidden ob
 numbers and the fields in `_KEPT`. So a new field is hidden until it is added there.
 """
 
+import re
 from collections.abc import Mapping
 from copy import copy
 from enum import Enum
@@ -28,6 +29,8 @@ _KEPT: Final = frozenset(
     | {"event", "periods", "with", "without"}
 )
 """Times, states, amounts, and records which have those."""
+
+_NODE_OR_AMOUNT = re.compile(r"Node/\S+|[\d.]+ (?:\w*B )?(?:cpu|memory|pods|GPUs?|[\w-]+\.[\w.-]+/\S+)")
 
 _WITHOUT_NAMES: Final = (NoneType, msgspec.UnsetType, int, float, Enum, range)
 
@@ -77,10 +80,13 @@ def _record(fields: Mapping[str, Any], texts: TextFilter, *, hidden: bool) -> di
 
 
 def _is_hidden(fields: Mapping[str, Any], texts: TextFilter) -> bool:
-    if "payload" in fields:
-        return any(map(texts.hides, fields["subjects"]))
-    is_namespace = fields.get("kind") == NAMESPACE.name
-    namespace = fields.get("metadata", fields).get("name") if is_namespace else fields.get("namespace")
+    if "payload" in fields:  # an event of the log
+        payload = fields["payload"]
+        facts = msgspec.json.decode(payload) if isinstance(payload, msgspec.Raw) else payload
+        return any(map(texts.hides, fields["subjects"])) or _is_hidden(facts, texts)
+    namespace = fields.get("namespace")
+    if fields.get("kind") == NAMESPACE.name:
+        namespace = fields.get("metadata", fields).get("name") or fields.get("key")
     if namespace and isinstance(namespace, str):
         return not texts.sees(namespace)
     named = (each for name, each in fields.items() if isinstance(each, str) and name not in _ABOUT_OTHERS)
@@ -89,11 +95,15 @@ def _is_hidden(fields: Mapping[str, Any], texts: TextFilter) -> bool:
 
 
 def _emptied(value: Any, texts: TextFilter) -> Any:
-    """Only the numbers and subjects of `value`."""
+    """Only the numbers, amounts and subjects of `value`."""
     if isinstance(value, _WITHOUT_NAMES):
         return value
     if isinstance(value, str):
-        return texts(value) if not value or value.startswith("Node/") or texts.namespace_in(value) else HIDDEN
+        return (
+            texts(value)
+            if not value or _NODE_OR_AMOUNT.fullmatch(value) or texts.namespace_in(value)
+            else HIDDEN
+        )
     if type(value) in (list, tuple):
         return type(value)(_emptied(each, texts) for each in value if isinstance(each, str))
     if isinstance(value, Mapping | msgspec.Raw):

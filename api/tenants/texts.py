@@ -2,7 +2,7 @@
 
 ganger names an object of another namespace as `namespace/name`. That is hidden by its namespace alone, so two
 tenants may use the same names. Other schedulers also write uids, and names without a namespace. These are
-looked up in the index. A word which the user has written himself stays, or he could test if others use it.
+looked up in the index. A word of the user's own request stays, or its echo would tell if others use it.
 """
 
 import re

@@ -13,18 +13,24 @@ from fastapi.responses import HTMLResponse, Response, StreamingResponse
 from fastapi.testclient import TestClient
 from starlette.types import Receive, Scope, Send
 
+from advising import Advising, refused
 from api_world import BOOK, CORE, PODS, Api
-from build import pod
+from build import node, pod
 from ganger.api.auth.access import ACCESS, UserAccess
 from ganger.api.log_stream import Tail
 from ganger.api.tenants.answers import TenantFilter
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.log.events import NotUnderstood
+from ganger.store.engine import Store
 from html_pages import Page
 from tokens import bearer, require_tokens, token_of
 from two_tenants import THEIRS, observe, secrets_of, simulate
 
 READER, ADMIN = bearer("ada"), bearer("root")
 OURS = f"{BOOK}/namespaces/default"
+
+ALIKE = re.compile(r"batch[\w-]*-[023]\b")
+"""All members of a recorded gang but one. They are left out to save time."""
 
 VARIANTS = {
     "level": ["0&deadline=0", "2&deadline=0", "3&deadline=0"],
@@ -46,7 +52,7 @@ def _two_users(api: Api, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Non
 def _subjects(api: Api) -> list[str]:
     """The reader's objects and the Nodes, also deleted ones."""
     named = {one for each in api.served.cluster.log.read() for one in json.loads(each.line)["subjects"]}
-    return sorted(each for each in named if "/default/" in each or each.startswith("Node/"))
+    return sorted(each for each in named if re.match(r"Node/|\w+/default/", each) and not ALIKE.search(each))
 
 
 def _paths(api: Api, route: str, subjects: Sequence[str]) -> set[str]:
@@ -76,6 +82,7 @@ def _requests(api: Api, past: int) -> Iterator[tuple[str, str, str]]:
 def _checked(api: Api, secrets: re.Pattern[str], method: str, url: str) -> httpx2.Response:
     reply = api.client.request(method, url, headers=READER)
     assert reply.status_code < 500, (url, reply.text)
+    assert "etag" not in reply.headers, url
     leak = secrets.search(whole := f"{reply.headers} {reply.text}")
     assert leak is None, (url, whole[max(leak.start() - 200, 0) : leak.end() + 50])
     return reply
@@ -105,7 +112,11 @@ def _filtered_pages(api: Api, past: int) -> set[str]:
         for link in Page(reply.text).links:
             query = parse_qs(urlsplit(link).query)
             is_other_moment = query.get("at", [str(past)]) != [str(past)]
-            is_variant = query.keys() & {"from", "resource"} or query.get("level", ["3"]) != ["3"]
+            is_variant = (
+                query.keys() & {"from", "resource"}
+                or query.get("level", ["3"]) != ["3"]
+                or ALIKE.search(link)
+            )
             if re.match(r"/ui[^.]*(\?|$)", link) and link not in urls and not (is_other_moment or is_variant):
                 urls.append(link)
     return found
@@ -127,6 +138,18 @@ def test_no_answer_about_an_observed_cluster_names_it(api: Api, tmp_path: Path, 
     past = api.served.cluster.position * 3 // 4
     assert _filtered_routes(api, past) >= {"history", "log", "why"}
     assert _filtered_pages(api, past) >= {"/ui/pods", "/ui/nodes/n1"}
+
+
+def test_no_advice_and_no_unreadable_object_names_it(api: Api, sqlite_store: Store) -> None:
+    record = Advising(sqlite_store, node("n1"), pod("zzholder", cpu="6", node="n1", namespace=THEIRS))
+    record.see(refused(pod("a", cpu="4", priority=9)), refused(pod("zzsmall", namespace=THEIRS)))
+    unread = (("Namespace", "zzother"), ("Pod", f"{THEIRS}/zzodd"))
+    record.cluster.append(
+        [NotUnderstood(kind=kind, key=key, error="zzvalue") for kind, key in unread], actor="test"
+    )
+    api.served.cluster.refresh()
+    assert _filtered_routes(api, record.cluster.position) >= {"attempts", "history", "log", "why"}
+    assert "/ui/decisions" in _filtered_pages(api, record.cluster.position)
 
 
 @pytest.mark.parametrize("accept", ["text/event-stream", "application/x-ndjson"])
@@ -153,6 +176,8 @@ def test_answers_keep_their_amounts_and_the_own_names(api: Api) -> None:
     assert "delete a Pod in another namespace (priority 0, 6 cpu)" in str(shown["wouldHelp"])
     page = Page(api.client.get("/ui/namespaces/default/podgroups/train", headers=READER).text)
     assert "a job in another namespace (6 cpu since" in page.text
+    assert "a job in another namespace 6 cpu runs since" in page.text
+    assert "PodBound in another namespace" in api.client.get("/ui/nodes/n1", headers=READER).text
 
 
 def test_own_manifests_stay_as_they_are(api: Api) -> None:
