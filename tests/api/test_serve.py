@@ -84,7 +84,7 @@ def test_it_stops_while_somebody_follows(tmp_path: Path, number: int) -> None:
         headers = {"Accept": "text/event-stream"}
         with server.client.stream("GET", f"{BOOK}/log", headers=headers) as stream:
             lines = stream.iter_lines()
-            assert next(lines) == "id: 1"
+            assert [next(lines) for _ in range(3)] == [": following", "", "id: 1"]
             assert server.stop(number) == 0
             assert [line for line in lines if line.startswith("id: ")] == []
     with serving(tmp_path) as server:
