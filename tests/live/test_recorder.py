@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from advising import refused
 from build import group, node, pod
 from changing_api_server import ChangingApiServer
 from ganger.domain.errors import NotFound
@@ -232,3 +233,14 @@ def test_why_says_when_the_recorder_has_stopped_committing(recording: Recording)
         said = why(recording.cluster, POD, "default/a", now=later).not_watched or ("",)
 
     assert said[0].startswith("nothing has been recorded since ")
+
+
+@pytest.mark.parametrize(("namespaces", "agreement"), [((), "differs"), (("default",), "notJudged")])
+def test_refusals_get_advice(recording: Recording, namespaces: tuple[str, ...], agreement: str) -> None:
+    recording.server.put(POD, refused(pod("listed", cpu="99")))
+    with recording.running(*namespaces) as recorder:
+        recording.server.put(POD, refused(pod("watched")))
+        recording.until(lambda: recorder.progress.figures().agreements.total() == 2)
+
+    assert recorder.progress.figures().agreements == {"agrees": 1, agreement: 1}
+    assert len(list(recording.cluster.log.of_type("Advised"))) == 2
