@@ -84,9 +84,10 @@ class Gaps:
     def since(self, resource: str) -> int | None:
         """Since when `resource` is not watched; None if it is, also in the moment between two watches."""
         gap = self._gaps.get(resource)
-        if gap is None or gap.until is not None or (gap.cause == "unreachable" and not gap.is_written):
+        if gap is None or gap.until is not None:
             return None
-        return gap.since
+        is_between_watches = gap.cause == "unreachable" and not gap.problem and not gap.is_written
+        return None if is_between_watches else gap.since
 
     def problems(self) -> set[str]:
         """What keeps the gaps in the log from ending."""

@@ -36,7 +36,8 @@ def record(sqlite_store: Store) -> Advising:
             [LISTED[0], WatchBroke(GROUPS, 1, "forbidden", "no rule")], 1, id="groups are forbidden"
         ),
         pytest.param([LISTED[1], WatchBroke(NODES, 1, "forbidden", "no rule")], 0, id="nodes are forbidden"),
-        pytest.param([*LISTED, WatchBroke(NODES, 1, "unreachable")], 0, id="nodes are not watched"),
+        pytest.param([*LISTED, WatchBroke(NODES, 1, "unreachable", "cut")], 0, id="nodes are not watched"),
+        pytest.param([*LISTED, WatchBroke(NODES, 1, "unreachable")], 1, id="between two watches"),
     ],
 )
 def test_when_there_is_advice(record: Advising, arrivals: Sequence[Arrival], expected: int) -> None:
