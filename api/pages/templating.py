@@ -10,10 +10,10 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
 from ganger.api.pages import words
-from ganger.api.tenants.texts import HIDDEN
 from ganger.domain.explaining.explanation import title
 from ganger.domain.explaining.waiting.sentences import tried_when, waiting_line
 from ganger.domain.kube.readable_amounts import readable_quantity
+from ganger.domain.kube.wording import HIDDEN
 from ganger.queries.history import Entry
 
 STATIC: Final = Path(__file__).with_name("static")

@@ -21,8 +21,9 @@ from ganger.api.cluster_prefix import KEY
 from ganger.api.errors import status_reply
 from ganger.api.tenants.names import WORD, NameIndex, namespace_of
 from ganger.api.tenants.records import filtered
-from ganger.api.tenants.texts import HIDDEN, TextFilter, in_plain_words
+from ganger.api.tenants.texts import TextFilter, in_plain_words
 from ganger.domain.errors import Forbidden, GangerError
+from ganger.domain.kube.wording import HIDDEN
 
 _ANSWER: Final = "ganger.filtered_answer"
 """The key in a request's scope for its _FilteredAnswer, if it has one."""

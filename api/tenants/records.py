@@ -13,8 +13,9 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.api.tenants.texts import HIDDEN, TextFilter
+from ganger.api.tenants.texts import TextFilter
 from ganger.domain.kube.kinds import NAMESPACE
+from ganger.domain.kube.wording import HIDDEN
 
 _ABOUT_OTHERS: Final = ("apiVersion", "by", "preemptor")
 """A record with a hidden object in a field is about that object, unless it is one of these fields."""

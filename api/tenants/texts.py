@@ -10,9 +10,7 @@ from collections.abc import Callable, Container
 from typing import Final
 
 from ganger.api.tenants.names import WORD, NameIndex, namespace_of
-
-HIDDEN: Final = "(hidden)"
-"""Replaces a name. No object can have this name."""
+from ganger.domain.kube.wording import HIDDEN
 
 HIDDEN_KEY: Final = f"{HIDDEN}/{HIDDEN}"
 

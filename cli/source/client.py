@@ -22,6 +22,7 @@ from ganger.domain.explaining.difference import StateDifference
 from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.explaining.queue_listing import QueueListing
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.wording import HIDDEN
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import CURRENT
@@ -150,7 +151,7 @@ class Client:
     def history(
         self, kind: Kind, namespace: str, name: str, *, since: str | None = None, until: str | None = None
     ) -> Iterator[Entry]:
-        """The history of an object, read page by page. Raises FromServer."""
+        """The history of an object, read page by page, without hidden events. Raises FromServer."""
         return entries(
             self._events(f"{_own_path(kind, namespace, name)}/history", since=since, until=until),
             f"{kind.name}/{kind.key_of(namespace, name)}",
@@ -161,7 +162,7 @@ class Client:
         after: int | None = 0
         while after is not None:
             page = self.read(path, _EventPage, after=str(after), limit=str(PAGE), **query)
-            yield from map(_stored, page.items)
+            yield from (_stored(each) for each in page.items if each.hash != HIDDEN)
             after = page.next
 
     def _event_at(self, position: int) -> Event:

@@ -3,6 +3,9 @@
 from collections.abc import Iterable
 from typing import Protocol
 
+HIDDEN = "(hidden)"
+"""Replaces a text which the user may not see. No object can have this name."""
+
 _SHOWN = 3
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 import trustme
 
-from build import pod
+from build import node, pod
 from cli_world import Ganger, MemoryCluster
 from serving import serving
 from tokens import token_of, write_tokens
@@ -58,3 +58,17 @@ def test_a_tenant_asks_a_read_only_server_over_tls(
         assert "cannot list" in ganger.error("get", "pods", "-n", "team-a", ask)
         assert "--read-only" in ganger.error("delete", "pod/fits", ask)
     assert book.cluster.log.head() == before
+
+
+def test_commands_read_answers_with_hidden_objects(
+    ganger: Ganger, book: MemoryCluster, folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    theirs = pod("zzruns", node="shared", namespace="zzteam"), pod("zzwaits", cpu="99", namespace="zzteam")
+    book.apply(node("shared"), *theirs)
+    monkeypatch.setenv("GANGER_TOKEN", token_of("ada"))
+    with serving(folder, f"--auth={write_tokens(folder, ada={'namespaces': ['default']})}") as server:
+        for words in ("history no/shared", "why no/shared", "queue -o wide", "diff --from 1"):
+            result = ganger(*words.split(), f"--server={server.url}")
+            assert result.out, result.err
+            assert "error" not in result.err
+            assert "zz" not in result.out
