@@ -103,3 +103,16 @@ def test_a_replaced_cluster_ends_it_with_one_line(
 def test_wrong_use_creates_no_store(ganger: Ganger, folder: Path, options: str, expected: str) -> None:
     assert expected in ganger.error("record", *options.split())
     assert list(folder.iterdir()) == []
+
+
+def test_a_quiet_cluster_does_not_count_as_a_recorder_that_hangs(recorder: RecordProcess) -> None:
+    recorder.start("--metrics-port", "0")
+    recorder.wait_for_note("4 kinds, 4 objects, ")  # not before two seconds have passed
+    (url,) = re.findall(r"metrics at (http://127.0.0.1:\S+)", recorder.notes())
+
+    with httpx2.Client(trust_env=False, timeout=60) as client:
+        wait_for(lambda: float(re.findall(r'behind_seconds.*"pods"} (.*)', client.get(url).text)[0]) < 1)
+
+
+def test_an_address_for_metrics_needs_a_port(ganger: Ganger) -> None:
+    assert "--metrics-host needs --metrics-port" in ganger.error("record", "--metrics-host", "::")
