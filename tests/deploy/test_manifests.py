@@ -1,0 +1,117 @@
+"""The manifests of deploy/ fit the command and each other."""
+
+import os
+import re
+from pathlib import Path
+from typing import Any
+
+import click
+import pytest
+
+from deployed import REPO, SQLITE, VARIANTS, arguments, containers, deployed, mount_certificate
+from ganger.cli.main import ganger
+from ganger.domain.log.scheduler_version import VERSION
+
+PAGE = (REPO / "docs" / "operate.md").read_text()
+OVERLAY = re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL)
+each_variant = pytest.mark.parametrize("folder", VARIANTS, ids=lambda folder: folder.name)
+
+
+def _parsed(words: list[str]) -> dict[str, Any]:
+    """The options of the command in `words`. Raises UsageError."""
+    context = click.Context(ganger)
+    while isinstance(context.command, click.Group):
+        name, command, words = context.command.resolve_command(context, words)
+        assert command is not None
+        context = command.make_context(name, list(words), context)
+    return context.params
+
+
+@each_variant
+def test_arguments_ports_and_probes_agree(folder: Path, tmp_path: Path) -> None:
+    mount_certificate(tmp_path)
+    for _, container in containers(folder):
+        given = _parsed(arguments(container, tmp_path))
+        listening = {
+            name: given[f"{prefix}port"]
+            for name, prefix in (("https", ""), ("metrics", "metrics_"))
+            if given.get(f"{prefix}host") == "0.0.0.0"
+        }
+        assert {port["name"]: port["containerPort"] for port in container.get("ports", ())} == listening
+        for probe in (value["httpGet"] for key, value in container.items() if key.endswith("Probe")):
+            assert probe["port"] in listening
+            assert (probe.get("scheme") == "HTTPS") == (probe["port"] == "https")
+
+
+@each_variant
+def test_the_service_leads_to_a_protected_server(folder: Path, tmp_path: Path) -> None:
+    mount_certificate(tmp_path)
+    selector = deployed("Service", folder)["ganger"]["spec"]["selector"].items()
+    (server,) = [
+        each
+        for pod, each in containers(folder)
+        if selector <= pod["metadata"]["labels"].items() and "ports" in each
+    ]
+    given = _parsed(arguments(server, tmp_path))
+    assert (given["auth"], given["read_only"]) == ("kubernetes", True)
+    assert given["tls_cert"] is not None
+    assert given["allowed_hosts"] == ("ganger.ganger.svc",)
+
+
+@each_variant
+def test_each_service_account_has_the_roles_of_its_command(folder: Path) -> None:
+    needs = {"record": "ganger-recorder", "--auth=kubernetes": "system:auth-delegator"}
+    bound = {
+        (subject["namespace"], subject["name"], binding["roleRef"]["name"])
+        for binding in deployed("ClusterRoleBinding", folder).values()
+        for subject in binding["subjects"]
+    }
+    assert bound == {
+        ("ganger", pod["spec"]["serviceAccountName"], needs[word])
+        for pod, container in containers(folder)
+        for word in needs.keys() & container["args"]
+    }
+    assert {account for _, account, _ in bound} == deployed("ServiceAccount", folder).keys()
+
+
+@each_variant
+def test_every_container_is_this_version_and_restricted(folder: Path) -> None:
+    for pod, container in containers(folder):
+        assert container["image"] == f"ganger:{VERSION}"
+        assert (pod["spec"]["securityContext"] | container["securityContext"]).items() >= {
+            "allowPrivilegeEscalation": False,
+            "capabilities": {"drop": ["ALL"]},
+            "readOnlyRootFilesystem": True,
+            "runAsNonRoot": True,
+            "seccompProfile": {"type": "RuntimeDefault"},
+        }.items()
+
+
+@each_variant
+def test_the_schema_is_upgraded_while_no_recorder_runs(folder: Path) -> None:
+    spec = deployed("Deployment", folder)["ganger-recorder"]["spec"]
+    assert (spec["replicas"], spec["strategy"]["type"]) == (1, "Recreate")
+    assert [each["args"] for each in spec["template"]["spec"]["initContainers"]] == [["db", "upgrade"]]
+
+
+@each_variant
+def test_the_overlay_of_the_docs_builds(folder: Path, tmp_path: Path) -> None:
+    _write_overlay(OVERLAY[0], folder, tmp_path)
+    assert {each["image"] for _, each in containers(tmp_path)} == {f"registry.example.com/ganger:{VERSION}"}
+
+
+def test_the_patch_of_the_docs_gives_all_containers_the_restored_store(tmp_path: Path) -> None:
+    _write_overlay("".join(OVERLAY), SQLITE, tmp_path)
+    restored = {"name": "GANGER_STORE", "value": "/var/lib/ganger/restored.db"}
+    assert [restored in each["env"] for _, each in containers(tmp_path)] == [True, True]
+
+
+def _write_overlay(text: str, base: Path, folder: Path) -> None:
+    (folder / "kustomization.yaml").write_text(text.replace("../deploy", os.path.relpath(base, folder)))
+
+
+def test_the_commands_of_the_docs_parse() -> None:
+    commands = re.findall(r"(?:-- |`)ganger ([^`<>\n]+)", PAGE)
+    assert len(commands) > 3
+    for command in commands:
+        _parsed(command.split())
