@@ -38,7 +38,7 @@ from ganger.live.recording.logged_gaps import gaps_by_kind
 from ganger.live.recording.progress import RecorderProgress
 from ganger.live.recording.reflector import missing_rule
 from ganger.live.recording.reflectors import DISCOVER_EVERY_S, Reflectors, collections_of
-from ganger.live.recording.sorter import Sorter
+from ganger.live.recording.sorter import TICK_S, Sorter
 from ganger.live.recording.writer import Keep, RecordWriter
 from ganger.store.errors import ClockWrong, StoreFull, StoreLocked, StoreReadOnly, StoreUnavailable
 from ganger.worker.cluster import Cluster
@@ -47,6 +47,9 @@ HEARTBEAT_US: Final = 10 * SECOND
 """A recorder commits at least so often, so that the next one knows when its gap began."""
 PAUSED_US: Final = 10 * SECOND
 """A turn of the loop that takes so long is a gap: the machine has slept, for example."""
+BUSY: Final = 20
+BUSY_TICK_S: Final = 0.2
+"""After a turn with BUSY arrivals, the next one collects for so long: a commit costs as much as they do."""
 RETRY_S: Final = 0.5
 
 _OUTAGES: Final = (ClockWrong, StoreFull, StoreLocked, StoreReadOnly, StoreUnavailable)
@@ -97,6 +100,7 @@ class Recorder:
         self._reflectors = Reflectors(
             client, namespaces, self._sorter.put, identity=identity, now=self._now, versions=versions
         )
+        self._tick_s = TICK_S
         self._stopped = Flag()
         self._seen: list[Observation] = []
         self._versions: dict[str, str] = {}
@@ -124,7 +128,8 @@ class Recorder:
         self._stopped.set()
 
     def _turn(self) -> None:
-        arrivals, oldest = self._sorter.take()
+        arrivals, oldest = self._sorter.take(self._tick_s)
+        self._tick_s = BUSY_TICK_S if len(arrivals) >= BUSY else TICK_S
         self._note_delay("paused", PAUSED_US)
         for arrival in arrivals:
             self._advice.note(arrival)
