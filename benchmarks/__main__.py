@@ -23,6 +23,8 @@ MODULES = {
     "clusters": ("P27",),
     "startup": ("P28", "P29"),
     "pages": ("P30", "P31"),
+    "record": ("P32", "P35", "P36", "P37"),
+    "record_large": ("P33", "P34"),
 }
 """The modules, with the rows that each measures."""
 
@@ -30,7 +32,11 @@ MODULES = {
 def main(arguments: list[str]) -> int:
     """Measure; return 0 if every target was met, 1 if not, 2 if a name is unknown."""
     only = arguments[0] if arguments else None
-    wanted = [name for name, rows in MODULES.items() if only is None or only == name or only.upper() in rows]
+    wanted = [
+        name
+        for name, rows in MODULES.items()
+        if only is None or only in (name, name.removesuffix("_large")) or only.upper() in rows
+    ]
     if not wanted:
         known = ", ".join([*MODULES, *(row for rows in MODULES.values() for row in rows)])
         print(f"error: unknown benchmark {only!r}, must be one of {known}", file=sys.stderr)

@@ -1,0 +1,159 @@
+"""P32 and P35 to P37: `ganger record` in a process of its own, over HTTP, into a durable SQLite store.
+
+The reference decodes the same Pods with msgspec into dictionaries, one by one, and keeps nothing. The cpu and
+the memory of the recorder are read from /proc, so this needs Linux.
+"""
+
+import json
+import os
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+import timeit
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager
+from functools import partial
+from pathlib import Path
+from threading import Thread
+from typing import Final
+
+from sqlalchemy import text
+
+from benchmarks.busy_api_server import RATE, BusyApiServer
+from benchmarks.harness import Row
+from benchmarks.listed_pods import JOB, LIFE, name_of
+from ganger.domain.kube.kinds import POD
+from ganger.queries.why import why
+from ganger.store.engine import open_store
+from ganger.store.log import EventLog
+from ganger.worker.clocks import SystemClock
+from ganger.worker.cluster import Cluster
+
+PODS: Final = 20_000
+JOBS: Final = 60
+DECODING: Final = "msgspec, the same Pods one by one"
+MOST_AN_EVENT: Final = 60 / 33
+"""60 µs, where decoding a Pod takes 33 µs."""
+
+_LOG_BYTES: Final = text(
+    "SELECT sum(pgsize) FROM dbstat JOIN sqlite_master USING (name)"
+    " WHERE tbl_name NOT IN ('snapshots', 'recorder_pages')"
+)
+
+
+def measure() -> list[Row]:
+    """The rows of this module."""
+    with recording(PODS, JOBS) as run:
+        sync = run.first_sync("P32")
+        reader = Cluster.open(run.log.store, run.log.stream, clock=SystemClock())
+        cpu, size = run.cpu_s(), run.log_bytes()
+        run.server.busy.set()
+        logged = max(run.next_delay_s() for _ in range(JOBS))
+        run.wait_for("PodDeleted", "/".join(name_of(PODS + JOBS * JOB - 1)))
+        event_s = (run.cpu_s() - cpu) / (JOBS * JOB * len(LIFE))
+        event = event_s / (run.server.decoding_s / PODS)
+        life = (run.log_bytes() - size) / (JOBS * JOB) / 1000
+        asked = _why_s(reader, "/".join(name_of(PODS + JOBS * JOB - 1)))
+    delay = logged + asked
+    answered = (
+        f"a new Pod is in the log (worst of {JOBS}: {logged:.2f} s), then `why` answers ({asked:.2f} s)"
+    )
+    watched = f"cpu of a watch event, at {RATE} a second ({event_s * 1e6:.0f} µs)"
+    return [
+        sync,
+        Row("P35", watched, DECODING, event, f"≤ {MOST_AN_EVENT:.1f}×", event <= MOST_AN_EVENT),
+        Row("P36", "a Pod's whole life in the log, with indexes", "", life, "≤ 2.5 kB", life <= 2.5, " kB"),
+        Row("P37", answered, "", delay, "≤ 1 s", delay <= 1, " s"),
+    ]
+
+
+def _why_s(reader: Cluster, pod: str) -> float:
+    """The median cpu that `why` takes to say why `pod` waits, right after its creation."""
+    created = next(reader.log.history(f"Pod/{pod}")).position
+    ask = partial(why, reader, POD, pod, position=created)
+    return statistics.median(timeit.repeat(ask, timer=time.process_time, repeat=3, number=1))
+
+
+class RecorderRun:
+    """A recorder that runs, its server, and its log."""
+
+    def __init__(self, process: subprocess.Popen[bytes], server: BusyApiServer, log: EventLog) -> None:
+        self._process = process
+        self.server = server
+        self.log = log
+
+    def first_sync(self, row: str) -> Row:
+        """The cpu from the first event until the recorder has written all Nodes and Pods, and is idle."""
+        server = self.server
+        self._wait(lambda: self.log.head().position > 0)
+        began = self.cpu_s()
+        self.wait_for("PodAdded", "/".join(name_of(server.pods - 1)))
+        self._wait(self._is_idle)
+        ours, reference = ((each / server.pods * 1e6) for each in (self.cpu_s() - began, server.decoding_s))
+        what, ratio = f"cpu of the first sync of {server.pods:,} Pods ({ours:.0f} µs a Pod)", ours / reference
+        return Row(row, what, f"{DECODING} ({reference:.0f} µs)", ratio, "≤ 2.5×", ratio <= 2.5)
+
+    def next_delay_s(self) -> float:
+        """The time from the creation of the next Job until another process finds its first Pod in the log."""
+        key, created = self.server.created.get()
+        self.wait_for("PodAdded", key)
+        return time.monotonic() - created
+
+    def wait_for(self, event_type: str, pod: str) -> None:
+        self._wait(lambda: any(event.type == event_type for event in self.log.history(f"Pod/{pod}")))
+
+    def cpu_s(self) -> float:
+        user, system = self._proc("stat").rpartition(")")[2].split()[11:13]
+        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+    def peak_mib(self) -> float:
+        return int(self._proc("status").partition("VmHWM:")[2].split()[0]) / 1024
+
+    def log_bytes(self) -> int:
+        with self.log.store.reading() as connection:
+            return int(connection.execute(_LOG_BYTES).scalar_one())
+
+    def _proc(self, name: str) -> str:
+        return Path(f"/proc/{self._process.pid}/{name}").read_text()
+
+    def _is_idle(self) -> bool:
+        before = self.cpu_s()
+        time.sleep(0.5)
+        return self.cpu_s() == before
+
+    def _wait(self, is_done: Callable[[], bool]) -> None:
+        while not is_done():
+            if self._process.poll() is not None:
+                raise RuntimeError(f"the recorder has ended with code {self._process.returncode}")
+            time.sleep(0.02)
+
+
+@contextmanager
+def recording(pods: int, jobs: int = 0) -> Iterator[RecorderRun]:
+    """A recorder that has just been started, for a cluster of `pods` in which `jobs` will run."""
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        store = stack.enter_context(closing(open_store(str(folder / "log.db"), create=True)))
+        server = stack.enter_context(BusyApiServer(pods, jobs))
+        Thread(target=server.serve_forever).start()
+        for end in (server.shutdown, server.closed.set, server.busy.set):
+            stack.callback(end)
+        (folder / "config").write_text(_kubeconfig(server.server_port))
+        words = "--store log.db --cluster bench record --kubeconfig config".split()
+        process = stack.enter_context(
+            subprocess.Popen([Path(sys.executable).with_name("ganger"), *words], cwd=folder)
+        )
+        stack.callback(process.kill)
+        yield RecorderRun(process, server, EventLog(store, "bench"))
+
+
+def _kubeconfig(port: int) -> str:
+    return json.dumps(
+        {
+            "clusters": [{"name": "bench", "cluster": {"server": f"http://127.0.0.1:{port}"}}],
+            "contexts": [{"name": "bench", "context": {"cluster": "bench"}}],
+            "current-context": "bench",
+        }
+    )
