@@ -10,6 +10,7 @@ from ganger.domain.state.objects import (
     Absence,
     NodeRecord,
     PriorityClassFacts,
+    SchedulingSpec,
     StoredObject,
 )
 from ganger.domain.state.queue import Entity, LastOutcome
@@ -52,40 +53,51 @@ _decode = msgspec.msgpack.Decoder(_EncodedState).decode
 
 def encode_state(state: State) -> bytes:
     """`state` in bytes. Equal States give equal bytes, whatever events led to them."""
-    return _encode(
-        _EncodedState(
-            format=FORMAT,
-            position=state.position,
-            at=state.at,
-            config=state.config,
-            pods=PodColumns.of(list(state.pods.values())),
-            groups=GroupColumns.of(list(state.groups.values())),
-            composites=GroupColumns.of(list(state.composites.values())),
-            nodes=[(record, state.nodes.facts(name)) for name, record in state.node_records.items()],
-            priority_classes=state.priority_classes,
-            kept={
-                kind: list(objects.values())
-                for kind, objects in sorted(state.other_objects.items())
-                if objects
-            },
-            budgets=[state.budgets[key] for key in sorted(state.budgets)],
-            namespaces=dict(sorted(state.nodes.pods_on_nodes.namespaces.items())),
-            entities=[state.queue.entities[name] for name in sorted(state.queue.entities)],
-            last_changes=state.queue.last_changes,
-            absent=dict(sorted(state.absent.items())),
-            observed=state.observed,
-        )
+    return _encode(_image_of(state))
+
+
+def copy_state(state: State) -> State:
+    """An equal State. It shares the specs of Pods, which never change and can be most of a State."""
+    image = _image_of(state)
+    specs, image.pods.specs.values = image.pods.specs.values, []
+    return _decoded(_encode(image), specs)
+
+
+def _image_of(state: State) -> _EncodedState:
+    return _EncodedState(
+        format=FORMAT,
+        position=state.position,
+        at=state.at,
+        config=state.config,
+        pods=PodColumns.of(list(state.pods.values())),
+        groups=GroupColumns.of(list(state.groups.values())),
+        composites=GroupColumns.of(list(state.composites.values())),
+        nodes=[(record, state.nodes.facts(name)) for name, record in state.node_records.items()],
+        priority_classes=state.priority_classes,
+        kept={
+            kind: list(objects.values()) for kind, objects in sorted(state.other_objects.items()) if objects
+        },
+        budgets=[state.budgets[key] for key in sorted(state.budgets)],
+        namespaces=dict(sorted(state.nodes.pods_on_nodes.namespaces.items())),
+        entities=[state.queue.entities[name] for name in sorted(state.queue.entities)],
+        last_changes=state.queue.last_changes,
+        absent=dict(sorted(state.absent.items())),
+        observed=state.observed,
     )
 
 
 def decode_state(body: bytes) -> State:
     """The State that `body` encodes. Raises CorruptLog if `body` is damaged or has another format."""
+    return _decoded(body, None)
+
+
+def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None) -> State:
     try:
         image = _decode(body)
         composites, groups = image.composites.read(), image.groups.read()
         names = (*image.groups.keys, *(record.key for record, _ in image.nodes))
         specs = Specs()
-        image.pods.specs.values = list(map(specs.shared, image.pods.specs.values))
+        image.pods.specs.values = pod_specs or list(map(specs.shared, image.pods.specs.values))
         pods = image.pods.read({name: name for name in names})
     except (msgspec.DecodeError, ValueError) as error:
         raise CorruptLog(f"not a state: {error}") from error

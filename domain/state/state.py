@@ -430,9 +430,9 @@ class State:
         return None if entity is None else self.queue.lane(entity, now)
 
     def copy(self) -> "State":
-        from ganger.domain.state.snapshot_codec import decode_state, encode_state  # which needs this module
+        from ganger.domain.state.snapshot_codec import copy_state  # which needs this module
 
-        return decode_state(encode_state(self))
+        return copy_state(self)
 
 
 def _is_named(key: str | None) -> bool:

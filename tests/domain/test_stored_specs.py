@@ -6,6 +6,10 @@ from typing import Any
 import msgspec
 
 from ganger.domain.log.envelope import canonical
+from ganger.domain.log.events import Event, PodAdded
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import PodManifest, Specs, read_pod
 
 
@@ -40,3 +44,12 @@ def test_pods_of_a_job_share_their_equal_labels() -> None:
     specs = Specs()
     *_, one, other = (specs.read(_pod({}, "a", index, f"n{index}")) for index in "012")
     assert one.peer.labels[1] is other.peer.labels[1]
+
+
+def test_a_copy_of_a_state_shares_specs_but_no_pods() -> None:
+    body = msgspec.Raw(canonical({"metadata": {"name": "p", "namespace": "a"}}))
+    state = fold(State(), [Event(1, 0, PodAdded(key="a/p", object=body))])
+    copy = state.copy()
+    assert encode_state(copy) == encode_state(state)
+    assert copy.pods["a/p"] is not state.pods["a/p"]
+    assert copy.pods["a/p"].spec is state.pods["a/p"].spec
