@@ -33,7 +33,7 @@ _ANSWERS: Final[dict[str, Any]] = {
 
 
 class BusyApiServer(ThreadingHTTPServer):
-    """Lists `pods`. Once `busy` is set, a watch gets the whole lives of `jobs` more Jobs."""
+    """Lists `pods`. Once `busy` is set, a watch gets the lives of `jobs` Jobs, then a waiting Pod."""
 
     def __init__(self, pods: int, jobs: int) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
@@ -63,6 +63,7 @@ class BusyApiServer(ThreadingHTTPServer):
                 self.created.put(("/".join(name_of(number)), due))
             change = {CREATED: b"ADDED", DELETED: b"DELETED"}.get(stage, b"MODIFIED")
             yield _line(change, listed_pod(number, self.nodes, stage, count + 2))
+        yield _line(b"ADDED", listed_pod(self.pods + self.jobs * JOB, self.nodes, CREATED, 2**40))
 
 
 class _Handler(BaseHTTPRequestHandler):

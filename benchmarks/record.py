@@ -51,11 +51,12 @@ def measure() -> list[Row]:
         cpu, size = run.cpu_s(), run.log_bytes()
         run.server.busy.set()
         logged = max(run.next_delay_s() for _ in range(JOBS))
-        run.wait_for("PodDeleted", "/".join(name_of(PODS + JOBS * JOB - 1)))
+        waiting = "/".join(name_of(PODS + JOBS * JOB))
+        run.wait_for("PodAdded", waiting)
         event_s = (run.cpu_s() - cpu) / (JOBS * JOB * len(LIFE))
         event = event_s / (run.server.decoding_s / PODS)
         life = (run.log_bytes() - size) / (JOBS * JOB) / 1000
-        asked = _why_s(reader, "/".join(name_of(PODS + JOBS * JOB - 1)))
+        asked = _why_s(reader, waiting)
     delay = logged + asked
     answered = (
         f"a new Pod is in the log (worst of {JOBS}: {logged:.2f} s), then `why` answers ({asked:.2f} s)"
@@ -70,9 +71,9 @@ def measure() -> list[Row]:
 
 
 def _why_s(reader: Cluster, pod: str) -> float:
-    """The median cpu that `why` takes to say why `pod` waits, right after its creation."""
-    created = next(reader.log.history(f"Pod/{pod}")).position
-    ask = partial(why, reader, POD, pod, position=created)
+    """The median cpu that `why` takes to say why `pod` waits, in a process that has the State."""
+    reader.refresh()
+    ask = partial(why, reader, POD, pod)
     return statistics.median(timeit.repeat(ask, timer=time.process_time, repeat=3, number=1))
 
 

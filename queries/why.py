@@ -58,7 +58,7 @@ def why(
         from ganger.queries.gaps import naming_gaps, not_watched_at
         from ganger.queries.observed_why import why_observed
 
-        state = cluster.state_at(cluster.state.position if position is None else position)
+        state = _copy_of_present(cluster) if position is None else cluster.state_at(position)
         at = now if now is not None else cluster.clock.now() if position is None else state.at
         with naming_gaps(cluster.log, at):
             answer = why_observed(cluster, state, kind, key, now=at, level=level, budget=budget)
@@ -87,6 +87,11 @@ def why(
         if level > 1:
             raise
         return replace(explanation, plugin_error=str(error))
+
+
+def _copy_of_present(cluster: Cluster) -> State:
+    with cluster.lock:
+        return cluster.state.copy()
 
 
 def search_with(cluster: Cluster, budget: SearchBudget | HelpSearch) -> HelpSearch:
