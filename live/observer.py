@@ -249,7 +249,8 @@ class Observer:
         if told and node is not None:
             told = tuple(each for each in told if each.condition != POD_SCHEDULED)
         phase = intern(pod.status.phase or "Pending")
-        now = Known(uid, digest, told, group, node, pod.spec.priority or 0, phase, pod.status.start_time)
+        started = pod.status.start_time and intern(pod.status.start_time)
+        now = Known(uid, digest, told, group, node, pod.spec.priority or 0, phase, started)
         if now != known:
             yield from _pod_changes(key, known, now, body)
             self._known[POD.name, key] = now

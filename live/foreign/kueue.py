@@ -1,6 +1,7 @@
 """Kueue, which admits jobs by quota and leaves it to another scheduler to place their Pods."""
 
 from collections.abc import Iterable
+from sys import intern
 from typing import Any
 
 import msgspec
@@ -102,7 +103,7 @@ class Kueue(Adapter):
     def owners_of(self, pod: KeptPod) -> Iterable[str]:
         """The Pod itself, its job, or the JobSet of that."""
         yield pod.metadata.uid
-        yield from (owner.uid for owner in pod.metadata.owner_references or () if owner.controller)
+        yield from (intern(owner.uid) for owner in pod.metadata.owner_references or () if owner.controller)
         jobset = (pod.metadata.labels or {}).get("jobset.sigs.k8s.io/jobset-uid")
         if jobset:
             yield jobset
