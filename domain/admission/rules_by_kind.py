@@ -8,9 +8,10 @@ import msgspec
 from ganger.domain.admission import budgets, groups, nodes, pod_updates, pods, priority, workloads
 from ganger.domain.admission import priority_classes as classes
 from ganger.domain.admission.api_types.core import Namespace, Node, Pod
-from ganger.domain.admission.api_types.meta import Object
+from ganger.domain.admission.api_types.meta import Object, meta_faults, meta_update_faults
 from ganger.domain.admission.api_types.policy import PodDisruptionBudget
 from ganger.domain.admission.api_types.scheduling import CompositePodGroup, PodGroup, PriorityClass, Workload
+from ganger.domain.admission.api_types.structs import Struct
 from ganger.domain.admission.priority import Classes
 from ganger.domain.errors import FieldError
 from ganger.domain.kube import kinds
@@ -86,6 +87,25 @@ def _keep_class(known: Classes, priority_class: PriorityClass, old: PriorityClas
     _admit_class(known, priority_class)
 
 
+class _Status(Struct):
+    """A status with any fields."""
+
+
+class _Unchecked(Object):
+    """An object of which only the metadata is checked."""
+
+    status: _Status | None = None
+
+
+def _metadata_rules(kind: kinds.Kind) -> Rules[_Unchecked]:
+    return Rules(
+        model=_Unchecked,
+        faults=lambda made: meta_faults(kind, made.meta),
+        update_faults=lambda made, old: meta_update_faults(made.meta, old.meta),
+        observed=True,
+    )
+
+
 RULES: Mapping[str, Rules[Any]] = {
     kinds.NODE.name: Rules(
         model=Node,
@@ -139,4 +159,5 @@ RULES: Mapping[str, Rules[Any]] = {
         update_faults=budgets.budget_update_faults,
         observed=True,
     ),
+    **{kind.name: _metadata_rules(kind) for kind in (*kinds.VOLUME_KINDS, *kinds.DEVICE_KINDS)},
 }

@@ -162,6 +162,138 @@ class NamespaceDeleted(Deleted, frozen=True):
     """A Namespace was deleted."""
 
 
+class PersistentVolumeAdded(Added, frozen=True):
+    """A PersistentVolume was created."""
+
+
+class PersistentVolumeUpdated(Updated, frozen=True):
+    """A PersistentVolume changed."""
+
+
+class PersistentVolumeDeleted(Deleted, frozen=True):
+    """A PersistentVolume was deleted."""
+
+
+class PersistentVolumeClaimAdded(Added, frozen=True):
+    """A PersistentVolumeClaim was created."""
+
+
+class PersistentVolumeClaimUpdated(Updated, frozen=True):
+    """A PersistentVolumeClaim changed."""
+
+
+class PersistentVolumeClaimDeleted(Deleted, frozen=True):
+    """A PersistentVolumeClaim was deleted."""
+
+
+class StorageClassAdded(Added, frozen=True):
+    """A StorageClass was created."""
+
+
+class StorageClassUpdated(Updated, frozen=True):
+    """A StorageClass changed."""
+
+
+class StorageClassDeleted(Deleted, frozen=True):
+    """A StorageClass was deleted."""
+
+
+class CSINodeAdded(Added, frozen=True):
+    """A CSINode was created."""
+
+
+class CSINodeUpdated(Updated, frozen=True):
+    """A CSINode changed."""
+
+
+class CSINodeDeleted(Deleted, frozen=True):
+    """A CSINode was deleted."""
+
+
+class CSIDriverAdded(Added, frozen=True):
+    """A CSIDriver was created."""
+
+
+class CSIDriverUpdated(Updated, frozen=True):
+    """A CSIDriver changed."""
+
+
+class CSIDriverDeleted(Deleted, frozen=True):
+    """A CSIDriver was deleted."""
+
+
+class CSIStorageCapacityAdded(Added, frozen=True):
+    """A CSIStorageCapacity was created."""
+
+
+class CSIStorageCapacityUpdated(Updated, frozen=True):
+    """A CSIStorageCapacity changed."""
+
+
+class CSIStorageCapacityDeleted(Deleted, frozen=True):
+    """A CSIStorageCapacity was deleted."""
+
+
+class DeviceClassAdded(Added, frozen=True):
+    """A DeviceClass was created."""
+
+
+class DeviceClassUpdated(Updated, frozen=True):
+    """A DeviceClass changed."""
+
+
+class DeviceClassDeleted(Deleted, frozen=True):
+    """A DeviceClass was deleted."""
+
+
+class ResourceSliceAdded(Added, frozen=True):
+    """A ResourceSlice was created."""
+
+
+class ResourceSliceUpdated(Updated, frozen=True):
+    """A ResourceSlice changed."""
+
+
+class ResourceSliceDeleted(Deleted, frozen=True):
+    """A ResourceSlice was deleted."""
+
+
+class ResourceClaimAdded(Added, frozen=True):
+    """A ResourceClaim was created."""
+
+
+class ResourceClaimUpdated(Updated, frozen=True):
+    """A ResourceClaim changed."""
+
+
+class ResourceClaimDeleted(Deleted, frozen=True):
+    """A ResourceClaim was deleted."""
+
+
+class ResourceClaimTemplateAdded(Added, frozen=True):
+    """A ResourceClaimTemplate was created."""
+
+
+class ResourceClaimTemplateUpdated(Updated, frozen=True):
+    """A ResourceClaimTemplate changed."""
+
+
+class ResourceClaimTemplateDeleted(Deleted, frozen=True):
+    """A ResourceClaimTemplate was deleted."""
+
+
+class DeviceTaintRuleAdded(Added, frozen=True):
+    """A DeviceTaintRule was created."""
+
+
+class DeviceTaintRuleUpdated(Updated, frozen=True):
+    """A DeviceTaintRule changed."""
+
+
+class DeviceTaintRuleDeleted(Deleted, frozen=True):
+    """A DeviceTaintRule was deleted."""
+
+
 class SchedulerConfigured(Fact, frozen=True, kw_only=True):
     """The scheduler's settings from here on.
 
@@ -509,6 +641,8 @@ CLUSTER = "Cluster"
 ObservedPayload: TypeAlias = (
     ClusterObserved | PodPlaced | VerdictObserved | NotUnderstood | NotWatched | Advised
 )
+VolumePayload: TypeAlias = (PersistentVolumeAdded | PersistentVolumeUpdated | PersistentVolumeDeleted | PersistentVolumeClaimAdded | PersistentVolumeClaimUpdated | PersistentVolumeClaimDeleted | StorageClassAdded | StorageClassUpdated | StorageClassDeleted | CSINodeAdded | CSINodeUpdated | CSINodeDeleted | CSIDriverAdded | CSIDriverUpdated | CSIDriverDeleted | CSIStorageCapacityAdded | CSIStorageCapacityUpdated | CSIStorageCapacityDeleted)
+DevicePayload: TypeAlias = (DeviceClassAdded | DeviceClassUpdated | DeviceClassDeleted | ResourceSliceAdded | ResourceSliceUpdated | ResourceSliceDeleted | ResourceClaimAdded | ResourceClaimUpdated | ResourceClaimDeleted | ResourceClaimTemplateAdded | ResourceClaimTemplateUpdated | ResourceClaimTemplateDeleted | DeviceTaintRuleAdded | DeviceTaintRuleUpdated | DeviceTaintRuleDeleted)
 ObjectPayload: TypeAlias = (
     NodeAdded
     | NodeUpdated
@@ -534,6 +668,8 @@ ObjectPayload: TypeAlias = (
     | NamespaceAdded
     | NamespaceUpdated
     | NamespaceDeleted
+    | VolumePayload
+    | DevicePayload
 )
 Payload: TypeAlias = (
     ObjectPayload

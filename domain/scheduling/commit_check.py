@@ -47,6 +47,8 @@ def still_holds(decision: "Decision", event: ev.Event, state: State) -> bool:
             ev.PodDisruptionBudgetAdded() | ev.PodDisruptionBudgetUpdated() | ev.PodDisruptionBudgetDeleted()
         ):
             return not decision.victims
+        case other if isinstance(other, ev.VolumePayload | ev.DevicePayload):
+            return False
         case ev.NodeUpdated() | ev.NodeDeleted() as changed:
             return changed.key not in decision.nodes and changed.key not in decision.domain_nodes
         case (

@@ -30,6 +30,7 @@ import msgspec
 from msgspec import UNSET
 
 from ganger.domain.errors import CorruptLog
+from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.messages import GATED_MESSAGE, PREEMPTED
 from ganger.domain.kube.times import EARLIEST, SECOND, rfc3339
 from ganger.domain.kube.uids import kept_uid
@@ -867,6 +868,11 @@ REDUCERS: Mapping[type[ev.Fact], _Reducer] = {
     ev.NamespaceAdded: _other_added,
     ev.NamespaceUpdated: _other_updated,
     ev.NamespaceDeleted: _other_deleted,
+    **{
+        ev.PAYLOADS[kind.name + change]: reducer
+        for kind in (*VOLUME_KINDS, *DEVICE_KINDS)
+        for change, reducer in (("Added", _other_added), ("Updated", _other_updated), ("Deleted", _other_deleted))
+    },
     ev.SchedulerConfigured: _configured,
     ev.BindingFailed: _binding_failed,
     ev.GroupAttempted: _attempted,
