@@ -85,19 +85,47 @@ POD_DISRUPTION_BUDGET = Kind(
     short=("pdb",),
 )
 
-PERSISTENT_VOLUME = Kind(name="PersistentVolume", versions=("v1",), plural="persistentvolumes", short=("pv",), namespaced=False)
-PERSISTENT_VOLUME_CLAIM = Kind(name="PersistentVolumeClaim", versions=("v1",), plural="persistentvolumeclaims", short=("pvc",))
-STORAGE_CLASS = Kind(name="StorageClass", group=STORAGE, versions=("v1",), plural="storageclasses", short=("sc",), namespaced=False)
+PERSISTENT_VOLUME = Kind(
+    name="PersistentVolume", versions=("v1",), plural="persistentvolumes", short=("pv",), namespaced=False
+)
+PERSISTENT_VOLUME_CLAIM = Kind(
+    name="PersistentVolumeClaim", versions=("v1",), plural="persistentvolumeclaims", short=("pvc",)
+)
+STORAGE_CLASS = Kind(
+    name="StorageClass",
+    group=STORAGE,
+    versions=("v1",),
+    plural="storageclasses",
+    short=("sc",),
+    namespaced=False,
+)
 CSI_NODE = Kind(name="CSINode", group=STORAGE, versions=("v1",), plural="csinodes", namespaced=False)
 CSI_DRIVER = Kind(name="CSIDriver", group=STORAGE, versions=("v1",), plural="csidrivers", namespaced=False)
-CSI_STORAGE_CAPACITY = Kind(name="CSIStorageCapacity", group=STORAGE, versions=("v1",), plural="csistoragecapacities")
-DEVICE_CLASS = Kind(name="DeviceClass", group=RESOURCE, versions=("v1",), plural="deviceclasses", namespaced=False)
-RESOURCE_SLICE = Kind(name="ResourceSlice", group=RESOURCE, versions=("v1",), plural="resourceslices", namespaced=False)
+CSI_STORAGE_CAPACITY = Kind(
+    name="CSIStorageCapacity", group=STORAGE, versions=("v1",), plural="csistoragecapacities"
+)
+DEVICE_CLASS = Kind(
+    name="DeviceClass", group=RESOURCE, versions=("v1",), plural="deviceclasses", namespaced=False
+)
+RESOURCE_SLICE = Kind(
+    name="ResourceSlice", group=RESOURCE, versions=("v1",), plural="resourceslices", namespaced=False
+)
 RESOURCE_CLAIM = Kind(name="ResourceClaim", group=RESOURCE, versions=("v1",), plural="resourceclaims")
-RESOURCE_CLAIM_TEMPLATE = Kind(name="ResourceClaimTemplate", group=RESOURCE, versions=("v1",), plural="resourceclaimtemplates")
-DEVICE_TAINT_RULE = Kind(name="DeviceTaintRule", group=RESOURCE, versions=("v1",), plural="devicetaintrules", namespaced=False)
+RESOURCE_CLAIM_TEMPLATE = Kind(
+    name="ResourceClaimTemplate", group=RESOURCE, versions=("v1",), plural="resourceclaimtemplates"
+)
+DEVICE_TAINT_RULE = Kind(
+    name="DeviceTaintRule", group=RESOURCE, versions=("v1",), plural="devicetaintrules", namespaced=False
+)
 
-VOLUME_KINDS = (STORAGE_CLASS, CSI_DRIVER, CSI_NODE, CSI_STORAGE_CAPACITY, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM)
+VOLUME_KINDS = (
+    STORAGE_CLASS,
+    CSI_DRIVER,
+    CSI_NODE,
+    CSI_STORAGE_CAPACITY,
+    PERSISTENT_VOLUME,
+    PERSISTENT_VOLUME_CLAIM,
+)
 DEVICE_KINDS = (DEVICE_CLASS, RESOURCE_SLICE, DEVICE_TAINT_RULE, RESOURCE_CLAIM_TEMPLATE, RESOURCE_CLAIM)
 
 EVENT = Kind(name="Event", versions=("v1",), plural="events", short=("ev",))

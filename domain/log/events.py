@@ -641,8 +641,43 @@ CLUSTER = "Cluster"
 ObservedPayload: TypeAlias = (
     ClusterObserved | PodPlaced | VerdictObserved | NotUnderstood | NotWatched | Advised
 )
-VolumePayload: TypeAlias = (PersistentVolumeAdded | PersistentVolumeUpdated | PersistentVolumeDeleted | PersistentVolumeClaimAdded | PersistentVolumeClaimUpdated | PersistentVolumeClaimDeleted | StorageClassAdded | StorageClassUpdated | StorageClassDeleted | CSINodeAdded | CSINodeUpdated | CSINodeDeleted | CSIDriverAdded | CSIDriverUpdated | CSIDriverDeleted | CSIStorageCapacityAdded | CSIStorageCapacityUpdated | CSIStorageCapacityDeleted)
-DevicePayload: TypeAlias = (DeviceClassAdded | DeviceClassUpdated | DeviceClassDeleted | ResourceSliceAdded | ResourceSliceUpdated | ResourceSliceDeleted | ResourceClaimAdded | ResourceClaimUpdated | ResourceClaimDeleted | ResourceClaimTemplateAdded | ResourceClaimTemplateUpdated | ResourceClaimTemplateDeleted | DeviceTaintRuleAdded | DeviceTaintRuleUpdated | DeviceTaintRuleDeleted)
+VolumePayload: TypeAlias = (
+    PersistentVolumeAdded
+    | PersistentVolumeUpdated
+    | PersistentVolumeDeleted
+    | PersistentVolumeClaimAdded
+    | PersistentVolumeClaimUpdated
+    | PersistentVolumeClaimDeleted
+    | StorageClassAdded
+    | StorageClassUpdated
+    | StorageClassDeleted
+    | CSINodeAdded
+    | CSINodeUpdated
+    | CSINodeDeleted
+    | CSIDriverAdded
+    | CSIDriverUpdated
+    | CSIDriverDeleted
+    | CSIStorageCapacityAdded
+    | CSIStorageCapacityUpdated
+    | CSIStorageCapacityDeleted
+)
+DevicePayload: TypeAlias = (
+    DeviceClassAdded
+    | DeviceClassUpdated
+    | DeviceClassDeleted
+    | ResourceSliceAdded
+    | ResourceSliceUpdated
+    | ResourceSliceDeleted
+    | ResourceClaimAdded
+    | ResourceClaimUpdated
+    | ResourceClaimDeleted
+    | ResourceClaimTemplateAdded
+    | ResourceClaimTemplateUpdated
+    | ResourceClaimTemplateDeleted
+    | DeviceTaintRuleAdded
+    | DeviceTaintRuleUpdated
+    | DeviceTaintRuleDeleted
+)
 ObjectPayload: TypeAlias = (
     NodeAdded
     | NodeUpdated

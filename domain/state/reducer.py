@@ -871,7 +871,11 @@ REDUCERS: Mapping[type[ev.Fact], _Reducer] = {
     **{
         ev.PAYLOADS[kind.name + change]: reducer
         for kind in (*VOLUME_KINDS, *DEVICE_KINDS)
-        for change, reducer in (("Added", _other_added), ("Updated", _other_updated), ("Deleted", _other_deleted))
+        for change, reducer in (
+            ("Added", _other_added),
+            ("Updated", _other_updated),
+            ("Deleted", _other_deleted),
+        )
     },
     ev.SchedulerConfigured: _configured,
     ev.BindingFailed: _binding_failed,
