@@ -40,6 +40,7 @@ from ganger.domain.state.state import State
 from ganger.queries.find import owner_of
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster
+from ganger.worker.controllers.manager import ControllerManager
 from ganger.worker.kubelet import Kubelet
 from ganger.worker.loop import earliest
 from ganger.worker.object_views import SystemClass, as_stored, visible_of
@@ -112,6 +113,7 @@ class _Fork:
         for pod in self._state.pods.values():
             pod.run_us = None
         self._kubelet = Kubelet(self._state)
+        self._controllers = ControllerManager(self._state)
 
     def after(self, edits: Sequence[Edit], goal: Goal) -> tuple[str, ...] | None:
         """Make `edits` and run until `goal` is reached; return the evicted Pods, None if it is never
@@ -133,12 +135,17 @@ class _Fork:
         return tuple(self._evicted)
 
     def _step(self) -> bool:
-        """Do the next thing that is due; False if there is none. Nodes act before the scheduler, as in the
-        worker."""
+        """Do the next thing that is due; False if there is none. Nodes and controllers act before the
+        scheduler, as in the worker."""
         due = self._kubelet.next_due(self._state)
         if due is not None and due <= self._now:
             batch = self._batch()
             self._kubelet.act(self._state, batch, self._now)
+            self._append(batch.payloads)
+            return True
+        if self._controllers.has_work:
+            batch = self._batch()
+            self._controllers.act(self._state, batch)
             self._append(batch.payloads)
             return True
         self._budget.spend()
@@ -169,6 +176,7 @@ class _Fork:
             if isinstance(payload, PodAdded | PodUpdated) and payload.key in self._state.pods:
                 self._state.pods[payload.key].run_us = None
         self._kubelet.observe(self._state, events)
+        self._controllers.observe(self._state, events)
 
 
 def make(batch: Batch, edit: Edit) -> list[Edit]:

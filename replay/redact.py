@@ -33,6 +33,7 @@ from ganger.store.log import EventLog
 from ganger.store.tables import ATTEMPT
 from ganger.worker.cluster import IMPORT, USER
 from ganger.worker.cluster import SCHEDULER as SCHEDULER_ACTOR
+from ganger.worker.controllers.manager import ACTOR as CONTROLLER_MANAGER
 from ganger.worker.kubelet import ACTOR as KUBELET
 from ganger.worker.podgc import ACTOR as PODGC
 
@@ -42,7 +43,7 @@ Spool = Callable[[], AbstractContextManager[BinaryIO]]
 
 STREAM = "redacted"
 """The stream's name in the header of every redacted file."""
-_ACTORS = frozenset({SCHEDULER_ACTOR, USER, KUBELET, PODGC, IMPORT, TRACE})
+_ACTORS = frozenset({SCHEDULER_ACTOR, USER, KUBELET, PODGC, CONTROLLER_MANAGER, IMPORT, TRACE})
 _PROGRESS_EVERY = 1000
 
 

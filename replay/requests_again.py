@@ -1,7 +1,7 @@
 """Makes the requests of a log again, in a fork with other events.
 
 Requests of users and changes from outside are made again at the same times. Decisions of the scheduler and
-actions of simulated nodes are left out, since the fork has its own.
+actions of simulated nodes and controllers are left out, since the fork has its own.
 """
 
 from collections.abc import Iterator
@@ -22,6 +22,7 @@ from ganger.store.log import EventLog
 from ganger.worker import kubelet, podgc
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import SCHEDULER, Cluster
+from ganger.worker.controllers import manager
 from ganger.worker.object_views import record_of
 
 
@@ -64,7 +65,7 @@ class RequestsAgain:
 
 
 def _asked(log: EventLog, after: int, until: int) -> Iterator[StoredEvent]:
-    own = (SCHEDULER, kubelet.ACTOR, podgc.ACTOR)
+    own = (SCHEDULER, kubelet.ACTOR, podgc.ACTOR, manager.ACTOR)
     return (stored for stored in log.read(after, until) if decode_line(stored.line).actor not in own)
 
 

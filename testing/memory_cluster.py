@@ -1,4 +1,4 @@
-"""A cluster in memory: admission, the simulated kubelet, and the scheduler, without a store."""
+"""A cluster in memory: admission, the simulated kubelet and controllers, and the scheduler, without a store."""
 
 from collections.abc import Mapping, Sequence
 from itertools import count
@@ -15,6 +15,7 @@ from ganger.domain.state.state import State
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_log import MemoryLog
 from ganger.worker.batch import Batch, RequestOutcome
+from ganger.worker.controllers.manager import ControllerManager
 from ganger.worker.kubelet import Kubelet
 from ganger.worker.object_views import as_stored, record_of
 
@@ -30,6 +31,7 @@ class MemoryCluster(MemoryLog):
         """The position of the first event of each batch."""
         super().__init__()
         self.kubelet = Kubelet(self.state)
+        self.controllers = ControllerManager(self.state)
         if manifests:
             self.apply(manifests)
 
@@ -40,6 +42,7 @@ class MemoryCluster(MemoryLog):
         if payloads:
             self.batches.append(before + 1)
             self.kubelet.observe(self.state, self.events[before:])
+            self.controllers.observe(self.state, self.events[before:])
         return self
 
     def manifest_at(self, position: int) -> Manifest:
@@ -77,10 +80,14 @@ class MemoryCluster(MemoryLog):
         return outcome
 
     def let_nodes_act(self) -> "MemoryCluster":
-        """Let the kubelet do what is due."""
+        """Let the kubelet and the controllers do what is due."""
         while (due := self.kubelet.next_due(self.state)) is not None and due <= self.now:
             batch = self._batch()
             self.kubelet.act(self.state, batch, self.now)
+            self.append(*batch.payloads)
+        while self.controllers.has_work:
+            batch = self._batch()
+            self.controllers.act(self.state, batch)
             self.append(*batch.payloads)
         return self
 
@@ -96,6 +103,8 @@ class MemoryCluster(MemoryLog):
         while True:
             self.let_nodes_act()
             self.decide()
+            if self.controllers.has_work:
+                continue
             moments = (self.kubelet.next_due(self.state), self.state.queue.next_due())
             due = min((moment for moment in moments if moment is not None), default=None)
             if due is None:

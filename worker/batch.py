@@ -232,6 +232,18 @@ class Batch:
             self._done["Pod", key] = {**stored, "status": status}
             self._release_group_of(stored)
 
+    def overwrite(self, kind: Kind, key: str, manifest: dict[str, Any]) -> None:
+        """Replace an existing object with its status, as a simulated controller does: without admission.
+
+        An object that is being deleted goes with its last finalizer. A Pod is left to the kubelet.
+        """
+        metadata = manifest["metadata"]
+        if kind is not POD and metadata.get("deletionTimestamp") and not metadata.get("finalizers"):
+            self._remove(Removal(kind=kind, key=key, object=None))
+        elif manifest != self.get(kind.name, key):
+            self._record(kind, key, manifest)
+            self.payloads.append(_object_payload(kind, "Updated", key, manifest))
+
     def _take(self, admitted: admit.Admitted) -> RequestOutcome:
         kind, key = admitted.kind, admitted.key
         if admitted.gone:

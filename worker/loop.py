@@ -1,8 +1,8 @@
 """The worker: does one step after the other for a cluster.
 
-Each step reads new events of the log, lets the simulated nodes act, or decides for the first entities in the
-queue. A decision is one batch. If many entities wait, a run of decisions shares one transaction. A decision
-that is no longer valid when it is committed is dropped, and made again.
+Each step reads new events of the log, lets the simulated nodes or controllers act, or decides for the first
+entities in the queue. A decision is one batch. If many entities wait, a run of decisions shares one
+transaction. A decision that is no longer valid when it is committed is dropped, and made again.
 """
 
 import math
@@ -19,12 +19,13 @@ from ganger.store.errors import CommitConflict
 from ganger.worker import kubelet, podgc
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
+from ganger.worker.controllers import manager
 
 
 class Limits(NamedTuple):
     """A run of decisions ends after so many decisions, events or seconds.
 
-    With 0 decisions, only nodes act.
+    With 0 decisions, only nodes and controllers act.
     """
 
     decisions: int = 64
@@ -68,6 +69,7 @@ class Worker:
         self._timed = timed
         self._one_by_one = 0
         self._kubelet = kubelet.Kubelet(cluster.state)
+        self._controllers = manager.ControllerManager(cluster.state)
         self._jumps = cluster.jumps
         self._pod_gc = podgc.PodGC(cluster.log) if pod_gc else None
         cluster.listen(self._observe)
@@ -85,7 +87,7 @@ class Worker:
             return self._let_nodes_act() or (self.limits.decisions > 0 and self._decide())
 
     def let_nodes_act(self) -> None:
-        """Let nodes do all that is due by now, without scheduling."""
+        """Let nodes and controllers do all that is due by now, without scheduling."""
         with self.cluster.lock:
             self._refresh()
             while self._let_nodes_act():
@@ -95,6 +97,8 @@ class Worker:
         """The next moment at which something is due without a new event; 0: at once; None: never."""
         if self.cluster.is_observed:
             return None
+        if self._controllers.has_work:
+            return 0
         acts, ends = self._kubelet.next_due(self.cluster.state), self._next_collection()
         return earliest(acts, ends, self.next_decision() if self.limits.decisions else None)
 
@@ -128,16 +132,18 @@ class Worker:
         self.cluster.refresh()
         if self._jumps != self.cluster.jumps:  # events were pruned before the kubelet saw them
             self._jumps, self._kubelet = self.cluster.jumps, kubelet.Kubelet(self.cluster.state)
+            self._controllers = manager.ControllerManager(self.cluster.state)
 
     def _observe(self, state: State, events: Sequence[Event]) -> None:
         self._kubelet.observe(state, events)
+        self._controllers.observe(state, events)
 
     def _let_nodes_act(self) -> bool:
         cluster = self.cluster
         now = cluster.clock.now()
         due = self._kubelet.next_due(cluster.state)
         if due is None or due > now:
-            return self._collect(now)
+            return self._collect(now) or self._reconcile()
         batch = cluster.new_batch()
         self._kubelet.act(cluster.state, batch, now)
         try:
@@ -155,6 +161,20 @@ class Worker:
         cause = self._pod_gc.act(self.cluster.state, batch)
         with suppress(PositionConflict):  # the next step reads the new events and tries again
             self.cluster.append(batch.payloads, actor=podgc.ACTOR, cause=cause, epoch=self.epoch)
+        return True
+
+    def _reconcile(self) -> bool:
+        """Append the next writes of the controllers; False if there were none."""
+        if not self._controllers.has_work:
+            return False
+        batch = self.cluster.new_batch()
+        self._controllers.act(self.cluster.state, batch)
+        if not batch.payloads:
+            return False
+        try:
+            self.cluster.append(batch.payloads, actor=manager.ACTOR, epoch=self.epoch)
+        except PositionConflict:
+            self._controllers = manager.ControllerManager(self.cluster.state)
         return True
 
     def _next_collection(self) -> int | None:

@@ -1,0 +1,1 @@
+"""The simulated controllers of volumes and device claims."""

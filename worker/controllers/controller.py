@@ -1,0 +1,44 @@
+"""What a simulated controller must do. Decision 42 has the reasons.
+
+A controller is level-triggered, like those of Kubernetes. An event only says which objects to look at. What
+to write follows from the State alone, so a controller that starts anew does what the old one had left.
+"""
+
+from abc import ABC, abstractmethod
+from collections.abc import Iterable
+from typing import ClassVar
+from uuid import NAMESPACE_OID, uuid5
+
+from ganger.domain.log.events import Payload
+from ganger.domain.state.state import State
+from ganger.worker.batch import Batch
+
+
+class Controller(ABC):
+    """Brings objects to the state that they should have. It chooses what its keys stand for."""
+
+    keys_per_batch: ClassVar[int] = 256
+    """How many keys share a batch. `Batch.get` shows what earlier ones wrote, but the State does not. So this
+    must be 1 if keys compete for something that they look up in the State."""
+
+    @staticmethod
+    @abstractmethod
+    def is_needed(state: State) -> bool:
+        """Whether it can have work in `state`. Called after each batch until it is, so it must be fast."""
+
+    @abstractmethod
+    def start(self, state: State) -> Iterable[str]:
+        """All keys that may need work. Called once, before the methods below."""
+
+    @abstractmethod
+    def concerned(self, state: State, payload: Payload) -> Iterable[str]:
+        """The keys that may need work after an event, also one of its own. `state` may have later events."""
+
+    @abstractmethod
+    def reconcile(self, state: State, batch: Batch, key: str) -> None:
+        """Put into `batch` what `key` needs, and nothing if all is well. Its object may no longer exist."""
+
+
+def derived_uid(owner_uid: str, purpose: str) -> str:
+    """The uid of an object that is made for another one. It is the same in every fork and after a restart."""
+    return str(uuid5(NAMESPACE_OID, f"{owner_uid}/{purpose}"))

@@ -1,0 +1,67 @@
+"""Runs the simulated controllers: keeps a work queue for each, and starts one only when it is needed."""
+
+import logging
+from collections import OrderedDict
+from collections.abc import Iterable, Sequence
+
+from ganger.domain.errors import Refused
+from ganger.domain.log.events import Event
+from ganger.domain.state.state import State
+from ganger.worker.batch import Batch
+from ganger.worker.controllers.controller import Controller
+from ganger.worker.controllers.registry import CONTROLLERS
+
+ACTOR = "controller-manager"
+
+_LOG = logging.getLogger(__name__)
+
+
+class ControllerManager:
+    """Knows which controllers have work. Must see all events of a State."""
+
+    def __init__(self, state: State, controllers: Sequence[type[Controller]] = CONTROLLERS) -> None:
+        self._controllers = controllers
+        self._started: dict[type[Controller], _StartedController] = {}
+        self.observe(state, ())
+
+    def observe(self, state: State, events: Sequence[Event]) -> None:
+        """Note what may need work after `events`, which led to `state`."""
+        for controller in self._controllers:
+            if controller in self._started:
+                self._started[controller].observe(state, events)
+            elif controller.is_needed(state):
+                self._started[controller] = _StartedController(controller(), state)
+
+    @property
+    def has_work(self) -> bool:
+        """Whether `act` has something to look at. Controllers take no time, so it is due at once."""
+        return any(started.keys for started in self._started.values())
+
+    def act(self, state: State, batch: Batch) -> None:
+        """Put the next writes of one controller into the empty `batch`. It stays empty if all is done."""
+        for started in filter(None, map(self._started.get, self._controllers)):
+            while started.keys and not batch.payloads:
+                started.act(state, batch)
+
+
+class _StartedController:
+    """A controller with the `keys` that it has to look at, oldest first."""
+
+    def __init__(self, controller: Controller, state: State) -> None:
+        self._controller = controller
+        self.keys = OrderedDict.fromkeys(controller.start(state))
+
+    def observe(self, state: State, events: Iterable[Event]) -> None:
+        for event in events:
+            for key in self._controller.concerned(state, event.payload):
+                self.keys[key] = None
+
+    def act(self, state: State, batch: Batch) -> None:
+        for _ in range(min(len(self.keys), self._controller.keys_per_batch)):
+            key, _ = self.keys.popitem(last=False)
+            mark = batch.mark()
+            try:
+                self._controller.reconcile(state, batch, key)
+            except Refused as error:  # it is tried again after the next event that concerns it
+                batch.back_to(mark)
+                _LOG.warning("%s: %s: %s", type(self._controller).__name__, key, error)
