@@ -1,0 +1,1 @@
+"""Volumes and their claims: what scheduling reads of them, and which volume serves which claim."""

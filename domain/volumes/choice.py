@@ -1,0 +1,36 @@
+"""What a decision chooses for a claim that waited for its first consumer, and how objects show that."""
+
+from typing import Any
+
+import msgspec
+
+from ganger.domain.volumes.facts import BOUND_BY_CONTROLLER, SELECTED_NODE, Json, VolumeClaimFacts
+
+
+class VolumeChoice(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """The claim with the key `claim` gets the existing `volume`. If that is None, one is made for `node`."""
+
+    claim: str
+    node: str
+    volume: str | None = None
+
+
+def with_claim_ref(volume: Json, claim: VolumeClaimFacts) -> dict[str, Any]:
+    """The manifest of `volume`, set aside for `claim`."""
+    namespace, _, name = claim.key.partition("/")
+    if not volume["spec"].get("claimRef"):
+        volume = annotated(volume, BOUND_BY_CONTROLLER, "yes")
+    kind = {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
+    reference = {**kind, "name": name, "namespace": namespace, "uid": claim.uid}
+    return {**volume, "spec": {**volume["spec"], "claimRef": reference}}
+
+
+def with_selected_node(claim: Json, node: str) -> dict[str, Any]:
+    """The manifest of `claim`, with the node for which its volume is to be made."""
+    return annotated(claim, SELECTED_NODE, node)
+
+
+def annotated(manifest: Json, key: str, value: str) -> dict[str, Any]:
+    metadata = manifest["metadata"]
+    annotations = {**(metadata.get("annotations") or {}), key: value}
+    return {**manifest, "metadata": {**metadata, "annotations": annotations}}

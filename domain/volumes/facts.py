@@ -1,0 +1,219 @@
+"""What scheduling reads of volumes, claims, storage classes and the objects of CSI drivers.
+
+Sizes are in bytes. Claims are named by `namespace/name`.
+"""
+
+from collections.abc import Mapping
+from typing import Any, TypeAlias
+
+import msgspec
+
+from ganger.domain.kube.node_selectors import LabelSelector, Requirement, Term, label_selector_of, term_of
+from ganger.domain.kube.quantities import whole
+
+BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
+BOUND_BY_CONTROLLER = "pv.kubernetes.io/bound-by-controller"
+SELECTED_NODE = "volume.kubernetes.io/selected-node"
+NO_PROVISIONER = "kubernetes.io/no-provisioner"
+
+_BETA_CLASS = "volume.beta.kubernetes.io/storage-class"
+_LARGEST = 2**63 - 1
+
+Json: TypeAlias = Mapping[str, Any]
+
+
+class VolumeRequest(msgspec.Struct, frozen=True, kw_only=True, gc=False, cache_hash=True):
+    """What a claim asks of a volume. The claims of one gang mostly have equal requests."""
+
+    storage_class: str
+    size: int
+    access_modes: tuple[str, ...]
+    mode: str
+    attributes_class: str
+    selector: tuple[Requirement, ...]
+
+
+class VolumeClaimFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """A PersistentVolumeClaim. `volume` is `spec.volumeName`, `owner_uid` the uid of its controller."""
+
+    key: str
+    uid: str
+    request: VolumeRequest
+    volume: str | None
+    bind_completed: bool
+    selected_node: str | None
+    phase: str
+    deleting: bool
+    owner_uid: str | None
+
+    @property
+    def name(self) -> str:
+        return self.key.partition("/")[2]
+
+    @property
+    def is_bound(self) -> bool:
+        return self.volume is not None and self.bind_completed
+
+    @property
+    def is_for_one_pod(self) -> bool:
+        return "ReadWriteOncePod" in self.request.access_modes
+
+
+class VolumeFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """A PersistentVolume.
+
+    One term of `affinity` must match a node; None allows all nodes. `claim` and `claim_uid` are those of
+    `spec.claimRef`. `driver` and `handle` are empty unless it is a CSI volume.
+    """
+
+    name: str
+    labels: dict[str, str]
+    storage_class: str
+    size: int
+    access_modes: tuple[str, ...]
+    mode: str
+    attributes_class: str
+    affinity: tuple[Term, ...] | None
+    claim: str | None
+    claim_uid: str
+    driver: str
+    handle: str
+    phase: str
+    deleting: bool
+
+    def names(self, claim: VolumeClaimFacts) -> bool:
+        """Whether its `claimRef` means `claim`, and not an earlier claim of the same name."""
+        return self.claim == claim.key and self.claim_uid in ("", claim.uid)
+
+
+class StorageClassFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """A StorageClass. One term of `allowed_topologies` must match a node; None allows all nodes."""
+
+    name: str
+    provisioner: str
+    waits_for_consumer: bool
+    allowed_topologies: tuple[Term, ...] | None
+
+    @property
+    def provisions(self) -> bool:
+        return self.provisioner not in ("", NO_PROVISIONER)
+
+
+class CsiNodeFacts(msgspec.Struct, frozen=True, gc=False):
+    """A CSINode. `limits` has each driver of the node with its largest number of volumes, if it has one."""
+
+    limits: dict[str, int | None]
+
+
+class CsiDriverFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """A CSIDriver: its `storageCapacity` and `preventPodSchedulingIfMissing`."""
+
+    reports_capacity: bool
+    required_on_node: bool
+
+
+class CapacityFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """A CSIStorageCapacity. `largest_volume` is `maximumVolumeSize`, or else `capacity`."""
+
+    storage_class: str
+    topology: LabelSelector
+    capacity: int
+    largest_volume: int
+
+
+def claim_facts(key: str, manifest: Json) -> VolumeClaimFacts:
+    metadata, spec = _part(manifest, "metadata"), _part(manifest, "spec")
+    annotations = _part(metadata, "annotations")
+    owners = metadata.get("ownerReferences") or ()
+    return VolumeClaimFacts(
+        key=key,
+        uid=metadata.get("uid") or "",
+        request=VolumeRequest(
+            storage_class=_class_name(manifest),
+            size=_size(_part(spec, "resources", "requests").get("storage")),
+            access_modes=tuple(spec.get("accessModes") or ()),
+            mode=spec.get("volumeMode") or "Filesystem",
+            attributes_class=spec.get("volumeAttributesClassName") or "",
+            selector=label_selector_of(spec.get("selector")) or (),
+        ),
+        volume=spec.get("volumeName") or None,
+        bind_completed=BIND_COMPLETED in annotations,
+        selected_node=annotations.get(SELECTED_NODE),
+        phase=_part(manifest, "status").get("phase") or "Pending",
+        deleting=bool(metadata.get("deletionTimestamp")),
+        owner_uid=next((owner.get("uid") for owner in owners if owner.get("controller")), None),
+    )
+
+
+def volume_facts(name: str, manifest: Json) -> VolumeFacts:
+    metadata, spec = _part(manifest, "metadata"), _part(manifest, "spec")
+    required, claim = _part(spec, "nodeAffinity").get("required"), _part(spec, "claimRef")
+    return VolumeFacts(
+        name=name,
+        labels=dict(_part(metadata, "labels")),
+        storage_class=_class_name(manifest),
+        size=_size(_part(spec, "capacity").get("storage")),
+        access_modes=tuple(spec.get("accessModes") or ()),
+        mode=spec.get("volumeMode") or "Filesystem",
+        attributes_class=spec.get("volumeAttributesClassName") or "",
+        affinity=None if required is None else tuple(map(term_of, required.get("nodeSelectorTerms") or ())),
+        claim=f"{claim.get('namespace') or ''}/{claim.get('name') or ''}" if claim else None,
+        claim_uid=claim.get("uid") or "",
+        driver=_part(spec, "csi").get("driver") or "",
+        handle=_part(spec, "csi").get("volumeHandle") or "",
+        phase=_part(manifest, "status").get("phase") or "Pending",
+        deleting=bool(metadata.get("deletionTimestamp")),
+    )
+
+
+def storage_class_facts(name: str, manifest: Json) -> StorageClassFacts:
+    return StorageClassFacts(
+        name=name,
+        provisioner=manifest.get("provisioner") or "",
+        waits_for_consumer=manifest.get("volumeBindingMode") == "WaitForFirstConsumer",
+        allowed_topologies=tuple(map(_topology_term, manifest.get("allowedTopologies") or ())) or None,
+    )
+
+
+def csi_node_facts(manifest: Json) -> CsiNodeFacts:
+    drivers = _part(manifest, "spec").get("drivers") or ()
+    return CsiNodeFacts({each.get("name") or "": _part(each, "allocatable").get("count") for each in drivers})
+
+
+def csi_driver_facts(manifest: Json) -> CsiDriverFacts:
+    spec = _part(manifest, "spec")
+    return CsiDriverFacts(
+        reports_capacity=bool(spec.get("storageCapacity")),
+        required_on_node=bool(spec.get("preventPodSchedulingIfMissing")),
+    )
+
+
+def capacity_facts(manifest: Json) -> CapacityFacts:
+    capacity, largest = manifest.get("capacity"), manifest.get("maximumVolumeSize")
+    return CapacityFacts(
+        storage_class=manifest.get("storageClassName") or "",
+        topology=label_selector_of(manifest.get("nodeTopology")),
+        capacity=_size(capacity),
+        largest_volume=_size(capacity if largest is None else largest),
+    )
+
+
+def _part(manifest: Json, *path: str) -> Json:
+    for field in path:
+        manifest = manifest.get(field) or {}
+    return manifest
+
+
+def _size(quantity: str | int | None) -> int:
+    return min(whole(quantity or 0), _LARGEST)
+
+
+def _class_name(manifest: Json) -> str:
+    """The old annotation comes before the field, as in Kubernetes."""
+    field = _part(manifest, "spec").get("storageClassName") or ""
+    return str(_part(manifest, "metadata", "annotations").get(_BETA_CLASS, field))
+
+
+def _topology_term(term: Json) -> Term:
+    wanted = term.get("matchLabelExpressions") or ()
+    return Term(tuple(Requirement(one.get("key") or "", "In", tuple(one.get("values") or ())) for one in wanted), ())

@@ -1,0 +1,111 @@
+"""The volumes, claims, storage classes and CSI objects of one cluster."""
+
+from collections.abc import Callable, Hashable
+from typing import Any, TypeAlias, TypeVar
+
+from ganger.domain.volumes.facts import (
+    CapacityFacts,
+    CsiDriverFacts,
+    CsiNodeFacts,
+    Json,
+    StorageClassFacts,
+    VolumeClaimFacts,
+    VolumeFacts,
+    capacity_facts,
+    claim_facts,
+    csi_driver_facts,
+    csi_node_facts,
+    storage_class_facts,
+    volume_facts,
+)
+
+StorageFacts: TypeAlias = (
+    VolumeFacts | VolumeClaimFacts | StorageClassFacts | CsiNodeFacts | CsiDriverFacts | CapacityFacts
+)
+
+_READERS: dict[str, Callable[[str, Json], StorageFacts]] = {
+    "PersistentVolume": volume_facts,
+    "PersistentVolumeClaim": claim_facts,
+    "StorageClass": storage_class_facts,
+    "CSINode": lambda _, manifest: csi_node_facts(manifest),
+    "CSIDriver": lambda _, manifest: csi_driver_facts(manifest),
+    "CSIStorageCapacity": lambda _, manifest: capacity_facts(manifest),
+}
+
+VOLUME_KIND_NAMES = tuple(_READERS)
+
+_REMEMBERED = 256
+
+T = TypeVar("T")
+
+
+class VolumeObjects:
+    """Facts by key, for each of the six kinds; mutable, owned by one State.
+
+    All is derived from the stored manifests. No answer depends on the order in which they were put.
+    """
+
+    def __init__(self) -> None:
+        self._tables: dict[str, dict[str, Any]] = {kind: {} for kind in _READERS}
+        self.volumes: dict[str, VolumeFacts] = self._tables["PersistentVolume"]
+        self.claims: dict[str, VolumeClaimFacts] = self._tables["PersistentVolumeClaim"]
+        self.classes: dict[str, StorageClassFacts] = self._tables["StorageClass"]
+        self.csi_nodes: dict[str, CsiNodeFacts] = self._tables["CSINode"]
+        self.drivers: dict[str, CsiDriverFacts] = self._tables["CSIDriver"]
+        self.capacities: dict[str, CapacityFacts] = self._tables["CSIStorageCapacity"]
+        self._by_claim: dict[str | None, dict[str, VolumeFacts]] = {}
+        """Volumes by the claim of their `claimRef`; under None are those without one."""
+        self._remembered: dict[str, dict[Hashable, Any]] = {}
+
+    def get(self, kind: str, key: str) -> StorageFacts | None:
+        return self._tables[kind].get(key)
+
+    def put(self, kind: str, key: str, manifest: Json) -> None:
+        """Add or replace an object. `kind` is one of VOLUME_KIND_NAMES."""
+        facts = _READERS[kind](key, manifest)
+        self.remove(kind, key)
+        self._tables[kind][key] = facts
+        if isinstance(facts, VolumeFacts):
+            self._by_claim.setdefault(facts.claim, {})[key] = facts
+
+    def remove(self, kind: str, key: str) -> None:
+        """Remove an object, if it is there."""
+        facts = self._tables[kind].pop(key, None)
+        self._remembered.pop(kind, None)
+        if isinstance(facts, VolumeFacts):
+            del self._by_claim[facts.claim][key]
+            if not self._by_claim[facts.claim]:
+                del self._by_claim[facts.claim]
+
+    def volumes_naming(self, claim: str | None) -> list[VolumeFacts]:
+        """The volumes whose `claimRef` has the key `claim` (None: which have none), by size and name."""
+        return sorted(self._by_claim.get(claim, {}).values(), key=lambda volume: (volume.size, volume.name))
+
+    def class_of(self, claim: VolumeClaimFacts) -> StorageClassFacts | None:
+        return self.classes.get(claim.request.storage_class)
+
+    def volume_of(self, claim: VolumeClaimFacts) -> VolumeFacts | None:
+        """The volume that `claim` names, if that exists."""
+        return None if claim.volume is None else self.volumes.get(claim.volume)
+
+    def is_delayed(self, claim: VolumeClaimFacts) -> bool:
+        """Whether `claim` gets its volume only after the scheduler has chosen a node."""
+        storage_class = self.class_of(claim)
+        return claim.volume is None and storage_class is not None and storage_class.waits_for_consumer
+
+    def remembered(self, kind: str, what: Callable[..., T], *more: Hashable) -> T:
+        """`what(self, *more)`, which may read only objects of `kind`. It is kept until one of them changes."""
+        known = self._remembered.setdefault(kind, {})
+        found: T | None = known.get((what, more))
+        if found is None:
+            if len(known) >= _REMEMBERED:
+                known.clear()
+            found = known[what, more] = what(self, *more)
+        return found
+
+    def copy(self) -> "VolumeObjects":
+        copy = VolumeObjects()
+        for kind, table in self._tables.items():
+            copy._tables[kind].update(table)
+        copy._by_claim = {claim: volumes.copy() for claim, volumes in self._by_claim.items()}
+        return copy
