@@ -216,4 +216,6 @@ def _class_name(manifest: Json) -> str:
 
 def _topology_term(term: Json) -> Term:
     wanted = term.get("matchLabelExpressions") or ()
-    return Term(tuple(Requirement(one.get("key") or "", "In", tuple(one.get("values") or ())) for one in wanted), ())
+    return Term(
+        tuple(Requirement(one.get("key") or "", "In", tuple(one.get("values") or ())) for one in wanted), ()
+    )

@@ -94,7 +94,7 @@ class VolumeObjects:
         return claim.volume is None and storage_class is not None and storage_class.waits_for_consumer
 
     def remembered(self, kind: str, what: Callable[..., T], *more: Hashable) -> T:
-        """`what(self, *more)`, which may read only objects of `kind`. It is kept until one of them changes."""
+        """`what(self, *more)`, which may read only objects of `kind`. Kept until one of them changes."""
         known = self._remembered.setdefault(kind, {})
         found: T | None = known.get((what, more))
         if found is None:
