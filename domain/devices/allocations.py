@@ -1,0 +1,105 @@
+"""An allocation: the devices that a ResourceClaim has, and the nodes on which they can be used.
+
+These structs are part of events, so their names and fields stay.
+"""
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+import msgspec
+
+from ganger.domain.kube.node_selectors import Requirement, Term, term_of
+
+
+class DeviceId(NamedTuple):
+    driver: str
+    pool: str
+    name: str
+
+    def __str__(self) -> str:
+        return "/".join(self)
+
+
+class AllocatedDevice(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):
+    """One device for `request`, which is `request/alternative` for one of `firstAvailable`.
+
+    A share of a device has a `share_id`, and its `consumed_capacity` as quantities, sorted by name.
+    """
+
+    request: str
+    driver: str
+    pool: str
+    device: str
+    admin_access: bool = False
+    share_id: str | None = msgspec.field(default=None, name="shareID")
+    consumed_capacity: tuple[tuple[str, str], ...] = ()
+    binding_conditions: tuple[str, ...] = ()
+    binding_failure_conditions: tuple[str, ...] = ()
+
+    @property
+    def device_id(self) -> DeviceId:
+        return DeviceId(self.driver, self.pool, self.device)
+
+
+class Allocation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):
+    """`status.allocation` of a claim. A node must match one term of `node_selector`; None means all nodes."""
+
+    devices: tuple[AllocatedDevice, ...] = ()
+    node_selector: tuple[Term, ...] | None = None
+
+
+def allocation_of(manifest: Mapping[str, Any]) -> Allocation:
+    """The allocation that `status.allocation` describes."""
+    return Allocation(
+        devices=tuple(map(_device_of, (manifest.get("devices") or {}).get("results") or ())),
+        node_selector=node_selector_of(manifest),
+    )
+
+
+def node_selector_of(holder: Mapping[str, Any]) -> tuple[Term, ...] | None:
+    """The terms of the field `nodeSelector` of an allocation, a slice or a device."""
+    selector = holder.get("nodeSelector")
+    return None if selector is None else tuple(map(term_of, selector.get("nodeSelectorTerms") or ()))
+
+
+def quantities_of(manifest: Mapping[str, Any] | None) -> tuple[tuple[str, str], ...]:
+    """Quantities as texts, sorted by their names."""
+    return tuple(sorted((name, str(amount)) for name, amount in (manifest or {}).items()))
+
+
+def _device_of(result: Mapping[str, Any]) -> AllocatedDevice:
+    return AllocatedDevice(
+        request=result.get("request") or "",
+        driver=result.get("driver") or "",
+        pool=result.get("pool") or "",
+        device=result.get("device") or "",
+        admin_access=bool(result.get("adminAccess")),
+        share_id=result.get("shareID"),
+        consumed_capacity=quantities_of(result.get("consumedCapacity")),
+        binding_conditions=tuple(result.get("bindingConditions") or ()),
+        binding_failure_conditions=tuple(result.get("bindingFailureConditions") or ()),
+    )
+
+
+def allocation_manifest(allocation: Allocation) -> dict[str, Any]:
+    """`allocation` as `status.allocation`."""
+    manifest: dict[str, Any] = {"devices": {"results": list(map(_result, allocation.devices))}}
+    if allocation.node_selector is not None:
+        manifest["nodeSelector"] = {"nodeSelectorTerms": list(map(_term, allocation.node_selector))}
+    return manifest
+
+
+def _result(device: AllocatedDevice) -> dict[str, Any]:
+    result: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(device))
+    if device.consumed_capacity:
+        result["consumedCapacity"] = dict(device.consumed_capacity)
+    return result
+
+
+def _term(term: Term) -> dict[str, Any]:
+    parts = {"matchExpressions": term.labels, "matchFields": term.fields}
+    return {field: list(map(_requirement, part)) for field, part in parts.items() if part}
+
+
+def _requirement(one: Requirement) -> dict[str, Any]:
+    return {"key": one.key, "operator": one.operator} | ({"values": list(one.values)} if one.values else {})

@@ -1,0 +1,172 @@
+"""What scheduling reads of ResourceClaims, of their templates and of DeviceClasses."""
+
+from collections.abc import Mapping
+from typing import Any
+
+import msgspec
+
+from ganger.domain.devices.allocations import Allocation, allocation_of, quantities_of
+from ganger.domain.kube.taints import Toleration, toleration_of
+
+EXTENDED_RESOURCE_ANNOTATION = "resource.kubernetes.io/extended-resource-claim"
+DELETE_PROTECTION = "resource.kubernetes.io/delete-protection"
+
+
+class DeviceClassFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
+    """`selectors` are expressions in CEL. `created` is in RFC 3339."""
+
+    name: str
+    selectors: tuple[str, ...] = ()
+    extended_resource: str | None = None
+    created: str = ""
+
+
+class DeviceRequest(msgspec.Struct, frozen=True, kw_only=True, array_like=True, cache_hash=True):
+    """An `exactly` request, or one alternative of `firstAvailable`, with the name `request/alternative`.
+
+    `count` is None for all devices. `capacity` has quantities, sorted by name.
+    """
+
+    name: str
+    device_class: str
+    count: int | None = 1
+    selectors: tuple[str, ...] = ()
+    tolerations: tuple[Toleration, ...] = ()
+    capacity: tuple[tuple[str, str], ...] = ()
+    admin_access: bool = False
+
+    @property
+    def is_alternative(self) -> bool:
+        return "/" in self.name
+
+
+class DeviceConstraint(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
+    """The devices of `requests`, or of all if there are none, have equal or `distinct` values."""
+
+    attribute: str
+    distinct: bool = False
+    requests: tuple[str, ...] = ()
+
+    def covers(self, request: DeviceRequest) -> bool:
+        named = self.requests
+        return not named or request.name in named or request.name.partition("/")[0] in named
+
+
+class ClaimedDevices(msgspec.Struct, frozen=True, kw_only=True, array_like=True, cache_hash=True):
+    """`spec.devices` of a claim. Each of `requests` is its alternatives in order: one for `exactly`."""
+
+    requests: tuple[tuple[DeviceRequest, ...], ...] = ()
+    constraints: tuple[DeviceConstraint, ...] = ()
+
+
+class ClaimConsumer(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):
+    """An entry of `status.reservedFor`: `resource` is `pods` or `podgroups`."""
+
+    api_group: str = ""
+    resource: str
+    name: str
+    uid: str
+
+
+class ClaimOwner(msgspec.Struct, frozen=True, array_like=True):
+    """The Pod or the PodGroup for which a claim was made."""
+
+    kind: str
+    name: str
+    uid: str
+
+
+class ResourceClaimFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
+    """A ResourceClaim under its `key`, `namespace/name`.
+
+    `owner` is its controller. `true_conditions` has what drivers report as True, each as the
+    device (`driver/pool/name`) and the type of the condition.
+    """
+
+    key: str
+    spec: ClaimedDevices
+    allocation: Allocation | None = None
+    reserved_for: tuple[ClaimConsumer, ...] = ()
+    owner: ClaimOwner | None = None
+    deleting: bool = False
+    true_conditions: tuple[tuple[str, str], ...] = ()
+
+
+def device_class_facts(name: str, manifest: Mapping[str, Any]) -> DeviceClassFacts:
+    spec = manifest.get("spec") or {}
+    return DeviceClassFacts(
+        name=name,
+        selectors=_selectors(spec),
+        extended_resource=spec.get("extendedResourceName"),
+        created=manifest["metadata"].get("creationTimestamp") or "",
+    )
+
+
+def resource_claim_facts(key: str, manifest: Mapping[str, Any]) -> ResourceClaimFacts:
+    metadata, status = manifest["metadata"], manifest.get("status") or {}
+    allocation = status.get("allocation")
+    owners = (ClaimOwner(owner.get("kind") or "", owner.get("name") or "", owner.get("uid") or "") for owner in metadata.get("ownerReferences") or () if owner.get("controller"))
+    return ResourceClaimFacts(
+        key=key,
+        spec=claimed_devices(manifest.get("spec") or {}),
+        allocation=None if allocation is None else allocation_of(allocation),
+        reserved_for=tuple(map(_consumer, status.get("reservedFor") or ())),
+        owner=next(owners, None),
+        deleting=metadata.get("deletionTimestamp") is not None,
+        true_conditions=tuple(
+            (f"{device.get('driver')}/{device.get('pool')}/{device.get('device')}", condition.get("type", ""))
+            for device in status.get("devices") or ()
+            for condition in device.get("conditions") or ()
+            if condition.get("status") == "True"
+        ),
+    )
+
+
+def claimed_devices(spec: Mapping[str, Any]) -> ClaimedDevices:
+    """What a claim with this `spec` asks for."""
+    devices = spec.get("devices") or {}
+    return ClaimedDevices(
+        requests=tuple(map(_alternatives, devices.get("requests") or ())),
+        constraints=tuple(map(_constraint, devices.get("constraints") or ())),
+    )
+
+
+def _alternatives(request: Mapping[str, Any]) -> tuple[DeviceRequest, ...]:
+    name = request.get("name") or ""
+    if listed := request.get("firstAvailable"):
+        return tuple(_request(f"{name}/{one.get('name')}", one) for one in listed)
+    return (_request(name, request.get("exactly") or {}),)
+
+
+def _request(name: str, manifest: Mapping[str, Any]) -> DeviceRequest:
+    return DeviceRequest(
+        name=name,
+        device_class=manifest.get("deviceClassName") or "",
+        count=None if manifest.get("allocationMode") == "All" else manifest.get("count") or 1,
+        selectors=_selectors(manifest),
+        tolerations=tuple(map(toleration_of, manifest.get("tolerations") or ())),
+        capacity=quantities_of((manifest.get("capacity") or {}).get("requests")),
+        admin_access=bool(manifest.get("adminAccess")),
+    )
+
+
+def _selectors(holder: Mapping[str, Any]) -> tuple[str, ...]:
+    return tuple((one.get("cel") or {}).get("expression") or "" for one in holder.get("selectors") or ())
+
+
+def _constraint(manifest: Mapping[str, Any]) -> DeviceConstraint:
+    distinct = manifest.get("distinctAttribute")
+    return DeviceConstraint(
+        attribute=distinct or manifest.get("matchAttribute") or "",
+        distinct=bool(distinct),
+        requests=tuple(manifest.get("requests") or ()),
+    )
+
+
+def _consumer(manifest: Mapping[str, Any]) -> ClaimConsumer:
+    return ClaimConsumer(
+        api_group=manifest.get("apiGroup") or "",
+        resource=manifest.get("resource") or "",
+        name=manifest.get("name") or "",
+        uid=manifest.get("uid") or "",
+    )

@@ -1,0 +1,80 @@
+"""What scheduling reads of ResourceSlices and DeviceTaintRules."""
+
+from collections.abc import Mapping
+from typing import Any, TypeAlias
+
+import msgspec
+
+from ganger.domain.devices.allocations import DeviceId, node_selector_of
+from ganger.domain.kube.node_selectors import Term
+from ganger.domain.kube.taints import Taint, taint_of
+
+PoolId: TypeAlias = tuple[str, str]
+"""The driver and the name of a pool."""
+
+
+class NodeReach(msgspec.Struct, frozen=True, array_like=True):
+    """The nodes which can use a slice or a device: one by name, those of a selector, or all."""
+
+    node_name: str | None = None
+    selector: tuple[Term, ...] | None = None
+    all_nodes: bool = False
+
+
+class ResourceSliceFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
+    """One part of a pool. `reach` is None if each device has its own.
+
+    `devices` and `counter_sets` are as the driver wrote them. They are read when a claim needs the pool.
+    """
+
+    name: str
+    pool: PoolId
+    generation: int
+    slice_count: int
+    reach: NodeReach | None
+    devices: tuple[dict[str, Any], ...] = ()
+    counter_sets: tuple[dict[str, Any], ...] = ()
+
+    @property
+    def reaches(self) -> list[NodeReach]:
+        return list(map(reach_of, self.devices)) if self.reach is None else [self.reach]
+
+
+class DeviceTaintRuleFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
+    """Adds `taint` to devices. `selector` is driver, pool and name, each None for any; None selects none."""
+
+    taint: Taint
+    selector: tuple[str | None, str | None, str | None] | None
+
+    def selects(self, device: DeviceId) -> bool:
+        return self.selector is not None and all(
+            wanted in (None, actual) for wanted, actual in zip(self.selector, device, strict=True)
+        )
+
+
+def resource_slice_facts(name: str, manifest: Mapping[str, Any]) -> ResourceSliceFacts:
+    spec = manifest.get("spec") or {}
+    pool = spec.get("pool") or {}
+    return ResourceSliceFacts(
+        name=name,
+        pool=(spec.get("driver") or "", pool.get("name") or ""),
+        generation=pool.get("generation") or 0,
+        slice_count=pool.get("resourceSliceCount") or 0,
+        reach=None if spec.get("perDeviceNodeSelection") else reach_of(spec),
+        devices=tuple(spec.get("devices") or ()),
+        counter_sets=tuple(spec.get("sharedCounters") or ()),
+    )
+
+
+def reach_of(holder: Mapping[str, Any]) -> NodeReach:
+    """The reach of the `spec` of a slice, or of a device."""
+    return NodeReach(holder.get("nodeName") or None, node_selector_of(holder), bool(holder.get("allNodes")))
+
+
+def taint_rule_facts(manifest: Mapping[str, Any]) -> DeviceTaintRuleFacts:
+    spec = manifest["spec"]
+    chosen = spec.get("deviceSelector")
+    return DeviceTaintRuleFacts(
+        taint=taint_of(spec["taint"]),
+        selector=None if chosen is None else (chosen.get("driver"), chosen.get("pool"), chosen.get("device")),
+    )
