@@ -3,6 +3,10 @@
 from collections.abc import Callable, Hashable
 from typing import Any, TypeAlias, TypeVar
 
+import msgspec
+from msgspec.structs import replace
+
+from ganger.domain.volumes.choice import VolumeChoice
 from ganger.domain.volumes.facts import (
     CapacityFacts,
     CsiDriverFacts,
@@ -39,10 +43,21 @@ _REMEMBERED = 256
 T = TypeVar("T")
 
 
+class StoredVolumes(msgspec.Struct, frozen=True, array_like=True):
+    """VolumeObjects in a snapshot: the facts of each of VOLUME_KIND_NAMES, sorted by key."""
+
+    volumes: dict[str, VolumeFacts] = {}
+    claims: dict[str, VolumeClaimFacts] = {}
+    classes: dict[str, StorageClassFacts] = {}
+    csi_nodes: dict[str, CsiNodeFacts] = {}
+    drivers: dict[str, CsiDriverFacts] = {}
+    capacities: dict[str, CapacityFacts] = {}
+
+
 class VolumeObjects:
     """Facts by key, for each of the six kinds; mutable, owned by one State.
 
-    All is derived from the stored manifests. No answer depends on the order in which they were put.
+    No answer depends on the order in which they were put.
     """
 
     def __init__(self) -> None:
@@ -62,7 +77,24 @@ class VolumeObjects:
 
     def put(self, kind: str, key: str, manifest: Json) -> None:
         """Add or replace an object. `kind` is one of VOLUME_KIND_NAMES."""
-        facts = _READERS[kind](key, manifest)
+        self._set(kind, key, _READERS[kind](key, manifest))
+
+    def begin_deletion(self, kind: str, key: str) -> None:
+        """Note that an object is being deleted, while a finalizer keeps it."""
+        facts = self.get(kind, key)
+        if isinstance(facts, VolumeFacts | VolumeClaimFacts):
+            self._set(kind, key, replace(facts, deleting=True))
+
+    def choose(self, choice: VolumeChoice) -> None:
+        """Write `choice` into its volume or its claim. Raises KeyError if one of them does not exist."""
+        claim = self.claims[choice.claim]
+        if choice.volume is None:
+            self._set("PersistentVolumeClaim", claim.key, replace(claim, selected_node=choice.node))
+        else:
+            volume = replace(self.volumes[choice.volume], claim=claim.key, claim_uid=claim.uid)
+            self._set("PersistentVolume", volume.name, volume)
+
+    def _set(self, kind: str, key: str, facts: StorageFacts) -> None:
         self.remove(kind, key)
         self._tables[kind][key] = facts
         if isinstance(facts, VolumeFacts):
@@ -102,6 +134,14 @@ class VolumeObjects:
                 known.clear()
             found = known[what, more] = what(self, *more)
         return found
+
+    def stored(self) -> StoredVolumes:
+        return StoredVolumes(*(dict(sorted(table.items())) for table in self._tables.values()))
+
+    def load(self, stored: StoredVolumes) -> None:
+        for kind, table in zip(VOLUME_KIND_NAMES, msgspec.structs.astuple(stored), strict=True):
+            for key, facts in table.items():
+                self._set(kind, key, facts)
 
     def copy(self) -> "VolumeObjects":
         copy = VolumeObjects()
