@@ -25,12 +25,14 @@ class Weights(Setting, frozen=True, kw_only=True):
     """The weight of each score; 0 if it is off. Source: kube-scheduler 1.37, default profile."""
 
     balanced_allocation: int = 1
+    dynamic_resources: int = 2
     image_locality: int = 1
     inter_pod_affinity: int = 2
     node_affinity: int = 2
     node_resources_fit: int = 1
     pod_topology_spread: int = 2
     taint_toleration: int = 3
+    volume_binding: int = 1
 
 
 class ScoredResource(Setting, frozen=True):

@@ -331,7 +331,7 @@ class SchedulerConfigured(Fact, frozen=True, kw_only=True):
 
 
 class BindingFailed(Fact, frozen=True, kw_only=True):
-    """A live cluster refused to bind a Pod, which is pending again."""
+    """A Pod is pending again: a live cluster refused to bind it, or its volumes or devices did not come."""
 
     group: str | None = None
     message: str
@@ -451,7 +451,7 @@ class GroupAttempted(Fact, frozen=True, kw_only=True):
     - `preemption` is missing if preemption was not tried, for example if there is no node.
     - `fault` is the rule that the tree breaks if the outcome is `error`: `levels`, `groupPriority`,
       `groupPreemptionPolicy`, `schedulerName`, `priority`, `preemptionPolicy`, `noDomain` or
-      `severalDomains`.
+      `severalDomains`. It is `filter` if a filter failed, for example on a selector of devices.
     """
 
     at: int
@@ -471,12 +471,58 @@ class GroupAttempted(Fact, frozen=True, kw_only=True):
 
 
 class PodBound(Fact, frozen=True, kw_only=True):
-    """A Pod was bound to `node`. Comes after the GroupAttempted of its batch."""
+    """A Pod was bound to `node`. Comes after the GroupAttempted of its batch, or after PodAssumed."""
 
     group: str | None = None
     node: str
     pod: str
     uid: str
+
+
+class PodAssumed(Fact, frozen=True, kw_only=True):
+    """A Pod has its resources on `node`, and waits for its volumes or devices before it is bound.
+
+    Comes after the GroupAttempted of its batch. PodBound or BindingFailed follows in a later batch.
+    """
+
+    group: str | None = None
+    node: str
+    pod: str
+    uid: str
+
+
+class VolumeChosen(Fact, frozen=True, kw_only=True):
+    """The PersistentVolumeClaim `claim` gets the existing `volume`. Without that, one is made for `node`."""
+
+    claim: str
+    node: str
+    volume: str | None = None
+
+
+class DevicesAllocated(Fact, frozen=True, kw_only=True):
+    """The ResourceClaim `claim` has devices. `allocation` is its `status.allocation`, in canonical JSON."""
+
+    allocation: msgspec.Raw
+    claim: str
+
+
+class ClaimReserved(Fact, frozen=True, kw_only=True):
+    """The ResourceClaim `claim` is in use by `consumer`, the subject of a Pod or a PodGroup with `uid`."""
+
+    claim: str
+    consumer: str
+    uid: str
+
+
+class DevicesDeallocated(Fact, frozen=True, kw_only=True):
+    """The scheduler took the devices from the unused ResourceClaim `claim`, so that it can get others."""
+
+    claim: str
+
+
+ClaimChange: TypeAlias = VolumeChosen | DevicesAllocated | ClaimReserved | DevicesDeallocated
+ClaimPayload: TypeAlias = ClaimChange | ResourceClaimAdded
+"""What a decision does to claims. It creates those for extended resources."""
 
 
 class PodNominated(Fact, frozen=True, kw_only=True):
@@ -712,6 +758,8 @@ Payload: TypeAlias = (
     | BindingFailed
     | GroupAttempted
     | PodBound
+    | PodAssumed
+    | ClaimChange
     | PodNominated
     | PodEvicted
     | ObservedPayload
@@ -753,7 +801,7 @@ def subjects(payload: Payload) -> tuple[str, ...]:
     An attempt concerns its entity and its groups, not each of their members.
     """
     match payload:
-        case PodBound() | PodNominated() | PodEvicted() | BindingFailed() | PodPlaced():
+        case PodBound() | PodNominated() | PodEvicted() | BindingFailed() | PodPlaced() | PodAssumed():
             return _pod_subjects(payload.pod, payload.group, payload.node)
         case PodAdded() | PodUpdated() | PodDeleted():
             return _pod_subjects(payload.key, payload.group, payload.node)
@@ -770,6 +818,11 @@ def subjects(payload: Payload) -> tuple[str, ...]:
             return tuple(sorted({payload.subject, f"PodGroup/{group}"}))
         case VerdictObserved():
             return (payload.subject,)
+        case VolumeChosen():
+            claim = f"PersistentVolumeClaim/{payload.claim}"
+            return (claim,) if payload.volume is None else (f"PersistentVolume/{payload.volume}", claim)
+        case DevicesAllocated() | ClaimReserved() | DevicesDeallocated():
+            return (f"ResourceClaim/{payload.claim}",)
         case _:
             return (f"{kind_of(payload)}/{payload.key}",)
 

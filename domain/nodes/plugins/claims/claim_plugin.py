@@ -1,0 +1,121 @@
+"""What a plugin about volumes or devices is to the rest of ganger.
+
+Other filters see only the shape of a Pod. These see the Pod itself, since each can have claims of its own.
+Most members of a gang still ask for the same. So PreFilter turns a Pod into a *demand*, and Filter sees only
+that. The cycle keeps the answer for each demand and node, until a Pod is placed there or taken off.
+
+The methods are named for the extension points of kube-scheduler.
+"""
+
+from abc import ABC, abstractmethod
+from collections.abc import Hashable, Iterable
+from typing import ClassVar, Generic, NamedTuple, Self, TypeVar
+
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.log.events import ClaimPayload, DevicesDeallocated
+from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
+from ganger.domain.nodes.plugins.plugin import Filter
+from ganger.domain.nodes.plugins.score_plugin import Points, Score
+
+D = TypeVar("D", bound=Hashable)
+
+
+class PodRefused(Exception):
+    """PreFilter refuses a Pod for all nodes, or PreBind has failed. The message is Kubernetes' text."""
+
+
+class NodeAnswer(NamedTuple):
+    """What Filter and Score say of one node. It fits if there are no `reasons` and no `error`.
+
+    `resolvable` is whether preemption may help. An `error` ends the whole attempt.
+    """
+
+    reasons: tuple[str, ...] = ()
+    resolvable: bool = False
+    score: int = 0
+    error: str | None = None
+
+
+FITS = NodeAnswer()
+
+
+class Reservation(NamedTuple):
+    """What Reserve took, as the `events` that record it if the decision is made.
+
+    It is `local` if Filter answers as before for all other nodes and equal demands. The Pod `waits` if it
+    cannot be bound in the same batch.
+    """
+
+    events: tuple[ClaimPayload, ...] = ()
+    local: bool = True
+    waits: bool = False
+
+
+class ClaimCycle(ABC, Generic[D]):
+    """One plugin in one scheduling cycle, with what was reserved so far. D is the type of its demands."""
+
+    @abstractmethod
+    def pre_filter(self, pod: Claimant) -> D | None:
+        """All that `filter` must know of `pod` now; None if there is nothing to check. Raises PodRefused."""
+
+    @abstractmethod
+    def filter(self, demand: D, node: NodeFacts) -> NodeAnswer:
+        """Asked only about nodes that all earlier filters allow."""
+
+    @abstractmethod
+    def copy(self) -> Self:
+        """An independent copy. One is made for each topology domain that is tried."""
+
+    def error_text(self, pod: Claimant, node: NodeFacts, error: str) -> str:
+        """The text for an `error` of `filter`, with the names that the demand of `pod` leaves out."""
+        return error
+
+    def reserve(self, pod: Claimant, node: NodeFacts) -> Reservation:
+        """Take what `pod` needs on `node`. It has a demand, and `filter` allows the node."""
+        return Reservation()
+
+    def unreserve(self, pod: Claimant, node: NodeFacts) -> None:  # noqa: B027 - most plugins take nothing
+        """Undo the last `reserve` that is not undone yet, which was that of `pod`."""
+
+    def add_pod(self, pod: Claimant, node: NodeFacts) -> None:  # noqa: B027 - few plugins count Pods
+        """A Pod with volumes is on `node` now: it was placed, is nominated, or is a victim that can stay.
+
+        That may change demands, and the answers for this node.
+        """
+
+    def remove_pod(self, pod: Claimant, node: NodeFacts) -> None:  # noqa: B027
+        """Undo `add_pod`, or take off a Pod that was on `node` when the cycle began."""
+
+    def post_filter(self, pod: Claimant, refused: Iterable[NodeFacts]) -> DevicesDeallocated | None:
+        """What to give back for `pod`, which fits on no node. This plugin has `refused` some of them."""
+        return None
+
+
+class ClaimPlugin(Filter, Generic[D]):
+    """A filter that reads the claims of a Pod. It is asked only about Pods with volumes or devices."""
+
+    timeout: ClassVar[str] = ""
+    """Kubernetes' text if a Pod has waited in PreBind for too long."""
+
+    def pre_enqueue(self, pod: Claimant, cluster: ClaimCluster) -> str | None:
+        """Why `pod` may not be tried yet. That may depend only on its group and the claims that they name."""
+        return None
+
+    @abstractmethod
+    def begin(self, cluster: ClaimCluster) -> ClaimCycle[D]:
+        """Begin a cycle, in which nothing is reserved yet."""
+
+    def waits_for(self, pod: Claimant, node: NodeFacts, cluster: ClaimCluster) -> str | None:
+        """PreBind: what `pod` still waits for, to follow "waiting for"; None if it can be bound to `node`.
+
+        Raises PodRefused if it cannot be bound there any more.
+        """
+        return None
+
+
+class ClaimScore(Score):
+    """The score of a ClaimPlugin, whose raw numbers are in its answers."""
+
+    def points(self, raw: Points) -> Points:
+        """The points of the feasible nodes, given the `raw` numbers of all of them."""
+        return raw
