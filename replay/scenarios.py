@@ -16,10 +16,12 @@ import msgspec
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import GangerError, NotFound, Refused
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind, kind_named
-from ganger.domain.state.objects import Pod
+from ganger.domain.state.objects import POD_SCHEDULED, Pod
 from ganger.domain.state.queue import Lane
 from ganger.queries.moments import span_of
 from ganger.queries.why import why
+from ganger.replay.expected_claims import ExpectedAllocation, check_claims, check_selected_node, check_volume
+from ganger.replay.recorded_texts import loose, translated
 from ganger.store.engine import Store
 from ganger.store.files.compression import read_whole
 from ganger.worker import podgc
@@ -203,13 +205,18 @@ class _ScenarioRun:
         if pod is None:
             return "removed" if _key(name) in self.seen else "unknown"
         if pod.node is not None:
-            return "scheduled"
+            return "scheduled" if "nodeName" in self._shown_pod(name)["spec"] else "binding"
         lane = self.cluster.state.lane_of(pod, self.clock.now())
         if lane is None:
             return "not queued"
         if lane in _HELD:
             return "gated"
         return "unschedulable" if pod.attempts else "not tried"
+
+    def _shown_pod(self, name: str) -> dict[str, Any]:
+        shown = self.shown("Pod", name)
+        assert shown is not None
+        return shown
 
     def all_are(self, standing: str) -> Callable[[Sequence[str]], list[str]]:
         def check(names: Sequence[str]) -> list[str]:
@@ -247,9 +254,17 @@ class _ScenarioRun:
         for name, wanted in expected.items():
             pod = self.pod(name)
             allowed = [wanted] if isinstance(wanted, str) else list(wanted)
-            if pod is None or pod.node not in allowed:
+            if pod is None or pod.node not in allowed or self.standing(name) != "scheduled":
                 faults.append(f"expected {name} on {' or '.join(allowed)}, it is {self.describe(name)}")
         return faults
+
+    def binding(self, name: str, node: str) -> Iterator[str]:
+        """The Pod must hold its resources on `node`, and wait for its volumes or devices."""
+        pod = self.pod(name)
+        if pod is None or pod.node != node or self.standing(name) != "binding":
+            yield f"expected {name} binding on {node}, it is {self.describe(name)}"
+        elif pod.condition is not None and pod.condition.status == "True":
+            yield f"expected {name} binding on {node}, it has the condition {POD_SCHEDULED}"
 
     def same_domain(self, expected: Sequence[Mapping[str, Any]]) -> list[str]:
         faults = []
@@ -283,10 +298,19 @@ class _ScenarioRun:
         faults = []
         for wanted in expected:
             texts = self.explanation(wanted["kind"], wanted["name"])
-            if wanted["contains"] not in "\n".join(texts):
+            is_contained = not wanted.get("whole") and wanted["contains"] in "\n".join(texts)
+            if not is_contained and not self._has_message(wanted["kind"], wanted["name"], wanted["contains"]):
                 subject = f"{wanted['kind']}/{wanted['name']}"
                 faults.append(f"expected {subject} to explain {wanted['contains']!r}, got {texts}")
         return faults
+
+    def _has_message(self, kind: str, name: str, recorded: str) -> bool:
+        """Whether a condition of the object has the whole text that was `recorded` from kube-scheduler."""
+        pod = self.pod(name) if kind == "Pod" else None
+        group = self.cluster.state.groups.get(_key(name) if pod is None else pod.group or "")
+        plain = kind != COMPOSITE_POD_GROUP.name and not (group and (group.parent or group.topology_key))
+        own = _messages(self.shown(kind, name))
+        return translated(recorded, plain=plain) in (own if plain else loose(own)).splitlines()
 
     def explanation(self, kind: str, name: str) -> list[str]:
         """Kubernetes' texts about an object.
@@ -357,6 +381,7 @@ class _Typed(_Named):
 
 class _Told(_Named):
     contains: str
+    whole: NotRequired[bool]
 
 
 _ARGUMENTS: Mapping[str, Any] = {
@@ -375,6 +400,10 @@ _EXPECTED: Mapping[str, Any] = {
     "sameDomain": list[_InDomain],
     "conditions": list[_Typed],
     "explain": list[_Told],
+    "claims": dict[str, ExpectedAllocation | None],
+    "volumes": dict[str, str | bool | None],
+    "selectedNode": dict[str, str],
+    "binding": dict[str, str],
 }
 """The same for expectations; the others are lists of names."""
 
@@ -398,7 +427,15 @@ def _check_expected(key: str, value: object) -> None:
         raise ValueError(f"{key}: {error}") from error
 
 
-_EXPECTATIONS: dict[str, Callable[[_ScenarioRun, Any], list[str]]] = {
+_Expectation: TypeAlias = Callable[[_ScenarioRun, Any], Iterable[str]]
+
+
+def _for_each(check: Callable[[_ScenarioRun, str, Any], Iterable[str]]) -> _Expectation:
+    """The expectation that calls `check` for each name and value of its argument."""
+    return lambda run, expected: [fault for item in expected.items() for fault in check(run, *item)]
+
+
+_EXPECTATIONS: dict[str, _Expectation] = {
     "scheduled": lambda run, names: run.all_are("scheduled")(names),
     "gated": lambda run, names: run.all_are("gated")(names),
     "unschedulable": lambda run, names: run.all_are("unschedulable")(names),
@@ -409,6 +446,10 @@ _EXPECTATIONS: dict[str, Callable[[_ScenarioRun, Any], list[str]]] = {
     "conditions": _ScenarioRun.conditions,
     "explain": _ScenarioRun.explanations,
     "queue": _ScenarioRun.active_queue,
+    "claims": lambda run, expected: check_claims(run.cluster, expected),
+    "volumes": _for_each(lambda run, name, volume: check_volume(run.cluster, _key(name), volume)),
+    "selectedNode": _for_each(lambda run, name, node: check_selected_node(run.cluster, _key(name), node)),
+    "binding": _for_each(_ScenarioRun.binding),
 }
 
 

@@ -1,4 +1,4 @@
-"""A cluster in memory: admission, the simulated kubelet and controllers, and the scheduler, without a store."""
+"""A cluster in memory: admission, kubelet, controllers and scheduler, without a store."""
 
 from collections.abc import Mapping, Sequence
 from itertools import count

@@ -20,6 +20,7 @@ from ganger.domain.log.events import Event, PodEvicted
 from ganger.domain.state.queue import INCOMPLETE_REPORT_US
 from ganger.domain.state.state import State
 from ganger.queries.kube_events import as_core, recent_events
+from ganger.replay.recorded_texts import loose, translated
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -31,39 +32,11 @@ FOLDER = Path(__file__).resolve().parent / "recordings"
 
 Manifest = Mapping[str, Any]
 
-WRAP = "pod group is unschedulable, 0/1 placements are available, first placement status: "
-CLAIMS = ", deallocation and deletion of ResourceClaims completed"
-
 
 def read_recording(path: Path) -> list[Observation]:
     """The observations in `path`."""
     decode = msgspec.json.Decoder(Observation).decode
     return [decode(line) for line in path.read_bytes().splitlines()]
-
-
-def as_ganger(recorded: str, *, plain: bool) -> str:
-    """`recorded` as ganger writes it; `plain`: its group has no topology constraint and no parent.
-
-    Kubernetes wraps the text of every group while it has topology constraints at all; ganger only where
-    there is something to choose. What dynamic resource allocation says is left out, and so are
-    repetitions of what preemption says.
-    """
-    text = recorded.replace(WRAP, "") if plain else recorded
-    text = text.replace(CLAIMS, "")
-    return re.sub(r"(, pod group preemption: .+?)\1+$", r"\1", text)
-
-
-def loose(text: str) -> str:
-    """`text` without what ganger adds for trees: which group pulled which down, what the minimum is of."""
-    text = re.sub(r'(?:parent|ancestor) composite pod group "[^"]*" is unschedulable: ', "", text)
-    text = text.replace("minGroupCount (", "minCount (")
-    return re.sub(r"(pod group is unschedulable, )\1+", r"\1", text)
-
-
-def translated(recorded: str, *, plain: bool) -> str:
-    """`recorded` as it is compared."""
-    text = as_ganger(recorded, plain=plain)
-    return text if plain else loose(text)
 
 
 @dataclass(frozen=True)

@@ -16,12 +16,13 @@ import pytest
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
+from ganger.replay.recorded_texts import as_ganger, loose, translated
 from ganger.replay.scenarios import Scenario, find_scenarios, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
-from recorded import FOLDER, Said, as_ganger, condition, is_plain, loose, translated
+from recorded import FOLDER, Said, condition, is_plain
 
 TIES: dict[str, str] = {}
 """Clusters with another outcome than the recorded one that is as right, with the reason."""

@@ -15,12 +15,13 @@ import build
 from build import Manifest, group, node, pod
 from ganger.domain.kube.kinds import POD, POD_GROUP, kind_named
 from ganger.domain.kube.times import SECOND
+from ganger.replay.recorded_texts import loose, translated
 from ganger.store.engine import Store
 from ganger.testing.manifests import priority_class
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
-from recorded import FOLDER, condition, is_plain, loose, translated
+from recorded import FOLDER, condition, is_plain
 
 RECORDED: dict[str, dict[str, list[str]]] = json.loads((FOLDER / "texts.json").read_text())
 ALL_GATES, ALONE = RECORDED["all gates"], RECORDED["GenericWorkload alone"]

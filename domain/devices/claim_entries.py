@@ -5,6 +5,9 @@ from typing import Any
 
 import msgspec
 
+ENTRY_ANNOTATION = "resource.kubernetes.io/pod-claim-name"
+"""On a claim that was made from a template: the name of the entry for which it was made."""
+
 
 class ClaimEntry(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """An entry of `spec.resourceClaims`, which names either a `claim` or a `template`.

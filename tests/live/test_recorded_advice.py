@@ -10,10 +10,10 @@ from ganger.domain.kube.messages import GATED_MESSAGE
 from ganger.domain.log.events import DIFFERS, Advised
 from ganger.domain.state.conditions import pod_messages
 from ganger.queries.disagreements.listing import disagreements
+from ganger.replay.recorded_texts import loose, translated
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
 from observed import FOREIGN, NATIVE, RECORDINGS, FirstRefusal, first_refusals, observed, read_changes
-from recorded import loose, translated
 
 Rule = Callable[[FirstRefusal, str, Advising], bool]
 """Whether it explains why the text of the advice differs."""

@@ -13,7 +13,7 @@ from ganger.worker.controllers.registry import CONTROLLERS
 
 ACTOR = "controller-manager"
 
-_LOG = logging.getLogger(__name__)
+log = logging.getLogger("ganger.worker")
 
 
 class ControllerManager:
@@ -64,4 +64,4 @@ class _StartedController:
                 self._controller.reconcile(state, batch, key)
             except Refused as error:  # it is tried again after the next event that concerns it
                 batch.back_to(mark)
-                _LOG.warning("%s: %s: %s", type(self._controller).__name__, key, error)
+                log.warning("%s: %s: %s", type(self._controller).__name__, key, error)

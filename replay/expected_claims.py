@@ -1,0 +1,104 @@
+"""What a scenario can expect of ResourceClaims and PersistentVolumeClaims.
+
+Each check reads the objects as a user does, and returns a line for each difference.
+"""
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import msgspec
+
+from ganger.domain.devices.claim_entries import ENTRY_ANNOTATION
+from ganger.domain.devices.resource_claims import EXTENDED_RESOURCE_ANNOTATION
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, RESOURCE_CLAIM
+from ganger.domain.volumes.facts import BIND_COMPLETED, SELECTED_NODE
+from ganger.worker.cluster import Cluster
+
+
+class ExpectedAllocation(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
+    """A ResourceClaim that is allocated. A field that is None is not compared."""
+
+    devices: list[str] | None = None
+    reserved_for: list[str] | None = None
+
+
+def check_claims(cluster: Cluster, expected: Mapping[str, Any]) -> Iterator[str]:
+    """A claim that is expected as None must be neither allocated nor reserved."""
+    claims = {name: claim for claim in cluster.shown_all(RESOURCE_CLAIM) for name in _names(claim)}
+    for name, wanted in msgspec.convert(expected, dict[str, ExpectedAllocation | None]).items():
+        if name in claims:
+            differences = _differences(claims[name].get("status") or {}, wanted)
+            yield from (f"expected ResourceClaim {name} {difference}" for difference in differences)
+        else:
+            yield f"expected ResourceClaim {name}, it does not exist"
+
+
+def _names(claim: Mapping[str, Any]) -> list[str]:
+    """Its own name, and `owner/entry` if it was made for a Pod or a group."""
+    metadata = claim["metadata"]
+    annotations = metadata.get("annotations") or {}
+    is_extended = EXTENDED_RESOURCE_ANNOTATION in annotations
+    entry = "extended-resources" if is_extended else annotations.get(ENTRY_ANNOTATION)
+    owners = metadata.get("ownerReferences", ()) if entry else ()
+    names = [metadata["name"], *(f"{owner['name']}/{entry}" for owner in owners)]
+    in_full = [f"{metadata['namespace']}/{name}" for name in names]
+    return [*names, *in_full] if metadata["namespace"] == "default" else in_full
+
+
+def _differences(status: Mapping[str, Any], wanted: ExpectedAllocation | None) -> Iterator[str]:
+    allocation = status.get("allocation")
+    devices = [_device(result) for result in (allocation or {}).get("devices", {}).get("results", ())]
+    consumers = sorted(f"{each['resource']}/{each['name']}" for each in status.get("reservedFor", ()))
+    if wanted is None:
+        if allocation is not None or consumers:
+            yield f"not allocated, it has {devices} and is reserved for {consumers}"
+    elif allocation is None:
+        yield "allocated, it is not"
+    else:
+        if wanted.devices is not None and [re.sub("['\"]", "", each) for each in wanted.devices] != devices:
+            yield f"with {wanted.devices}, got {devices}"
+        if wanted.reserved_for is not None and sorted(wanted.reserved_for) != consumers:
+            yield f"reserved for {wanted.reserved_for}, got {consumers}"
+
+
+def _device(result: Mapping[str, Any]) -> str:
+    """Such as `gpu=gpu.example.com/n1/gpu-0 {memory: 16Gi} admin`."""
+    text = f"{result['request']}={result['driver']}/{result['pool']}/{result['device']}"
+    if share := result.get("consumedCapacity"):
+        text += " {" + ", ".join(f"{name}: {amount}" for name, amount in sorted(share.items())) + "}"
+    return f"{text} admin" if result.get("adminAccess") else text
+
+
+def check_volume(cluster: Cluster, key: str, wanted: str | bool | None) -> Iterator[str]:
+    """`wanted` is the volume of the claim, True for any volume, or None if it must not be bound."""
+    claim = cluster.shown(PERSISTENT_VOLUME_CLAIM, key)
+    if claim is None or (_volume(claim) is None if wanted is True else _volume(claim) != (wanted or None)):
+        how = "bound" if wanted is True else f"bound to {wanted}" if wanted else "not bound"
+        yield f"expected PersistentVolumeClaim {key} {how}, it {_standing(claim)}"
+
+
+def check_selected_node(cluster: Cluster, key: str, node: str) -> Iterator[str]:
+    """The claim must be promised to `node`, and not be bound."""
+    claim = cluster.shown(PERSISTENT_VOLUME_CLAIM, key)
+    if claim is None or _volume(claim) is not None or _annotation(claim, SELECTED_NODE) != node:
+        yield f"expected PersistentVolumeClaim {key} with the selected node {node}, it {_standing(claim)}"
+
+
+def _standing(claim: Mapping[str, Any] | None) -> str:
+    if claim is None:
+        return "does not exist"
+    if volume := _volume(claim):
+        return f"is bound to {volume}"
+    node = _annotation(claim, SELECTED_NODE)
+    return "is not bound" if node is None else f"is not bound, and has the selected node {node}"
+
+
+def _volume(claim: Mapping[str, Any]) -> str | None:
+    is_bound = _annotation(claim, BIND_COMPLETED) and claim.get("status", {}).get("phase") == "Bound"
+    return claim["spec"].get("volumeName") if is_bound else None
+
+
+def _annotation(claim: Mapping[str, Any], name: str) -> str | None:
+    annotations: Mapping[str, str] = claim["metadata"].get("annotations") or {}
+    return annotations.get(name)
