@@ -17,7 +17,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
 from ganger.domain.kube.resources import CPU, MEMORY, PODS
 from ganger.domain.nodes.node_columns import NodeColumns, Whole, whole_numbers
-from ganger.domain.nodes.node_usage import NodeUsage, ask_of
+from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.pods_on_nodes import PodsOnNodes
 
 _TOUCHED = 4
@@ -187,12 +187,13 @@ class NodeTable:
                 usage.follow(self._used, [*empty, *rows])
 
     def _amounts(self, node: str) -> list[int]:
-        """The column of `node` in `NodeUsage.used`."""
-        amounts = [0] * len(self._used)
+        """The column of `node` in `NodeUsage.used`. Running Pods can have more shapes than a cache holds."""
+        used = self.used(node)
+        cpu = memory = 0
         for shape, count in self.pods(node).items():
-            taken = self._columns.remembered(ask_of, shape).amounts
-            amounts = [amount + count * each for amount, each in zip(amounts, taken, strict=True)]
-        return amounts
+            cpu += count * int(shape.scored_cpu)
+            memory += count * int(shape.scored_memory)
+        return [*[used.get(resource, 0) for resource in self._columns.resources], cpu, memory]
 
 
 def _nothing_used(columns: NodeColumns) -> Whole:
