@@ -29,7 +29,8 @@ class PodsOnNodes:
     def __init__(self) -> None:
         self.namespaces: dict[str, dict[str, str]] = {}
         """The labels of each namespace, without that of its name; namespaces without others are left out."""
-        self._nodes: dict[Peer, dict[str, int]] = {}
+        self._nodes: dict[Peer, dict[str, int] | str] = {}
+        """Counts by node, or the node of the only Pod: each Pod of an Indexed Job is a Peer of its own."""
         self._with_terms: dict[Peer, None] = {}
         self._places: dict[Peer, tuple[NodeColumns, Places]] = {}
 
@@ -40,21 +41,24 @@ class PodsOnNodes:
 
     def terms_on(self, node: str) -> bool:
         """Whether some Pod on `node` has affinity rules."""
-        return any(node in self._nodes[peer] for peer in self._with_terms)
+        return any(node in self._counts(peer) for peer in self._with_terms)
 
     def take(self, node: str, peer: Peer, count: int = 1) -> None:
         """Count `count` Pods like `peer` on `node`."""
         nodes = self._nodes.get(peer)
         if nodes is None:
-            nodes = self._nodes[peer] = {}
+            self._nodes[peer] = node if count == 1 else {node: count}
             if peer.terms is not None:
                 self._with_terms[peer] = None
+            return
+        if isinstance(nodes, str):
+            nodes = self._nodes[peer] = {nodes: 1}
         nodes[node] = nodes.get(node, 0) + count
         self._places.pop(peer, None)
 
     def give_back(self, node: str, peer: Peer) -> None:
         """Undo `take`."""
-        nodes = self._nodes[peer]
+        nodes = self._counts(peer)
         nodes[node] -= 1
         if not nodes[node]:
             del nodes[node]
@@ -71,15 +75,19 @@ class PodsOnNodes:
         """Where in `columns` Pods like `peer` are, cached until that changes."""
         known = self._places.get(peer)
         if known is None or known[0] is not columns:
-            known = self._places[peer] = (columns, _places(self._nodes[peer], columns))
+            known = self._places[peer] = (columns, _places(self._counts(peer), columns))
         return known[1]
 
     def copy(self) -> "PodsOnNodes":
         copy = PodsOnNodes()
         copy.namespaces = self.namespaces.copy()
-        copy._nodes = {peer: nodes.copy() for peer, nodes in self._nodes.items()}
+        copy._nodes = {peer: self._counts(peer).copy() for peer in self._nodes}
         copy._with_terms = self._with_terms.copy()
         return copy
+
+    def _counts(self, peer: Peer) -> dict[str, int]:
+        nodes = self._nodes[peer]
+        return {nodes: 1} if isinstance(nodes, str) else nodes
 
 
 def _places(nodes: Mapping[str, int], columns: NodeColumns) -> Places:

@@ -92,6 +92,8 @@ class Exceptions(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like
 
 
 _NO_EXCEPTIONS = Exceptions()
+_ONLY_HELD_BACK = Exceptions(held_back=True)
+"""Shared too: each Pod of a Job has a finalizer."""
 
 
 class _Namespaced:
@@ -185,7 +187,9 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
 
     @held_back.setter
     def held_back(self, held_back: bool) -> None:
-        if held_back is not self.exceptions.held_back:
+        if held_back and self.exceptions is _NO_EXCEPTIONS:
+            self.exceptions = _ONLY_HELD_BACK
+        elif held_back is not self.exceptions.held_back:
             self.exceptions = replace(self.exceptions, held_back=held_back)
 
     @property
