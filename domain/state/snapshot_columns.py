@@ -17,8 +17,9 @@ The indexes also say which Pods are alike. `grouped_by` and `combinations` use t
 by node without a look at any Pod (`State.load_pods`).
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import pairwise
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import count, pairwise
 from typing import Any, Final, Generic, TypeVar
 
 import msgspec
@@ -45,9 +46,9 @@ class Distinct(msgspec.Struct, Generic[T], array_like=True, gc=False):
     packed: bytes
 
     @classmethod
-    def of(cls, column: Iterable[T]) -> "Distinct[T]":
-        numbers: dict[T, int] = {}
-        which = np.array([numbers.setdefault(value, len(numbers)) for value in column], dtype=_INDEX)
+    def of(cls, column: Sequence[T]) -> "Distinct[T]":
+        numbers: defaultdict[T, int] = defaultdict(count().__next__)
+        which = np.fromiter(map(numbers.__getitem__, column), dtype=_INDEX, count=len(column))
         return cls(list(numbers), which.tobytes())
 
     @property
