@@ -3,9 +3,10 @@
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.nodes.eligibility import could_have
-from ganger.domain.state.objects import Group, Pod, SchedulingSpec
+from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
@@ -124,17 +125,30 @@ def overtakers(state: State, contention: Contention) -> list[Occupants]:
 
 def _occupants(state: State, contention: Contention, counts: Callable[[Pod], bool]) -> Iterator[Occupants]:
     """The Pods for which `counts` returns True, by gang."""
-    amounts: dict[SchedulingSpec, int] = {}
-    together: dict[str, list[Pod]] = {}
+    amounts: dict[PodShape, int] = {}
+    gangs: dict[str, list[Pod]] = {}
+    only = {node: frozenset([node]) for node in contention.nodes}
     for pod in state.pods.values():
-        if pod.node not in contention.nodes or not counts(pod):
+        if pod.node not in only or not counts(pod):
             continue
-        amount = amounts.get(pod.spec)
+        spec = pod.spec
+        amount = amounts.get(spec.shape)
         if amount is None:
-            amount = amounts[pod.spec] = pod.spec.shape.requested(contention.resource)
-        if amount:
-            together.setdefault(state.entity_name(pod), []).append(pod)
-    for subject, pods in together.items():
+            amount = amounts[spec.shape] = spec.shape.requested(contention.resource)
+        if amount and pod.group is None:
+            yield Occupants(
+                pod.subject,
+                pod.manifest,
+                spec.priority,
+                1,
+                only[pod.node],
+                amount,
+                pod.created_us,
+                started(pod),
+            )
+        elif amount:
+            gangs.setdefault(state.entity_name(pod), []).append(pod)
+    for subject, pods in gangs.items():
         if subject != contention.entity:
             yield Occupants(
                 subject=subject,
@@ -142,7 +156,7 @@ def _occupants(state: State, contention: Contention, counts: Callable[[Pod], boo
                 priority=max(pod.spec.priority for pod in pods),
                 pods=len(pods),
                 nodes=frozenset(str(pod.node) for pod in pods),
-                amount=sum(amounts[pod.spec] for pod in pods),
+                amount=sum(amounts[pod.spec.shape] for pod in pods),
                 created=min(pod.created_us for pod in pods),
                 started=min(map(started, pods)),
             )
@@ -153,5 +167,7 @@ def started(pod: Pod) -> int:
 
     A Pod that was first seen on its node got it before that: then its start time says more.
     """
-    known = [pod.started_us, None if pod.condition is None else pod.condition.since]
-    return max(pod.created_us, min((each for each in known if each is not None), default=0))
+    since = pod.started_us
+    if pod.condition is not None and (since is None or pod.condition.since < since):
+        since = pod.condition.since
+    return max(pod.created_us, since or 0)
