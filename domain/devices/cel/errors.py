@@ -1,0 +1,27 @@
+"""The errors of a selector, with Kubernetes' texts."""
+
+from ganger.domain.errors import GangerError
+
+NO_OVERLOAD = "no such overload"
+_MAX_FAULTS = 100
+
+
+class SelectorCompileError(GangerError):
+    """The expression is not a valid selector. The text can have several lines, as in Kubernetes."""
+
+
+class SelectorRuntimeError(GangerError):
+    """The expression has no value for one device."""
+
+
+def compilation_failed(text: str, *faults: tuple[int, str]) -> SelectorCompileError:
+    """The error that shows each fault, an offset in `text` and a message, with its line."""
+    shown = sorted(faults[:_MAX_FAULTS], key=lambda fault: fault[0])
+    return SelectorCompileError("compilation failed: " + "\n".join(_show(text, *fault) for fault in shown))
+
+
+def _show(text: str, offset: int, message: str) -> str:
+    before = text[:offset].split("\n")
+    row, column = len(before), len(before[-1])
+    line = text.split("\n")[row - 1].replace("\t", " ")
+    return f"ERROR: <input>:{row}:{column + 1}: {message}\n | {line}\n | {'.' * column}^"

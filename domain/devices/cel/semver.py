@@ -1,0 +1,68 @@
+"""Semantic versions and their order. Source: Semantic Versioning 2.0.0."""
+
+import re
+from dataclasses import dataclass, field
+from functools import lru_cache
+
+from ganger.domain.devices.cel.errors import SelectorRuntimeError
+
+
+@dataclass(frozen=True, order=True, slots=True)
+class Semver:
+    """Sorts by precedence. A part of a pre-release is ("", number) or (word, 0): numbers come first."""
+
+    major: int
+    minor: int
+    patch: int
+    released: bool
+    prerelease: tuple[tuple[str, int], ...]
+    text: str = field(compare=False)
+
+
+@lru_cache(maxsize=1024)
+def parse_semver(text: str, normalize: bool = False) -> Semver:
+    """Raises SelectorRuntimeError. `normalize` allows a leading v, leading zeroes and missing numbers."""
+    if normalize:
+        text = _normalized(text)
+    if not text:
+        raise SelectorRuntimeError("Version string empty")
+    if text.count(".") < 2:
+        raise SelectorRuntimeError("No Major.Minor.Patch elements found")
+    major, minor, rest = text.split(".", 2)
+    rest, plus, build = rest.partition("+")
+    patch, dash, prerelease = rest.partition("-")
+    numbers = _number(major, "Major number"), _number(minor, "Minor number"), _number(patch, "Patch number")
+    parts = tuple(map(_prerelease_part, prerelease.split("."))) if dash else ()
+    for word in build.split(".") if plus else ():
+        _check_word(word, "Build meta data")
+    return Semver(*numbers, not parts, parts, text)
+
+
+def _normalized(text: str) -> str:
+    parts = [re.sub("^0+(?=[0-9])", "", part) for part in text.removeprefix("v").split(".", 2)]
+    if len(parts) < 3 and re.search("[-+]", parts[-1]):
+        raise SelectorRuntimeError("short version cannot contain PreRelease/Build meta data")
+    return ".".join([*parts, "0", "0"][:3])
+
+
+def _number(text: str, what: str) -> int:
+    if not re.fullmatch("[0-9]*", text):
+        raise SelectorRuntimeError(f'Invalid character(s) found in {what.lower()} "{text}"')
+    if len(text) > 1 and text[0] == "0":
+        raise SelectorRuntimeError(f'{what} must not contain leading zeroes "{text}"')
+    if not 0 < len(text) <= 20 or int(text) >= 2**64:
+        reason = "value out of range" if text else "invalid syntax"
+        raise SelectorRuntimeError(f'strconv.ParseUint: parsing "{text}": {reason}')
+    return int(text)
+
+
+def _prerelease_part(text: str) -> tuple[str, int]:
+    _check_word(text, "Prerelease")
+    return ("", _number(text, "Numeric PreRelease version")) if text.isdigit() else (text, 0)
+
+
+def _check_word(text: str, what: str) -> None:
+    if not text:
+        raise SelectorRuntimeError(f"{what} is empty")
+    if not re.fullmatch("[0-9A-Za-z-]+", text):
+        raise SelectorRuntimeError(f'Invalid character(s) found in {what.lower()} "{text}"')

@@ -1,0 +1,154 @@
+"""The values of CEL and their equality.
+
+Null, bool, int, double, string, bytes, list and map are Python's own. A bool is an int in Python but not in
+CEL, so this package compares classes exactly. No value is changed after it is made.
+"""
+
+from collections.abc import Hashable
+from dataclasses import dataclass, field
+from functools import lru_cache
+from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface
+from typing import Any, TypeAlias
+
+from msgspec import Struct
+
+from ganger.domain.devices.cel.errors import SelectorRuntimeError
+from ganger.domain.devices.cel.semver import Semver
+from ganger.domain.kube.quantities import parse_quantity
+
+Value: TypeAlias = Any
+"""An instance of a class in TYPE_NAMES."""
+
+NANO = 10**9
+INT_RANGE = range(-(2**63), 2**63)
+
+
+class UInt(int):
+    """An unsigned integer."""
+
+
+@dataclass(frozen=True, order=True, slots=True)
+class CelQuantity:
+    """`text` is how it was written; a sum has none."""
+
+    nanos: int
+    text: str = field(default="", compare=False)
+
+
+class CelDuration(Struct, frozen=True, order=True):
+    nanos: int
+
+
+class CelOptional(Struct, frozen=True):
+    present: bool
+    value: Value = None
+
+
+class CelUrl(Struct, frozen=True):
+    scheme: str
+    user: str
+    host: str
+    path: str
+    query: str
+    fragment: str
+
+
+class TypeValue(Struct, frozen=True):
+    """What `type(x)` returns."""
+
+    name: str
+
+
+class ByDomain(dict[str, dict[str, Value]]):
+    """Attributes or capacity. A domain that is missing reads as an empty map, but is not `in` this map."""
+
+    def __missing__(self, domain: str) -> dict[str, Value]:
+        return {}
+
+
+ABSENT = CelOptional(False)
+NUMBERS = (int, UInt, float)
+KEY_CLASSES = (str, bool, *NUMBERS)
+TYPE_NAMES: dict[type, str] = {
+    type(None): "null_type",
+    bool: "bool",
+    int: "int",
+    UInt: "uint",
+    float: "double",
+    str: "string",
+    bytes: "bytes",
+    list: "list",
+    dict: "map",
+    ByDomain: "map",
+    TypeValue: "type",
+    CelOptional: "optional_type",
+    CelDuration: "google.protobuf.Duration",
+    CelQuantity: "kubernetes.Quantity",
+    Semver: "kubernetes.Semver",
+    CelUrl: "kubernetes.URL",
+    IPv4Address: "net.IP",
+    IPv6Address: "net.IP",
+    IPv4Interface: "net.CIDR",
+    IPv6Interface: "net.CIDR",
+}
+
+
+def type_name(value: Value) -> str:
+    return TYPE_NAMES[type(value)]
+
+
+def some(value: Value) -> CelOptional:
+    return CelOptional(True, value)
+
+
+def int64(number: int) -> int:
+    if number not in INT_RANGE:
+        raise SelectorRuntimeError("integer overflow")
+    return number
+
+
+def uint64(number: int) -> UInt:
+    if not 0 <= number < 2**64:
+        raise SelectorRuntimeError("unsigned integer overflow")
+    return UInt(number)
+
+
+@lru_cache(maxsize=1024)
+def quantity(text: str) -> CelQuantity:
+    try:
+        return CelQuantity(int(parse_quantity(text) * NANO), text)
+    except ValueError as error:
+        raise SelectorRuntimeError(str(error)) from None
+
+
+def equal(a: Value, b: Value) -> bool:
+    """Numbers are equal across their types. Other values of different types are not."""
+    if isinstance(a, dict) and isinstance(b, dict):
+        return a.keys() == b.keys() and all(equal(a[key], b[key]) for key in a)
+    if type(a) is not type(b):
+        return type(a) in NUMBERS and type(b) in NUMBERS and bool(a == b)
+    if type(a) is list:
+        return len(a) == len(b) and all(map(equal, a, b))
+    if type(a) is CelOptional:
+        return a.present is b.present and equal(a.value, b.value)
+    return bool(a == b)
+
+
+def map_key(value: Value) -> Hashable:
+    """How a map stores the key: a bool in a tuple, apart from 0 and 1. None if it cannot be a key."""
+    if type(value) is bool:
+        return (value,)
+    return value if type(value) in KEY_CLASSES else None
+
+
+def new_key(value: Value) -> Hashable:
+    """As map_key, but raises if `value` cannot be a key."""
+    if (key := map_key(value)) is None:
+        raise SelectorRuntimeError(f"unsupported key type: {type_name(value)}")
+    return key
+
+
+def entries(mapping: dict[Any, Value]) -> list[tuple[Value, Value]]:
+    """Keys and values, sorted by key: an answer must not depend on the order in a manifest."""
+    pairs = [(key[0] if type(key) is tuple else key, value) for key, value in mapping.items()]
+    return sorted(pairs, key=lambda pair: (type_name(pair[0]), pair[0]))
