@@ -1,0 +1,110 @@
+"""Conversions between the basic types. Numbers are read and printed as in Go."""
+
+import math
+import re
+from decimal import Decimal
+
+from ganger.domain.devices.cel.errors import SelectorRuntimeError
+from ganger.domain.devices.cel.library.overloads import Signatures
+from ganger.domain.devices.cel.values import (
+    INT_RANGE,
+    NANO,
+    CelDuration,
+    TypeValue,
+    UInt,
+    Value,
+    type_name,
+)
+
+_BOOLS = dict.fromkeys("1 t T true TRUE True".split(), True) | dict.fromkeys(
+    "0 f F false FALSE False".split(), False
+)
+_DOUBLE = re.compile(
+    r"[+-]?(?:(?:\d++\.?\d*+|\.\d++)(?:e[+-]?\d++)?|(inf|infinity))|(nan)", re.ASCII | re.IGNORECASE
+)
+
+
+def to_string(value: Value) -> str:
+    match value:
+        case bool():
+            return str(value).lower()
+        case float():
+            return _double_text(value)
+        case CelDuration(nanos=nanos):
+            return f"{Decimal(repr(nanos / NANO)).normalize():f}s"
+        case bytes():
+            try:
+                return value.decode()
+            except UnicodeDecodeError:
+                raise SelectorRuntimeError("invalid UTF-8 in bytes, cannot convert to string") from None
+        case _:
+            return str(value)
+
+
+def not_convertible(target: str) -> SelectorRuntimeError:
+    return SelectorRuntimeError(f"type conversion error from 'string' to '{target}'")
+
+
+def _double_text(number: float) -> str:
+    if not math.isfinite(number):
+        return {"inf": "+Inf", "-inf": "-Inf", "nan": "NaN"}[repr(number)]
+    shortest = Decimal(repr(number)).normalize()
+    exponent = shortest.adjusted()
+    return f"{shortest:f}" if -4 <= exponent < 6 else f"{shortest.scaleb(-exponent):f}e{exponent:+03}"
+
+
+def _parse_int(text: str) -> int:
+    found = re.fullmatch("([+-]?)0*([0-9]{1,19})", text)
+    if found is None or (number := int(found[1] + found[2])) not in INT_RANGE:
+        raise not_convertible("int")
+    return number
+
+
+def _parse_uint(text: str) -> UInt:
+    found = re.fullmatch("0*([0-9]{1,20})", text)
+    if found is None or int(found[1]) >= 2**64:
+        raise not_convertible("uint")
+    return UInt(found[1])
+
+
+def _parse_double(text: str) -> float:
+    found = _DOUBLE.fullmatch(text)
+    if found is None or not (any(found.groups()) or math.isfinite(float(text))):
+        raise not_convertible("double")
+    return float(text)
+
+
+def _parse_bool(text: str) -> bool:
+    if text not in _BOOLS:
+        raise not_convertible("bool")
+    return _BOOLS[text]
+
+
+def _truncate(number: float) -> int:
+    if not abs(number) < 2**63:
+        raise SelectorRuntimeError("integer overflow")
+    return int(number)
+
+
+def _unsigned(number: float) -> UInt:
+    if not 0 <= number < 2**64:
+        raise SelectorRuntimeError("unsigned integer overflow")
+    return UInt(number)
+
+
+SIGNATURES: Signatures = {
+    "dyn A -> dyn": lambda value: value,
+    "type A -> type:A": lambda value: TypeValue(type_name(value)),
+    "bool bool -> bool": bool,
+    "bool string -> bool": _parse_bool,
+    "int int -> int": int,
+    "int uint|double -> int": _truncate,
+    "int string -> int": _parse_int,
+    "uint int|uint|double -> uint": _unsigned,
+    "uint string -> uint": _parse_uint,
+    "double int|uint|double -> double": float,
+    "double string -> double": _parse_double,
+    "string string|bool|int|uint|double|bytes|duration|ip|cidr -> string": to_string,
+    "bytes bytes -> bytes": bytes,
+    "bytes string -> bytes": lambda text: text.encode(errors="replace"),
+}

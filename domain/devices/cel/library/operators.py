@@ -1,0 +1,96 @@
+"""Arithmetic and comparisons. Doubles use only the operations that IEEE 754 defines to the last bit."""
+
+import math
+import operator
+from collections.abc import Callable
+from functools import partial
+
+from ganger.domain.devices.cel.errors import NO_OVERLOAD, SelectorRuntimeError
+from ganger.domain.devices.cel.library.overloads import Signatures
+from ganger.domain.devices.cel.values import (
+    NUMBERS,
+    CelDuration,
+    UInt,
+    Value,
+    equal,
+    int64,
+    type_name,
+    uint64,
+)
+
+ORDERED = ("int", "uint", "double", "bool", "string", "bytes", "duration")
+_RELATIONS = {"<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge}
+
+
+def equals(a: Value, b: Value) -> bool:
+    """`==`. It fails if a value of one of Kubernetes' types stands left of a value of another type."""
+    name = type_name(a)
+    if name != type_name(b) and b is not None and name.startswith(("kubernetes.", "net.")):
+        raise SelectorRuntimeError(NO_OVERLOAD)
+    return equal(a, b)
+
+
+def compare(a: Value, b: Value) -> int:
+    """-1, 0 or 1. Raises SelectorRuntimeError if the two have no order."""
+    if type(a) in NUMBERS and type(b) in NUMBERS:
+        if float in (type(a), type(b)):
+            a, b = float(a), float(b)
+        if math.isnan(a) or math.isnan(b):
+            raise SelectorRuntimeError("NaN values cannot be ordered")
+    elif type(a) is not type(b) or type(a) not in (bool, str, bytes, CelDuration):
+        raise SelectorRuntimeError(NO_OVERLOAD)
+    return int(a > b) - int(a < b)
+
+
+def quotient(a: int, b: int) -> int:
+    """Rounded towards zero."""
+    if b == 0:
+        raise SelectorRuntimeError("division by zero")
+    return abs(a) // abs(b) * (1 if (a < 0) == (b < 0) else -1)
+
+
+def _remainder(a: int, b: int) -> int:
+    if b == 0:
+        raise SelectorRuntimeError("modulus by zero")
+    return a % b if type(a) is UInt else a - int64(quotient(a, b)) * b
+
+
+def _divide(a: float, b: float) -> float:
+    return a / b if b else a * math.copysign(math.inf, b)
+
+
+def _checked(in_range: Callable[[int], int], operation: Callable[[int, int], int], a: int, b: int) -> int:
+    return in_range(operation(a, b))
+
+
+def _related(relation: Callable[[int, int], bool], a: Value, b: Value) -> bool:
+    return relation(compare(a, b), 0)
+
+
+_ON_INTEGERS: dict[str, Callable[[int, int], int]] = {
+    "+": operator.add,
+    "-": operator.sub,
+    "*": operator.mul,
+    "/": quotient,
+    "%": _remainder,
+}
+
+SIGNATURES: Signatures = {
+    "!_ bool -> bool": None,
+    "_?_:_ bool A A -> A": None,
+    "_==_ A A -> bool": equals,
+    "_!=_ A A -> bool": lambda a, b: not equal(a, b),
+    **{f"_{sign}_ {t} {t} -> bool": f for sign, f in _RELATIONS.items() for t in ORDERED if t != "double"},
+    **{
+        f"_{sign}_ int|uint|double int|uint|double -> bool": partial(_related, f)
+        for sign, f in _RELATIONS.items()
+    },
+    **{f"_{sign}_ int int -> int": partial(_checked, int64, f) for sign, f in _ON_INTEGERS.items()},
+    **{f"_{sign}_ uint uint -> uint": partial(_checked, uint64, f) for sign, f in _ON_INTEGERS.items()},
+    **{f"_+_ {t} {t} -> {t}": operator.add for t in ("double", "string", "bytes", "list:A")},
+    "_-_ double double -> double": operator.sub,
+    "_*_ double double -> double": operator.mul,
+    "_/_ double double -> double": _divide,
+    "-_ int -> int": lambda number: int64(-number),
+    "-_ double -> double": operator.neg,
+}

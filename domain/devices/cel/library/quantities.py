@@ -1,0 +1,49 @@
+"""Quantities and semantic versions. Source: k8s.io/apiserver, cel/library."""
+
+import operator
+
+from ganger.domain.devices.cel.errors import SelectorRuntimeError
+from ganger.domain.devices.cel.library.overloads import Signatures, succeeds
+from ganger.domain.devices.cel.semver import parse_semver
+from ganger.domain.devices.cel.values import (
+    INT_RANGE,
+    NANO,
+    CelQuantity,
+    Value,
+    quantity,
+)
+
+
+def _as_integer(amount: CelQuantity) -> int:
+    whole, rest = divmod(amount.nanos, NANO)
+    if rest or whole not in INT_RANGE:
+        raise SelectorRuntimeError("cannot convert value to integer")
+    return whole
+
+
+def _nanos(amount: CelQuantity | int) -> int:
+    return amount.nanos if isinstance(amount, CelQuantity) else amount * NANO
+
+
+def _order(a: Value, b: Value) -> int:
+    return 1 if a > b else -1 if a < b else 0
+
+
+SIGNATURES: Signatures = {
+    "quantity string -> quantity": quantity,
+    "isQuantity string -> bool": succeeds(quantity),
+    "sign quantity -> int": lambda amount: _order(amount.nanos, 0),
+    ".asInteger quantity -> int": _as_integer,
+    ".isInteger quantity -> bool": succeeds(_as_integer),
+    ".asApproximateFloat quantity -> double": lambda amount: float(f"{amount.nanos}e-9"),
+    ".add quantity quantity|int -> quantity": lambda a, b: CelQuantity(a.nanos + _nanos(b)),
+    ".sub quantity quantity|int -> quantity": lambda a, b: CelQuantity(a.nanos - _nanos(b)),
+    "semver string -> semver": parse_semver,
+    "semver string bool -> semver": parse_semver,
+    "isSemver string -> bool": succeeds(parse_semver),
+    "isSemver string bool -> bool": succeeds(parse_semver),
+    **{f".{part} semver -> int": operator.attrgetter(part) for part in ("major", "minor", "patch")},
+    **{f".compareTo {t} {t} -> int": _order for t in ("quantity", "semver")},
+    **{f".isGreaterThan {t} {t} -> bool": operator.gt for t in ("quantity", "semver")},
+    **{f".isLessThan {t} {t} -> bool": operator.lt for t in ("quantity", "semver")},
+}
