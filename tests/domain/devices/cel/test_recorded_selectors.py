@@ -1,0 +1,29 @@
+"""Selectors against the answers of k8s.io/dynamic-resource-allocation/cel 0.37.2."""
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError
+from ganger.domain.devices.cel.selector import compile_selector
+from ganger.domain.devices.cel.view import DeviceView, device_view
+
+TABLE = json.loads(Path(__file__).with_name("cases.json").read_text())
+VIEWS = [device_view(device["driver"], device) for device in TABLE["devices"]]
+
+
+def _answer(expression: str, view: DeviceView) -> bool | dict[str, str]:
+    try:
+        return compile_selector(expression).matches(view)
+    except SelectorCompileError as error:
+        return {"compile": str(error)}
+    except SelectorRuntimeError as error:
+        return {"error": str(error)}
+
+
+@pytest.mark.parametrize("case", TABLE["cases"], ids=lambda case: case["expression"][-60:])
+def test_answers_and_texts_are_those_of_kubernetes(case: dict[str, Any]) -> None:
+    expected = case.get("matches") or [{"compile": case["compile"]}] * len(VIEWS)
+    assert [_answer(case["expression"], view) for view in VIEWS] == expected
