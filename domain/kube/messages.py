@@ -15,6 +15,7 @@ NEVER_PREEMPTS = "not eligible due to preemptionPolicy=Never."
 NO_VICTIMS = "No preemption victims found for incoming preemptor"
 NO_VICTIMS_ON_NODE = "No preemption victims found for incoming pod"
 NOT_HELPFUL = "Preemption is not helpful for scheduling"
+DEALLOCATED = "deallocation of ResourceClaim completed"
 ONGOING = "ongoing preemption on nominated nodes"
 VICTIM_ENDS = "not eligible due to a terminating pod on the nominated node."
 
@@ -72,6 +73,10 @@ def refused_with_parent(composite: str, text: str, *, parent: bool) -> str:
     """A group is refused because `composite`, its parent or a group further up, was refused with `text`."""
     above = "parent" if parent else "ancestor"
     return f'{above} composite pod group "{composite}" is unschedulable: {text}'
+
+
+def member_error(text: str) -> str:
+    return f"failed to schedule other pod from a pod group: {text}"
 
 
 def child_error(text: str) -> str:

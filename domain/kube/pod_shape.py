@@ -37,6 +37,10 @@ class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
     `peer` has the rules about other Pods, and what such rules see of this one. It is None if no such rule
     applies, so that Pods with different labels can share a shape; plugins of other packages read it by
     `labels` and `namespace`. `node_name` is never set for a stored Pod, as one with a node name is bound.
+
+    The last two fields are set only in a cycle. `claimant` is the key of a Pod with volumes or devices, which
+    no other Pod can stand for. `from_devices` are the requested resources that a DeviceClass serves on nodes
+    which have none of them.
     """
 
     requests: tuple[tuple[str, Amount], ...] = ()
@@ -51,6 +55,13 @@ class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
     spread: tuple[SpreadConstraint, ...] = ()
     peer: Peer | None = None
     node_name: str | None = None
+    from_devices: tuple[str, ...] = ()
+    claimant: str | None = None
+
+    @property
+    def without_claims(self) -> "PodShape":
+        """What all other filters and scores read, which members of a gang still share."""
+        return self if self.claimant is None else msgspec.structs.replace(self, claimant=None)
 
     def requested(self, resource: str) -> int:
         """How much of `resource` a Pod of this shape requests, in base units."""

@@ -436,6 +436,9 @@ class PreemptionFinding(Fact, frozen=True, kw_only=True):
     message: str
 
 
+FILTER_FAILED = "filter"
+
+
 class GroupAttempted(Fact, frozen=True, kw_only=True):
     """One run of the scheduling cycle for one entity, and what it found; the first event of its batch.
 

@@ -8,12 +8,16 @@ import numpy as np
 
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.nodes.claim_usage import ClaimUsage, PluginText
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.plugins.registry import TOPOLOGY_FILTERS, USAGE_FILTERS
+from ganger.domain.nodes.plugins.registry import FILTERS, NODE_FILTERS, TOPOLOGY_FILTERS, USAGE_FILTERS
 from ganger.domain.nodes.topology_counts import TopologyCounts, topology_counts
 from ganger.domain.nodes.verdict import Verdict
+
+_TURNS = {name: turn for turn, name in enumerate(FILTERS) if turn >= len(NODE_FILTERS)}
+"""The order of the filters that come after those which read only the node."""
 
 
 class Evaluation(msgspec.Struct, frozen=True):
@@ -21,7 +25,8 @@ class Evaluation(msgspec.Struct, frozen=True):
 
     `prefilter` is the text with which PreFilter of the plugin `prefilter_by` refuses the Pod for all nodes.
     `verdicts` are in the order of the filters; a node is only in that of the first filter that refuses it.
-    `unresolvable` are the nodes where preemption cannot help.
+    `unresolvable` are the nodes where preemption cannot help. If a filter has `failed` on some node, no node
+    is feasible, and `prefilter` has the error.
     """
 
     prefilter: str | None
@@ -29,6 +34,7 @@ class Evaluation(msgspec.Struct, frozen=True):
     verdicts: tuple[Verdict, ...]
     feasible: Mask
     unresolvable: Mask
+    failed: bool = False
 
     def counts(self) -> dict[str, int]:
         """How many nodes are refused for each reason."""
@@ -43,6 +49,8 @@ class Evaluation(msgspec.Struct, frozen=True):
 
 def feasible(usage: NodeUsage, shape: PodShape) -> Mask:
     """The nodes on which one more Pod of `shape` fits: those of `evaluate`, without the reasons."""
+    if shape.claimant is not None:
+        return evaluate(usage, shape).feasible
     mask = eligibility(usage, shape).allowed.copy()
     for plugin in USAGE_FILTERS:
         if usage.profile.filters_by(plugin.name):
@@ -76,6 +84,8 @@ def allowed_by_other_pods_at(counts: TopologyCounts, usage: NodeUsage, row: int)
 
 def fits(usage: NodeUsage, shape: PodShape, row: int) -> bool:
     """Whether one more Pod of `shape` fits on the node in `row`."""
+    if usage.claims is not None and shape.claimant is not None:
+        return fits(usage, shape.without_claims, row) and usage.claims.fits(shape.claimant, row)
     if not eligibility(usage, shape).allowed[row]:
         return False
     if not usage.capacity_at(shape, row, limit=1):
@@ -89,12 +99,12 @@ def evaluate(usage: NodeUsage, shape: PodShape) -> Evaluation:
 
     Source: kube-scheduler 1.37, RunFilterPlugins: on each node the first that refuses ends it.
     """
+    if usage.claims is not None and shape.claimant is not None:
+        others = evaluate(usage, shape.without_claims)
+        return others if others.prefilter is not None else _with_claims(others, usage.claims, shape.claimant)
     eligible = eligibility(usage, shape)
     if eligible.prefilter is not None:
-        nothing = np.zeros(len(usage), dtype=np.bool_)
-        return Evaluation(
-            eligible.prefilter, eligible.prefilter_by, (), feasible=nothing, unresolvable=~nothing
-        )
+        return _refused_everywhere(PluginText(str(eligible.prefilter_by), eligible.prefilter), len(usage))
     left = np.ones(len(usage), dtype=np.bool_)
     unresolvable = ~left
     verdicts = []
@@ -110,6 +120,34 @@ def evaluate(usage: NodeUsage, shape: PodShape) -> Evaluation:
         left &= ~verdict.refused
         unresolvable |= verdict.unresolvable
     return Evaluation(None, None, tuple(verdicts), feasible=left, unresolvable=unresolvable)
+
+
+def _with_claims(others: Evaluation, claims: ClaimUsage, pod: str) -> Evaluation:
+    """What all filters say of `pod`: those about claims take their turns among the `others`."""
+    left = np.ones_like(others.feasible)
+    answers = claims.pre_filter(pod)
+    if isinstance(answers, PluginText):
+        return _refused_everywhere(answers, len(left))
+    unresolvable, verdicts = ~left, []
+    turns: list[Verdict | str] = [*others.verdicts, *answers]
+    for turn in sorted(turns, key=lambda each: _TURNS.get(each if isinstance(each, str) else each.filter, 0)):
+        if isinstance(turn, Verdict):
+            verdict = turn.among(left)
+        elif (error := answers[turn].error(claims.claimant(pod), left)) is not None:
+            return _refused_everywhere(error, len(left), failed=True)
+        else:
+            verdict = answers[turn].verdict(left)
+        verdicts.append(verdict)
+        left &= ~verdict.refused
+        unresolvable |= verdict.unresolvable
+    return Evaluation(None, None, tuple(verdicts), feasible=left, unresolvable=unresolvable)
+
+
+def _refused_everywhere(refusal: PluginText, nodes: int, *, failed: bool = False) -> Evaluation:
+    nothing = np.zeros(nodes, dtype=np.bool_)
+    return Evaluation(
+        refusal.text, refusal.plugin, (), feasible=nothing, unresolvable=~nothing, failed=failed
+    )
 
 
 def _topology_verdicts(counts: TopologyCounts, usage: NodeUsage) -> list[Verdict]:

@@ -20,7 +20,7 @@ The first is used as long as the nodes stay the same, so that its caches pass fr
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from operator import add
-from typing import Any, NamedTuple, Protocol, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, Self, TypeVar, cast
 
 import numpy as np
 from numpy.typing import NDArray
@@ -33,13 +33,17 @@ from ganger.domain.kube.resources import EPHEMERAL_STORAGE, PODS
 from ganger.domain.nodes.node_columns import CPU_AND_MEMORY, Mask, NodeColumns, Rows, Whole, whole_numbers
 from ganger.domain.nodes.pods_on_nodes import PodsOnNodes
 
+if TYPE_CHECKING:
+    from ganger.domain.nodes.claim_usage import ClaimUsage
+
 
 class Ask(NamedTuple):
     """What one Pod of a shape takes of its node.
 
     `columns` are pairs of column and amount; `unknown` are requested resources that no node has. `amounts`
     and `taken`, both of R + 2, are what it adds to `NodeUsage.used`. `requested` and `scored` are its cpu and
-    memory, as requested and as scores count them: shape (2, 1).
+    memory, as requested and as scores count them: shape (2, 1). `if_offered` are like `columns`, but count
+    only on nodes that have the resource: devices serve it on the others.
     """
 
     columns: list[tuple[int, int]]
@@ -48,6 +52,7 @@ class Ask(NamedTuple):
     taken: Whole
     requested: Whole
     scored: Whole
+    if_offered: list[tuple[int, int]]
 
 
 def ask_of(columns: NodeColumns, shape: PodShape) -> Ask:
@@ -55,6 +60,7 @@ def ask_of(columns: NodeColumns, shape: PodShape) -> Ask:
     amounts = [1 if resource == PODS else requests.get(resource, 0) for resource in columns.resources]
     amounts += [int(shape.scored_cpu), int(shape.scored_memory)]
     taken = whole_numbers(amounts)
+    served = {name: requests.pop(name) for name in shape.from_devices if name in requests}
     return Ask(
         columns=[
             (columns.column[name], amount) for name, amount in requests.items() if name in columns.column
@@ -64,6 +70,9 @@ def ask_of(columns: NodeColumns, shape: PodShape) -> Ask:
         taken=taken,
         requested=taken[CPU_AND_MEMORY, np.newaxis],
         scored=taken[SCORED, np.newaxis],
+        if_offered=[
+            (columns.column[name], amount) for name, amount in served.items() if name in columns.column
+        ],
     )
 
 
@@ -184,6 +193,8 @@ class NodeUsage:
         self.allocatable = columns.allocatable
         self.used = used
         self.ports = ports
+        self.claims: ClaimUsage | None = None
+        """The volumes and devices in use. Without it, the claims of Pods are not looked at."""
         self._reserved: Whole | None = None
         """What nominated Pods will use, as `used`: filters count it, scores do not."""
         self.pods_on_nodes = pods_on_nodes
@@ -228,6 +239,8 @@ class NodeUsage:
         if self.expected:
             at = {outer: inside for inside, outer in enumerate(rows.tolist())}
             inner.expected = {at[row]: list(peers) for row, peers in self.expected.items() if row in at}
+        if self.claims is not None:
+            inner.claims = self.claims.within(part)
         return inner
 
     def inside(self, key: str, name: str) -> "NodeUsage":
@@ -304,13 +317,16 @@ class NodeUsage:
             fits = np.minimum(self.free(self.columns.column[PODS], rows), 0 if ask.unknown else limit)
             for column, amount in ask.columns:
                 fits = np.minimum(fits, self.free(column, rows) // amount)
+            for column, amount in ask.if_offered:
+                offered = self.allocatable[column][rows] > 0
+                fits = np.where(offered, np.minimum(fits, self.free(column, rows) // amount), fits)
         if shape.host_ports and self.profile.checks_ports:
             fits = np.minimum(fits, np.where(self.taken_ports(shape)[rows], 0, 1))
         return np.maximum(fits, 0).astype(np.int64)
 
     def capacity_at(self, shape: PodShape, row: int, limit: int) -> int:
         """`capacity` of one node, without numpy, which is slow for one element."""
-        if shape.host_ports or self._overfills:
+        if shape.host_ports or shape.from_devices or self._overfills:
             return int(self.capacity(shape, np.array([row]), limit)[0])
         ask = self.ask(shape)
         if ask.unknown:
@@ -371,6 +387,10 @@ class NodeUsage:
         self, rows: Sequence[int], shape: PodShape, informed: PlacementListener | None = None
     ) -> None:
         """Assume a Pod of `shape` on each of `rows`, which can repeat; `informed` has counted them."""
+        if self.claims is not None and shape.claimant is not None:
+            for row in rows:
+                self.claims.reserve(shape.claimant, row)
+            shape = shape.without_claims
         self._add(rows, shape, 1, informed)
         if shape.host_ports:
             ports = self._own_ports()
@@ -393,7 +413,10 @@ class NodeUsage:
             self.expected.setdefault(row, []).append(shape.peer)
 
     def forget(self, row: int, shape: PodShape) -> None:
-        """Undo `assume`."""
+        """Undo `assume`. Of Pods with claims, the last one must be taken off first."""
+        if self.claims is not None and shape.claimant is not None:
+            self.claims.unreserve(shape.claimant, row)
+            shape = shape.without_claims
         self._add([row], shape, -1)
         if shape.host_ports:
             self._own_ports().give_back(self.columns.names[row], shape.host_ports)

@@ -11,6 +11,8 @@ by name; a property test compares them. There are three ways to it, by what one 
   the nodes that have changed (`ranking`).
 - **Rules about other Pods.** A placement can change every node. The loop runs, but it keeps what only a
   node's own Pods can change (`place_among_rules`).
+
+A Pod with volumes or devices has a shape of its own, and takes one step of the plain loop.
 """
 
 import numpy as np
@@ -24,7 +26,7 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place_among_rules import place_among_rules
 from ganger.domain.nodes.plugins.registry import FACTS_SCORES
 from ganger.domain.nodes.ranking import Ranking
-from ganger.domain.nodes.score import by_facts, by_resources
+from ganger.domain.nodes.score import by_facts, by_resources, score
 from ganger.domain.nodes.topology_counts import topology_counts
 
 _SHORT = 16
@@ -39,6 +41,8 @@ def place(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
 
     There are fewer rows if no more Pods fit.
     """
+    if usage.claims is not None and shape.claimant is not None:
+        return _place_one(usage, shape) if count else []
     if (counts := topology_counts(usage, shape)) is not None:
         return place_among_rules(usage, shape, counts, count)
     if count <= _SHORT and len(usage) and not shape.host_ports:
@@ -51,6 +55,15 @@ def place(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
         usage.assume_all(rows, shape)
         placed += rows
     return placed
+
+
+def _place_one(usage: NodeUsage, shape: PodShape) -> list[int]:
+    rows = np.flatnonzero(feasible(usage, shape))
+    if len(rows) == 0:
+        return []
+    row = int(rows[score(usage, shape, rows).total.argmax()])
+    usage.assume(row, shape)
+    return [row]
 
 
 def _place_in_turn(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
@@ -78,10 +91,10 @@ def _run(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
     def capacity(nodes: Numbers) -> Numbers:
         return usage.capacity(shape, rows[nodes], limit=count)
 
-    def score(nodes: Numbers, steps: Numbers) -> Numbers:
+    def points(nodes: Numbers, steps: Numbers) -> Numbers:
         return facts[nodes] + by_resources(usage, shape, rows[nodes], placed=steps)
 
-    nodes, steps = greedy_order(heads, capacity, score, count)
+    nodes, steps = greedy_order(heads, capacity, points, count)
     if not eligible.indifferent:
         fills = steps + 1 == capacity(nodes)  # the last Pod that fits on its node
         nodes = nodes[: _valid(eligible, rows, nodes, fills)]

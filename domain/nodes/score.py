@@ -16,7 +16,13 @@ from ganger.domain.kube.profile import Profile, Weights
 from ganger.domain.nodes.eligibility import Eligibility, eligibility
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import LoadAt, NodeUsage
-from ganger.domain.nodes.plugins.registry import FACTS_SCORES, SCORES, TOPOLOGY_SCORES, USAGE_SCORES
+from ganger.domain.nodes.plugins.registry import (
+    CLAIM_SCORES,
+    FACTS_SCORES,
+    SCORES,
+    TOPOLOGY_SCORES,
+    USAGE_SCORES,
+)
 from ganger.domain.nodes.plugins.score_plugin import Points, Score
 from ganger.domain.nodes.topology_counts import topology_counts
 
@@ -44,9 +50,10 @@ def weight_of(plugin: Score, weights: Weights) -> int:
 
 def score(usage: NodeUsage, shape: PodShape, rows: Rows) -> Scores:
     """Score `rows`, which must be all feasible nodes: some plugins weigh them against each other."""
+    found = _by_claims(usage, shape, rows)
+    shape = shape.without_claims
     eligible, around = eligibility(usage, shape), topology_counts(usage, shape)
     load, ask = usage.load(shape, rows), usage.ask(shape)
-    found: dict[str, Points] = {}
     for facts, raw in zip(FACTS_SCORES, eligible.raw, strict=True):
         found[facts.name] = facts.points(raw[rows])
     for use in USAGE_SCORES:
@@ -55,13 +62,22 @@ def score(usage: NodeUsage, shape: PodShape, rows: Rows) -> Scores:
         near = None if around is None else topology.among(around, rows)()
         found[topology.name] = np.zeros(len(rows), dtype=np.int64) if near is None else near
     total = np.zeros(len(rows), dtype=np.int64)
-    for plugin in SCORES:
+    scoring = [plugin for plugin in SCORES if plugin.name in found]
+    for plugin in scoring:
         total += found[plugin.name] * weight_of(plugin, usage.profile.weights)
-    in_order = {plugin.name: found[plugin.name] for plugin in SCORES}
+    in_order = {plugin.name: found[plugin.name] for plugin in scoring}
     for other, points in eligible.added:
         in_order[other.name] = points[rows]
         total += in_order[other.name] * other.weight
     return Scores(rows, in_order, total)
+
+
+def _by_claims(usage: NodeUsage, shape: PodShape, rows: Rows) -> dict[str, Points]:
+    """The points of those plugins about claims that have something to check for the Pod."""
+    if usage.claims is None or shape.claimant is None or not len(rows):
+        return {}
+    raw = usage.claims.scores(shape.claimant, rows)
+    return {plugin.name: plugin.points(raw[plugin.name]) for plugin in CLAIM_SCORES if plugin.name in raw}
 
 
 def by_resources(

@@ -41,8 +41,9 @@ class NodeResourcesFit(UsageFilter, UsageScore):
         allocatable = node.allocatable
         if int(allocatable.get(PODS, 0)) < 1:
             return True
-        for resource, amount in shape.requests:  # noqa: SIM110 - asked very often, and any() takes longer
-            if int(allocatable.get(resource, 0)) < int(amount):
+        for resource, amount in shape.requests:
+            has = int(allocatable.get(resource, 0))
+            if has < int(amount) and (has or resource not in shape.from_devices):
                 return True
         return False
 
@@ -57,6 +58,10 @@ class NodeResourcesFit(UsageFilter, UsageScore):
         for column, amount in ask.columns:
             reasons[shortage(usage.columns.resources[column])] = usage.free(column) < amount
             unresolvable |= usage.allocatable[column] < amount
+        for column, amount in ask.if_offered:
+            short = _short_where_offered(usage, column, amount)
+            reasons[shortage(usage.columns.resources[column])] = short
+            unresolvable |= short & (usage.allocatable[column] < amount)
         for resource in ask.unknown:
             reasons[shortage(resource)] = unresolvable = np.ones(len(usage), dtype=np.bool_)
         return Verdict(self.name, reasons, unresolvable)
@@ -70,6 +75,8 @@ class NodeResourcesFit(UsageFilter, UsageScore):
         nodes &= usage.free(usage.columns.column[PODS]) >= 1
         for column, amount in ask.columns:
             nodes &= usage.free(column) >= amount
+        for column, amount in ask.if_offered:
+            nodes &= ~_short_where_offered(usage, column, amount)
 
     def points(self, load: Load, ask: Ask, profile: Profile) -> Whole:
         """How empty, how full or how well filled nodes are with the Pod, by the strategy of `profile`.
@@ -101,6 +108,11 @@ class NodeResourcesFit(UsageFilter, UsageScore):
         cpu = max(load.cpu - load.scored_cpu, 0) * 100 // max(load.cpu, 1)
         memory = max(load.memory - load.scored_memory, 0) * 100 // max(load.memory, 1)
         return (cpu + memory) >> (load.cpu > 0 and load.memory > 0)
+
+
+def _short_where_offered(usage: NodeUsage, column: int, amount: int) -> Mask:
+    short: Mask = (usage.allocatable[column] > 0) & (usage.free(column) < amount)
+    return short
 
 
 def _is_plain(profile: Profile) -> bool:

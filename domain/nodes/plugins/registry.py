@@ -4,9 +4,12 @@ Those of other packages are in `installed`.
 """
 
 from collections.abc import Iterable
+from typing import Any
 
 from ganger.domain.errors import PluginError
+from ganger.domain.kube.profile import Profile
 from ganger.domain.nodes.plugins.balanced_allocation import NodeResourcesBalancedAllocation
+from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin, ClaimScore
 from ganger.domain.nodes.plugins.image_locality import ImageLocality
 from ganger.domain.nodes.plugins.installed import Plugin, installed
 from ganger.domain.nodes.plugins.inter_pod_affinity import InterPodAffinity
@@ -43,6 +46,9 @@ USAGE_FILTERS = tuple(each for each in DEFAULT_FILTERS if isinstance(each, Usage
 TOPOLOGY_FILTERS = tuple(each for each in DEFAULT_FILTERS if isinstance(each, TopologyFilter))
 """Those that depend on the Pods of other nodes, too."""
 
+CLAIM_PLUGINS = tuple(each for each in DEFAULT_FILTERS if isinstance(each, ClaimPlugin))
+"""Those that read the volumes and devices of a Pod."""
+
 SCORES: tuple[Score, ...] = (
     TaintToleration(),
     NodeAffinity(),
@@ -56,6 +62,7 @@ SCORES: tuple[Score, ...] = (
 FACTS_SCORES = tuple(each for each in SCORES if isinstance(each, FactsScore))
 USAGE_SCORES = tuple(each for each in SCORES if isinstance(each, UsageScore))
 TOPOLOGY_SCORES = tuple(each for each in SCORES if isinstance(each, TopologyScore))
+CLAIM_SCORES = tuple(each for each in SCORES if isinstance(each, ClaimScore))
 
 HINTS = tuple(
     (each.name, each.rules_out) for each in DEFAULT_FILTERS if type(each).rules_out is not Filter.rules_out
@@ -63,6 +70,11 @@ HINTS = tuple(
 """The queueing hints of those that have one, by name."""
 
 _BY_NAME: dict[str, Filter] = {each.name: each for each in DEFAULT_FILTERS}
+
+
+def claim_plugins(profile: Profile) -> list[ClaimPlugin[Any]]:
+    """The plugins about volumes and devices that are on in `profile`."""
+    return [plugin for plugin in CLAIM_PLUGINS if profile.filters_by(plugin.name)]
 
 
 def read_labels(added: Iterable[str]) -> bool:

@@ -13,6 +13,7 @@ from typing import ClassVar, Generic, NamedTuple, Self, TypeVar
 
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.log.events import ClaimPayload, DevicesDeallocated
+from ganger.domain.nodes.node_columns import Mask, NodeColumns
 from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
 from ganger.domain.nodes.plugins.plugin import Filter
 from ganger.domain.nodes.plugins.score_plugin import Points, Score
@@ -66,6 +67,10 @@ class ClaimCycle(ABC, Generic[D]):
     def copy(self) -> Self:
         """An independent copy. One is made for each topology domain that is tried."""
 
+    def in_bulk(self, demand: D, columns: NodeColumns) -> Iterable[tuple[Mask, NodeAnswer]]:
+        """A fast way: sets of nodes, each with what `filter` would answer. It is asked about the others."""
+        return ()
+
     def error_text(self, pod: Claimant, node: NodeFacts, error: str) -> str:
         """The text for an `error` of `filter`, with the names that the demand of `pod` leaves out."""
         return error
@@ -74,16 +79,16 @@ class ClaimCycle(ABC, Generic[D]):
         """Take what `pod` needs on `node`. It has a demand, and `filter` allows the node."""
         return Reservation()
 
-    def unreserve(self, pod: Claimant, node: NodeFacts) -> None:  # noqa: B027 - most plugins take nothing
+    def unreserve(self, pod: Claimant, node: NodeFacts) -> None:
         """Undo the last `reserve` that is not undone yet, which was that of `pod`."""
 
-    def add_pod(self, pod: Claimant, node: NodeFacts) -> None:  # noqa: B027 - few plugins count Pods
+    def add_pod(self, pod: Claimant, node: NodeFacts) -> None:
         """A Pod with volumes is on `node` now: it was placed, is nominated, or is a victim that can stay.
 
         That may change demands, and the answers for this node.
         """
 
-    def remove_pod(self, pod: Claimant, node: NodeFacts) -> None:  # noqa: B027
+    def remove_pod(self, pod: Claimant, node: NodeFacts) -> None:
         """Undo `add_pod`, or take off a Pod that was on `node` when the cycle began."""
 
     def post_filter(self, pod: Claimant, refused: Iterable[NodeFacts]) -> DevicesDeallocated | None:
