@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from ganger.domain.kube.messages import FITTED_PREFIX
-from ganger.domain.log.events import Advised, GroupAttempted
+from ganger.domain.log.events import FILTER_FAILED, Advised, GroupAttempted
 from ganger.domain.state.objects import Condition
 from ganger.domain.state.state import State
 
@@ -19,7 +19,7 @@ def pod_messages(findings: GroupAttempted | Advised) -> Iterator[tuple[tuple[str
         yield found.untried, reason_of(found.status), found.text
         yield found.fitted, UNSCHEDULABLE, prefix + found.message
     for shape in findings.shapes:
-        yield shape.pods, UNSCHEDULABLE, shape.message
+        yield shape.pods, SCHEDULER_ERROR if findings.fault == FILTER_FAILED else UNSCHEDULABLE, shape.message
 
 
 def reason_of(status: str) -> str:

@@ -1,7 +1,7 @@
 """Gating: what holds an entity back before it is tried (PreEnqueue).
 
-One Pod that is held back holds back its whole entity. Source: kube-scheduler 1.37, plugins SchedulingGates
-and GangScheduling; KEP-4671, KEP-6012.
+One Pod that is held back holds back its whole entity. Source: kube-scheduler 1.37, plugins SchedulingGates,
+DynamicResources and GangScheduling; KEP-4671, KEP-6012.
 """
 
 from ganger.domain.kube.messages import skipped
@@ -31,7 +31,8 @@ def hold_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Po
         return _BELOW_MINIMUM if root.kind == POD_GROUP else _without_quorum(root)
     if waiting.terminating == len(waiting.pending):
         return _terminating(oldest)
-    return None
+    held = state.claims.held
+    return next((held[key] for key in waiting.pending if key in held), None) if held else None
 
 
 def _without_quorum(root: Group) -> Hold:
@@ -48,13 +49,13 @@ def _incomplete(chain: Chain) -> Hold:
     return Hold(Lane.INCOMPLETE, "GangScheduling", text)
 
 
-def hold_of_pod(pod: Pod) -> Hold | None:
+def hold_of_pod(state: State, pod: Pod) -> Hold | None:
     """Why a Pod without a group is held back; None if nothing does."""
     if pod.spec.gates:
         return _gates(pod)
     if pod.deletion is not None:
         return _terminating(pod)
-    return None
+    return state.claims.held.get(pod.key)
 
 
 def _gates(pod: Pod) -> Hold:

@@ -9,15 +9,19 @@ are frozen, and shared by many records: with hundreds of thousands of Pods, each
 import enum
 from functools import lru_cache
 from types import MappingProxyType
-from typing import Final, Literal, TypeAlias
+from typing import Any, Final, Literal, TypeAlias
 
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.devices.claim_entries import ClaimEntry
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.uids import KeptUid, uid_text
 from ganger.domain.log.events import Deletion
+from ganger.domain.nodes.plugins.claims.claimant import ContainerRequest, Generated
+from ganger.domain.volumes.needs import VolumeNeeds
 
 PREEMPT_LOWER = "PreemptLowerPriority"
 """The preemption policy of Pods and groups that name none."""
@@ -56,6 +60,7 @@ class SchedulingSpec(msgspec.Struct, frozen=True, gc=False, array_like=True, cac
 
     `peer` is what affinity rules of other Pods see of it; the shape has it only if the Pod has such rules
     itself. `gates` are the names of its scheduling gates, `grace` its terminationGracePeriodSeconds.
+    `entries` are its `resourceClaims`, `extended` the requests of its containers for extended resources.
     """
 
     shape: PodShape
@@ -65,6 +70,9 @@ class SchedulingSpec(msgspec.Struct, frozen=True, gc=False, array_like=True, cac
     scheduler: str
     gates: tuple[str, ...]
     grace: int
+    volumes: VolumeNeeds | None = None
+    entries: tuple[ClaimEntry, ...] = ()
+    extended: tuple[ContainerRequest, ...] = ()
 
 
 class PodStage(enum.IntEnum):
@@ -75,7 +83,7 @@ class PodStage(enum.IntEnum):
     FOREIGN = 1
     """Without a node, and another scheduler's to schedule."""
     BOUND = 2
-    """On a node, terminating or not."""
+    """On a node, also if it is terminating or only assumed there."""
     ENDED = 3
     """Succeeded or Failed: it uses nothing and counts for nothing."""
 
@@ -89,6 +97,8 @@ class Exceptions(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like
     run_us: int | None = None
     disruption: Condition | None = None
     deletion_observed: bool = False
+    generated: Generated = ()
+    assumed: int | None = None
 
 
 _NO_EXCEPTIONS = Exceptions()
@@ -212,6 +222,33 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
         if disruption is not self.exceptions.disruption:
             self.exceptions = replace(self.exceptions, disruption=disruption)
 
+    @property
+    def generated(self) -> Generated:
+        """The claims that were made for it from templates."""
+        return self.exceptions.generated
+
+    @generated.setter
+    def generated(self, generated: Generated) -> None:
+        if generated != self.exceptions.generated:
+            self.exceptions = replace(self.exceptions, generated=generated)
+
+    @property
+    def assumed(self) -> int | None:
+        """Since when it has waited for its volumes or devices. It counts on `node`, but is not bound yet."""
+        return self.exceptions.assumed
+
+    @assumed.setter
+    def assumed(self, since: int | None) -> None:
+        if since != self.exceptions.assumed:
+            self.exceptions = replace(self.exceptions, assumed=since)
+
+
+class GroupClaims(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """The `resourceClaims` of a PodGroup, and the claims that were made for it from templates."""
+
+    entries: tuple[ClaimEntry, ...] = ()
+    generated: Generated = ()
+
 
 class Group(_Namespaced, msgspec.Struct, gc=False):
     """A PodGroup or a CompositePodGroup, which is `kind`.
@@ -242,6 +279,15 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
     kind: str = POD_GROUP
     foreign: bool = False
     """A gang of another system: its Pods need not agree with it, nor with each other."""
+    claims: GroupClaims = GroupClaims()
+
+    @property
+    def entries(self) -> tuple[ClaimEntry, ...]:
+        return self.claims.entries
+
+    @property
+    def generated(self) -> Generated:
+        return self.claims.generated
 
     @property
     def subject(self) -> str:
@@ -340,7 +386,7 @@ class Absence(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class StoredObject(msgspec.Struct, gc=False, array_like=True):
-    """An object of a kind that the scheduler reads little or nothing of."""
+    """An object that is no Pod, group or node."""
 
     key: str
     uid: str
@@ -349,6 +395,15 @@ class StoredObject(msgspec.Struct, gc=False, array_like=True):
     revision: int
     created_us: int
     deletion: Deletion | None = None
+    body: bytes = b""
+    """For the kinds about volumes and devices: the manifest in JSON, with what decisions wrote into it."""
+
+    def current(self) -> dict[str, Any]:
+        """`body`, with its deletion."""
+        manifest: dict[str, Any] = msgspec.json.decode(self.body)
+        if self.deletion is not None:
+            manifest["metadata"].setdefault("deletionTimestamp", rfc3339(self.deletion.at))
+        return manifest
 
 
 class PriorityClassFacts(msgspec.Struct, frozen=True, gc=False, array_like=True):

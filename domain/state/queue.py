@@ -76,6 +76,10 @@ class ChangeKind(enum.IntEnum):
     """Another node could be chosen, for example because a Pod was bound."""
     RULE = 3
     """Only rules about other Pods see the change, for example the begin of a deletion."""
+    CLAIM = 4
+    """Only Pods with volumes or devices see the change, for example a new ResourceSlice."""
+    ANY = 5
+    """A filter has failed on some node. It may not be asked about that node or device next time."""
 
 
 class Asks(NamedTuple):

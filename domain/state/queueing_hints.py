@@ -19,11 +19,17 @@ Sources: the hints of kube-scheduler 1.37's plugins; for groups
 docs/decisions/0008-no-attempt-without-a-reason.md.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
 from ganger.domain.kube.host_ports import ports_conflict
+from ganger.domain.kube.kinds import (
+    DEVICE_CLASS,
+    PERSISTENT_VOLUME_CLAIM,
+    RESOURCE_CLAIM,
+    RESOURCE_CLAIM_TEMPLATE,
+)
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_affinity import Peer, near, spread_over
 from ganger.domain.kube.pod_shape import PodShape
@@ -33,15 +39,19 @@ from ganger.domain.state.objects import Pod, SchedulingSpec
 from ganger.domain.state.queue import Asks, ChangeKind, Entity, WakeCondition
 from ganger.domain.state.state import State
 
+_CLAIM_KINDS = (PERSISTENT_VOLUME_CLAIM.name, RESOURCE_CLAIM.name, RESOURCE_CLAIM_TEMPLATE.name)
+
 # What a refused entity waits for
 
 
-def change_that_helps(state: State, entity: Entity, pods: Iterable[Pod], asks: Asks) -> ChangeKind:
+def change_that_helps(state: State, entity: Entity, pods: Sequence[Pod], asks: Asks) -> ChangeKind:
     """The kind of change that could help `pods`, which were refused as `entity`.
 
     The cheapest answer is FREED, since most events free nothing. It is right if the Pods are alike for every
     filter: then as many of them fit, whichever nodes the first ones take.
     """
+    if state.has_claims(pods):
+        return ChangeKind.CLAIM
     if any(shape.peer is not None for shape in asks.shapes) or is_constrained(state, entity):
         # Any Pod, any node and the labels of nodes can count for rules about other Pods and for domains.
         return ChangeKind.RULE
@@ -74,6 +84,8 @@ def pod_removed(state: State, node: str, spec: SchedulingSpec, position: int) ->
     if not queue.any_waits_for_change:
         return
     nominated_node_changed(state, node, position)
+    for wake_condition in queue.wake_conditions(ChangeKind.CLAIM):  # its claims may be free on all nodes now
+        queue.wake(wake_condition, position)
     if node not in state.nodes:
         return
     facts = state.nodes.facts(node)
@@ -102,7 +114,9 @@ def pod_placed(state: State, node: str, spec: SchedulingSpec, position: int) -> 
         return
     facts = state.nodes.facts(node)
     for wake_condition in queue.wake_conditions(ChangeKind.MOVE):
-        if (beyond := _beyond_for_pod(state, wake_condition, facts, spec.peer)) is not None:
+        if spec.volumes is not None and wake_condition.change_kind is ChangeKind.CLAIM:
+            queue.wake(wake_condition, position)  # a volume that both use counts once toward the limit
+        elif (beyond := _beyond_for_pod(state, wake_condition, facts, spec.peer)) is not None:
             queue.wake(wake_condition, position, beyond=beyond)
 
 
@@ -162,6 +176,37 @@ def _wake_for_rules(state: State, peers: tuple[Peer, ...], position: int) -> Non
             beyond = _smaller(beyond, _beyond_for_rules(state, wake_condition, peer))
         if beyond is not None:
             queue.wake(wake_condition, position, beyond=beyond)
+
+
+# Volumes and devices
+
+
+def claim_object_changed(state: State, kind: str, position: int, *, was_in_use: bool) -> None:
+    """An object of `kind` was added, changed or deleted. The reducer itself wakes the Pods that name it.
+
+    A claim can help a single Pod that does not name it only if it `was_in_use`, with something that it may
+    have given up. What it takes can change the choices for the first members of a group.
+    """
+    queue = state.queue
+    if kind == DEVICE_CLASS.name:  # it may serve an extended resource of Pods without claims
+        queue.change_kind(ChangeKind.FREED, position)
+    elif was_in_use or kind not in _CLAIM_KINDS:
+        queue.change_kind(ChangeKind.CLAIM, position)
+    else:
+        queue.note(ChangeKind.CLAIM, position)
+        for wake_condition in queue.wake_conditions(ChangeKind.CLAIM):
+            queue.wake(
+                wake_condition, position, beyond=0 if wake_condition.change_kind is ChangeKind.ANY else 1
+            )
+
+
+def use_of_claim(state: State, kind: str, key: str) -> object:
+    """What other Pods can miss because a claim has it; None if there is nothing, or if it is no claim."""
+    if kind == RESOURCE_CLAIM.name and key in state.devices.claims:
+        return state.devices.claims[key].allocation
+    if kind == PERSISTENT_VOLUME_CLAIM.name and (key in state.claims.cluster.users or state.nominated):
+        return state.volumes.claims.get(key)
+    return None
 
 
 # Nodes
@@ -276,13 +321,15 @@ def _beyond_for_pod(state: State, wake_condition: WakeCondition, facts: NodeFact
 
     This changes scores. They do not matter to a single Pod, which fits or not whatever the scores are.
     """
-    if wake_condition.change_kind is ChangeKind.RULE:
+    if wake_condition.change_kind is ChangeKind.ANY:
+        return 0
+    if wake_condition.change_kind >= ChangeKind.RULE:
         beyond = _beyond_for_rules(state, wake_condition, peer)
         if beyond is not None:
             return beyond
     if any(key in facts.labels for key in wake_condition.keys):
         return 0  # groups below the root choose a domain by all that is in use there
-    if not _any_could_have(state, facts, wake_condition):
+    if wake_condition.change_kind < ChangeKind.CLAIM and not _any_could_have(state, facts, wake_condition):
         return None
     # With affinity rules around, a single Pod may preempt the new one, and with it a unit that keeps it off.
     return 0 if state.has_terms else 1

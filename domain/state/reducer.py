@@ -35,9 +35,11 @@ from ganger.domain.kube.messages import GATED_MESSAGE, PREEMPTED
 from ganger.domain.kube.times import EARLIEST, SECOND, rfc3339
 from ganger.domain.kube.uids import kept_uid
 from ganger.domain.log import events as ev
+from ganger.domain.log.envelope import canonical
 from ganger.domain.log.findings_digest import findings_digest
 from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.backoff import backoff_us, due_after
+from ganger.domain.state.claim_changes import changed_by
 from ganger.domain.state.conditions import SCHEDULER_ERROR, write_conditions
 from ganger.domain.state.gating import hold_of_group, hold_of_pod
 from ganger.domain.state.incomplete_tree import reported, reports_incomplete
@@ -130,6 +132,8 @@ def _pod_added(state: State, added: ev.PodAdded, position: int, at: int) -> None
         pod.held_back = True
     if metadata.annotations is not None:
         pod.run_us = run_time(metadata)
+    if status.resource_claim_statuses:
+        pod.generated = status.generated
     if status.nominated_node_name is not None:
         pod.nominated = status.nominated_node_name
     if status.start_time is not None:
@@ -174,9 +178,15 @@ def _pod_updated(state: State, updated: ev.PodUpdated, position: int, at: int) -
         _begin_deletion(pod, updated.deletion)
     if status is not None:
         pod.phase = intern(status.phase)
+        if status.resource_claim_statuses:
+            pod.generated = status.generated
         if status.start_time is not None:
             pod.started_us = moment(status.start_time, at)
-    if pod.node is not None and (pod.condition is None or pod.condition.status != "True"):
+    if (
+        pod.node is not None
+        and pod.assumed is None
+        and (pod.condition is None or pod.condition.status != "True")
+    ):
         pod.condition = scheduled_since(at)
     if pod.node is not None:
         pod.nominated = None
@@ -217,7 +227,8 @@ def _replace_pod(state: State, pod: Pod, updated: ev.PodUpdated, position: int, 
     if manifest.metadata.uid != pod.uid:
         raise CorruptLog(f"Pod {pod.key} has uid {pod.uid}, not {manifest.metadata.uid}")
     pod.spec = state.specs.read(manifest)
-    pod.node = state.name_of_node(updated.node)
+    if pod.assumed is None or updated.node not in (None, pod.node):
+        pod.node, pod.assumed = state.name_of_node(updated.node), None
     pod.manifest = position
     pod.generation = manifest.metadata.generation
     pod.held_back = bool(manifest.metadata.finalizers)
@@ -267,13 +278,24 @@ def _pod_deleted(state: State, deleted: ev.PodDeleted, position: int, at: int) -
     _update_entity(state, pod, position, at)
 
 
-def _pod_bound(state: State, bound: ev.PodBound, position: int, at: int) -> None:
+def _pod_bound(state: State, bound: ev.PodBound | ev.PodAssumed, position: int, at: int) -> None:
     pod = _the_pod(state, bound.pod, bound.uid)
+    if pod.node == bound.node and pod.key in state.assumed and isinstance(bound, ev.PodBound):
+        del state.assumed[pod.key]
+        pod.assumed, pod.condition, pod.revision = None, scheduled_since(at), position
+        return
     if pod.node is not None:
         raise CorruptLog(f"cannot bind Pod {pod.key} to {bound.node}: it is on {pod.node}")
     if bound.node not in state.node_records:
         raise CorruptLog(f"cannot bind Pod {pod.key} to {bound.node}: there is no such node")
     _put_on_node(state, pod, bound.node, position, at)
+
+
+def _pod_assumed(state: State, assumed: ev.PodAssumed, position: int, at: int) -> None:
+    _pod_bound(state, assumed, position, at)
+    pod = state.pods[assumed.pod]
+    pod.assumed, pod.condition = at, None
+    state.assumed[pod.key] = None
 
 
 def _pod_placed(state: State, placed: ev.PodPlaced, position: int, at: int) -> None:
@@ -342,7 +364,7 @@ def _refused_elsewhere(state: State, entity: Entity, verdict: ev.VerdictObserved
     asks = state.asks_of(entity)
     entity.snapshot = position
     entity.verdict = LastOutcome.REJECTED
-    entity.wakes_on = hints.change_that_helps(state, entity, state.pending_of(entity), asks)
+    entity.wakes_on = hints.change_that_helps(state, entity, list(state.pending_of(entity)), asks)
     entity.woken = state.queue.last_change_of(entity.wakes_on)
     state.queue.put(entity, asks)
 
@@ -389,7 +411,7 @@ def _binding_failed(state: State, failed: ev.BindingFailed, position: int, at: i
     if pod.node != failed.node:
         raise CorruptLog(f"binding of Pod {pod.key} to {failed.node} failed: it is on {pod.node}")
     state.remove_pod(pod)
-    pod.node, pod.queued_us, pod.revision = None, at, position
+    pod.node, pod.assumed, pod.queued_us, pod.revision = None, None, at, position
     pod.condition = Condition("False", SCHEDULER_ERROR, failed.message, at, pod.generation)
     state.add_pod(pod)
     _mark_absence(state, failed.node, position, at)
@@ -495,7 +517,7 @@ def _update_pod_entity(state: State, name: str, pod: Pod, position: int, at: int
     entity.priority = pod.spec.priority
     entity.arrival = pod.arrival
     entity.changed = position
-    entity.hold = hold_of_pod(pod)
+    entity.hold = hold_of_pod(state, pod)
     state.queue.put(entity)
 
 
@@ -606,6 +628,8 @@ def _record_outcome(state: State, entity: Entity, outcome: str, pending: Sequenc
             entity.verdict = LastOutcome.ERROR
             # Running Pods can be in the wrong domain, by the labels of nodes; all other faults are its own.
             entity.wakes_on = ChangeKind.RULE if hints.is_constrained(state, entity) else ChangeKind.OWN
+            if state.has_claims(pending):  # a filter may have failed
+                entity.wakes_on = ChangeKind.ANY
         case _:
             raise CorruptLog(f"unknown outcome {outcome!r}")
 
@@ -778,7 +802,7 @@ def _configured(state: State, config: ev.SchedulerConfigured, position: int, at:
         state.add_pod(pod)
     state.queue.change_kind(ChangeKind.FREED, position)
     for pod, stage in before:
-        if stage is not state.stage_of(pod):
+        if stage is not state.stage_of(pod) or (stage is PodStage.PENDING and pod.spec.entries):
             _update_entity(state, pod, position, at)
     for entity in list(state.queue.entities.values()):
         if entity.wakes_on is not ChangeKind.OWN:
@@ -796,9 +820,12 @@ def _other_added(state: State, added: ev.Added, position: int, at: int) -> None:
     kept = objects[added.key] = StoredObject(added.key, metadata.uid, position, position, position, created)
     kept.deletion = _deletion_in(metadata, at)
     _read_other(state, kind, added.key, added.object, position)
+    _claim_object_changed(state, kind, added.key, position, at)
 
 
 def _read_other(state: State, kind: str, key: str, manifest: msgspec.Raw, position: int) -> None:
+    if state.claim_objects(kind) is not None:
+        state.other_objects[kind][key].body = bytes(manifest)
     if kind == "PriorityClass":
         state.priority_classes[key] = read_priority_class(manifest)
     if kind == "PodDisruptionBudget":
@@ -817,7 +844,7 @@ def _label_namespace(state: State, name: str, labels: dict[str, str], position: 
         state.queue.change_kind(ChangeKind.FREED if state.has_terms else ChangeKind.RULE, position)
 
 
-def _other_updated(state: State, updated: ev.Updated, position: int, _: int) -> None:
+def _other_updated(state: State, updated: ev.Updated, position: int, at: int) -> None:
     kind = ev.kind_of(updated)
     kept = state.other_objects.get(kind, {}).get(updated.key)
     if kept is None:
@@ -828,9 +855,10 @@ def _other_updated(state: State, updated: ev.Updated, position: int, _: int) -> 
         _read_other(state, kind, updated.key, updated.object, position)
     if updated.deletion is not None:
         kept.deletion = updated.deletion
+    _claim_object_changed(state, kind, updated.key, position, at)
 
 
-def _other_deleted(state: State, deleted: ev.Deleted, position: int, _: int) -> None:
+def _other_deleted(state: State, deleted: ev.Deleted, position: int, at: int) -> None:
     kind = ev.kind_of(deleted)
     if state.other_objects.get(kind, {}).pop(deleted.key, None) is None:
         raise CorruptLog(f"there is no {kind} {deleted.key}")
@@ -840,6 +868,36 @@ def _other_deleted(state: State, deleted: ev.Deleted, position: int, _: int) -> 
         del state.budgets[deleted.key]
     if kind == "Namespace":
         _label_namespace(state, deleted.key, {}, position)
+    _claim_object_changed(state, kind, deleted.key, position, at)
+
+
+# Volumes and devices
+
+
+def _claim_decided(state: State, change: ev.ClaimChange, position: int, at: int) -> None:
+    kind, key, manifest = changed_by(state, change)
+    kept = state.other_objects[kind][key]
+    kept.body, kept.revision = canonical(manifest), position
+    _claim_object_changed(state, kind, key, position, at)
+
+
+def _claim_object_changed(state: State, kind: str, key: str, position: int, at: int) -> None:
+    """Bring the facts and the queue up to date with an object, if it is about volumes or devices."""
+    facts = state.claim_objects(kind)
+    if facts is None:
+        return
+    used = hints.use_of_claim(state, kind, key)
+    if (kept := state.other_objects[kind].get(key)) is None:
+        facts.remove(kind, key)
+    else:
+        facts.put(kind, key, kept.current())
+    was_in_use = used is not None and used != hints.use_of_claim(state, kind, key)
+    hints.claim_object_changed(state, kind, position, was_in_use=was_in_use)
+    users = [state.pods[pod] for pod in state.claims.pending_for(f"{kind}/{key}")]
+    for pod in users:
+        state.recheck_claims(pod)
+    for pod in {state.entity_name(pod): pod for pod in users}.values():
+        _update_entity(state, pod, position, at)
 
 
 _Reducer: TypeAlias = Callable[[State, Any, int, int], None]
@@ -881,6 +939,11 @@ REDUCERS: Mapping[type[ev.Fact], _Reducer] = {
     ev.BindingFailed: _binding_failed,
     ev.GroupAttempted: _attempted,
     ev.PodBound: _pod_bound,
+    ev.PodAssumed: _pod_assumed,
+    ev.VolumeChosen: _claim_decided,
+    ev.DevicesAllocated: _claim_decided,
+    ev.ClaimReserved: _claim_decided,
+    ev.DevicesDeallocated: _claim_decided,
     ev.PodNominated: _pod_nominated,
     ev.PodEvicted: _pod_evicted,
     ev.ClusterObserved: _cluster_observed,

@@ -6,6 +6,7 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.state.budgets import DisruptionBudget
+from ganger.domain.state.claim_index import ClaimIndex
 from ganger.domain.state.objects import (
     Absence,
     NodeRecord,
@@ -18,12 +19,13 @@ from ganger.domain.state.snapshot_columns import GroupColumns, PodColumns
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import Specs
 
-FORMAT = 9
+FORMAT = 10
 """The version of the encoded form. Snapshots with another version are not used."""
 
-READABLE = (7, 8, FORMAT)
-"""The versions in which a window of a log may begin. Version 8 has no observed clusters. Version 7 also has
-no `absent` nodes, nor which deletions were observed: Pods on nodes that were missing then stay."""
+READABLE = (7, 8, 9, FORMAT)
+"""The versions in which a window of a log may begin. Version 9 has no volumes and claims. Version 8 also has
+no observed clusters. Version 7 also has no `absent` nodes, nor which deletions were observed: Pods on
+nodes that were missing then stay."""
 
 
 class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
@@ -60,7 +62,7 @@ def copy_state(state: State) -> State:
     """An equal State. It shares the specs of Pods, which never change and can be most of a State."""
     image = _image_of(state)
     specs, image.pods.specs.values = image.pods.specs.values, []
-    return _decoded(_encode(image), specs)
+    return _decoded(_encode(image), specs, ClaimIndex(state.volumes.copy(), state.devices.copy()))
 
 
 def _image_of(state: State) -> _EncodedState:
@@ -88,10 +90,10 @@ def _image_of(state: State) -> _EncodedState:
 
 def decode_state(body: bytes) -> State:
     """The State that `body` encodes. Raises CorruptLog if `body` is damaged or has another format."""
-    return _decoded(body, None)
+    return _decoded(body, None, None)
 
 
-def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None) -> State:
+def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimIndex | None) -> State:
     try:
         image = _decode(body)
         composites, groups = image.composites.read(), image.groups.read()
@@ -114,12 +116,23 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None) -> State:
         state.node_records[record.key] = record
         state.nodes.put(facts)
     state.absent = image.absent
+    state.other_objects = {kind: {kept.key: kept for kept in objects} for kind, objects in image.kept.items()}
+    if claims is None:
+        _read_claim_objects(state)
+    else:
+        state.claims = claims
     state.load_pods(pods, image.pods)
     state.priority_classes = image.priority_classes
-    state.other_objects = {kind: {kept.key: kept for kept in objects} for kind, objects in image.kept.items()}
     state.budgets = {budget.key: budget for budget in image.budgets}
-    state.queue.last_changes = image.last_changes
+    state.queue.last_changes[: len(image.last_changes)] = image.last_changes
     state.queue.by_clock = image.config.retry == "byClock"
     for entity in image.entities:
         state.queue.put(entity, state.asks_of(entity) if entity.verdict is not LastOutcome.UNTRIED else None)
     return state
+
+
+def _read_claim_objects(state: State) -> None:
+    for kind, objects in state.other_objects.items():
+        if (facts := state.claim_objects(kind)) is not None:
+            for kept in objects.values():
+                facts.put(kind, kept.key, kept.current())

@@ -29,7 +29,7 @@ from numpy.typing import NDArray
 from ganger.domain.kube.uids import KeptUid
 from ganger.domain.log.events import Deletion
 from ganger.domain.nodes.node_columns import Rows
-from ganger.domain.state.objects import Condition, Exceptions, Group, Pod, SchedulingSpec
+from ganger.domain.state.objects import Condition, Exceptions, Group, GroupClaims, Pod, SchedulingSpec
 
 T = TypeVar("T")
 
@@ -209,6 +209,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     kinds: Distinct[str]
     foreign: Distinct[bool] | None = None
     """None in what older versions have written, which knew no such groups."""
+    claims: Distinct[GroupClaims] | None = None
 
     @classmethod
     def of(cls, groups: Sequence[Group]) -> "GroupColumns":
@@ -231,6 +232,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
             disruptions=Distinct.of([group.disruption for group in groups]),
             kinds=Distinct.of([group.kind for group in groups]),
             foreign=Distinct.of([group.foreign for group in groups]),
+            claims=Distinct.of([group.claims for group in groups]),
         )
 
     def read(self) -> list[Group]:
@@ -255,6 +257,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
             self.disruptions.read(),
             self.kinds.read(),
             [False] * len(arrivals) if self.foreign is None else self.foreign.read(),
+            [GroupClaims()] * len(arrivals) if self.claims is None else self.claims.read(),
         )
 
 

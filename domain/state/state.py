@@ -14,13 +14,17 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 import numpy as np
 
+from ganger.domain.devices.device_objects import DeviceObjects
+from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
 from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_table import NodeTable
+from ganger.domain.nodes.plugins.claims.claimant import Claimant, ContainerRequest
 from ganger.domain.state.budgets import DisruptionBudget
+from ganger.domain.state.claim_index import ClaimIndex
 from ganger.domain.state.group_forest import Chain, Forest, Tree
 from ganger.domain.state.objects import (
     COMPOSITE,
@@ -35,6 +39,7 @@ from ganger.domain.state.objects import (
     Pod,
     PodStage,
     PriorityClassFacts,
+    SchedulingSpec,
     StoredObject,
     Waiting,
     with_one,
@@ -43,6 +48,10 @@ from ganger.domain.state.objects import (
 from ganger.domain.state.queue import Asks, Entity, Lane, Queue
 from ganger.domain.state.snapshot_columns import PodColumns, combinations, grouped_by
 from ganger.domain.state.stored_manifests import Specs
+from ganger.domain.volumes.objects import VolumeObjects
+
+_VOLUME_KINDS = frozenset(kind.name for kind in VOLUME_KINDS)
+_DEVICE_KINDS = frozenset(kind.name for kind in DEVICE_KINDS)
 
 
 class State:
@@ -84,6 +93,62 @@ class State:
         """How many groups of either kind have each priority."""
         self.budgets: dict[str, DisruptionBudget] = {}
         self.specs = Specs()
+        self.claims = ClaimIndex(VolumeObjects(), DeviceObjects())
+        self.assumed: dict[str, None] = {}
+        """Pods that have their node, and wait for their volumes or devices before they are bound."""
+
+    @property
+    def volumes(self) -> VolumeObjects:
+        return self.claims.cluster.volumes
+
+    @property
+    def devices(self) -> DeviceObjects:
+        return self.claims.cluster.devices
+
+    def claim_objects(self, kind: str) -> VolumeObjects | DeviceObjects | None:
+        """What has the facts of the objects of `kind`; None if it is not about volumes or devices."""
+        if kind in _VOLUME_KINDS:
+            return self.volumes
+        return self.devices if kind in _DEVICE_KINDS else None
+
+    def has_claims(self, pods: Iterable[Pod]) -> bool:
+        """Whether one of `pods` needs volumes or devices."""
+        classes = self.devices.classes
+        for pod in pods:
+            spec = pod.spec
+            if spec.volumes is not None or spec.entries or (classes and self.served_by_devices(spec)):
+                return True
+        return False
+
+    def served_by_devices(self, spec: SchedulingSpec) -> tuple[ContainerRequest, ...]:
+        """The requests in `spec` for extended resources that a DeviceClass serves."""
+        return tuple(each for each in spec.extended if self.devices.class_for(each.resource) is not None)
+
+    def claimant(self, pod: Pod) -> Claimant:
+        """What the plugins about volumes and devices see of `pod` now."""
+        spec, group = pod.spec, self.groups.get(pod.group or "")
+        shared = None
+        if group is not None and group.entries:
+            shared = Claimant(group.key, group.uid, entries=group.entries, generated=group.generated)
+        extended = self.served_by_devices(spec)
+        return Claimant(pod.key, pod.uid, spec.volumes, spec.entries, pod.generated, extended, shared)
+
+    def recheck_claims(self, pod: Pod) -> None:
+        """Count the claims of the pending `pod` again, after a change of one of them or of its group."""
+        self._remove_claims(pod, PodStage.PENDING)
+        self._add_claims(pod, PodStage.PENDING)
+
+    def _add_claims(self, pod: Pod, stage: PodStage) -> None:
+        if stage is PodStage.PENDING:
+            self.claims.add_pending(self.claimant(pod), self.profile_for([pod]))
+        elif pod.node is not None and pod.spec.volumes is not None:
+            self.claims.add_on_node(pod.key, pod.node, pod.spec.volumes)
+
+    def _remove_claims(self, pod: Pod, stage: PodStage) -> None:
+        if stage is PodStage.PENDING:
+            self.claims.remove_pending(pod.key)
+        elif pod.node is not None and pod.spec.volumes is not None:
+            self.claims.remove_from_node(pod.key, pod.node)
 
     def stage_of(self, pod: Pod) -> PodStage:
         """Which stage of scheduling `pod` has reached."""
@@ -131,9 +196,13 @@ class State:
         stage = self.stage_of(pod)
         if stage is PodStage.ENDED:
             return
+        if pod.spec.volumes is not None or pod.spec.entries:
+            self._add_claims(pod, stage)
         if stage is PodStage.BOUND:
             assert pod.node is not None
             self._take(pod.node, pod, 1)
+            if pod.exceptions.assumed is not None:
+                self.assumed[pod.key] = None
             if pod.disruption is not None:
                 self.evicted[pod.key] = None
         elif pod.nominated is not None and stage is PodStage.PENDING:
@@ -157,7 +226,7 @@ class State:
         Bindings are frequent. A pending Pod counts toward minCount as a bound one does, so that the trees of
         groups need not be looked at.
         """
-        if self.stage_of(pod) is not PodStage.PENDING:
+        if self.stage_of(pod) is not PodStage.PENDING or pod.spec.volumes is not None or pod.spec.entries:
             self.remove_pod(pod)
             pod.node, pod.nominated = node, None
             self.add_pod(pod)
@@ -199,6 +268,10 @@ class State:
             self._take(pod.node, pod, count)
         evicted = rows[table.exceptions.those(_is_evicted)[rows]]
         self.evicted = {pods[row].key: None for row in evicted.tolist()}
+        assumed = rows[table.exceptions.those(lambda exceptions: exceptions.assumed is not None)[rows]]
+        self.assumed = {pods[row].key: None for row in assumed.tolist()}
+        for row in rows[table.specs.those(lambda spec: spec.volumes is not None)[rows]].tolist():
+            self._add_claims(pods[row], PodStage.BOUND)
 
     def _load_in_groups(self, pods: Sequence[Pod], table: PodColumns, rows: Rows) -> None:
         for row, keys in grouped_by(rows, table.groups.which, table.keys):
@@ -238,8 +311,11 @@ class State:
         stage = self.stage_of(pod)
         if stage is PodStage.ENDED:
             return
+        if pod.spec.volumes is not None or pod.spec.entries:
+            self._remove_claims(pod, stage)
         if stage is PodStage.BOUND:
             assert pod.node is not None
+            self.assumed.pop(pod.key, None)
             spec = pod.spec
             self.nodes.give_back(pod.node, spec.shape, self.peer(pod))
             left = self.bound_priorities[spec.priority] - 1
@@ -340,6 +416,10 @@ class State:
             self.forest.drop(before)
         if group is not None:
             self.forest.put(group)
+        if kind == POD_GROUP and key in self.members:
+            for pod in map(self.pods.__getitem__, self.members[key].pending):
+                if pod.spec.entries:
+                    self.recheck_claims(pod)
 
     def load_groups(self, groups: Sequence[Group]) -> None:
         """Add all groups of a snapshot to a State that has no Pods yet: the same as `put_group` for each."""

@@ -5,20 +5,32 @@ equal bytes for their spec, which are parsed once.
 """
 
 import re
+from collections.abc import Iterator
 from sys import intern
 from typing import Any
 
 import msgspec
 
+from ganger.domain.devices.claim_entries import claim_entries, generated_claims
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.pod_affinity import NAME_LABEL, Peer, peer_of
 from ganger.domain.kube.pod_shape import PodShape, shape_of
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.resources import amounts_of, is_sidecar
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.uids import kept_uid
+from ganger.domain.nodes.plugins.claims.claimant import ContainerRequest, Generated
 from ganger.domain.state.budgets import DisruptionBudget, budget_of
-from ganger.domain.state.objects import POD_GROUP, PREEMPT_LOWER, Group, PriorityClassFacts, SchedulingSpec
+from ganger.domain.state.objects import (
+    POD_GROUP,
+    PREEMPT_LOWER,
+    Group,
+    GroupClaims,
+    PriorityClassFacts,
+    SchedulingSpec,
+)
+from ganger.domain.volumes.needs import volume_needs
 
 RUN_SECONDS = "ganger.dev/run-seconds"
 """Annotation: how long the simulated kubelet lets the Pod run, in whole seconds of at most ten digits."""
@@ -28,11 +40,13 @@ SYSTEM = "ganger.dev/system"
 
 _WHOLE_SECONDS = re.compile(r"[0-9]{1,10}")
 
+_MOST_DEVICES = 2**63 - 1
 _REMEMBERED_SPECS = 4096
 _GROUP = b'"schedulingGroup":{'
 """The start of the only part of a spec that differs between groups of one template."""
 
 _NODE = b'"nodeName":'
+_NO_CLAIMS = GroupClaims()
 _NO_LABELS = msgspec.Raw(b"{}")
 
 
@@ -61,6 +75,11 @@ class ObservedStatus(msgspec.Struct, gc=False, rename="camel"):
     phase: str = "Pending"
     start_time: str | None = None
     nominated_node_name: str | None = None
+    resource_claim_statuses: list[dict[str, str | None]] | None = None
+
+    @property
+    def generated(self) -> Generated:
+        return _generated({"resourceClaimStatuses": self.resource_claim_statuses})
 
 
 class PodManifest(msgspec.Struct, gc=False):
@@ -119,7 +138,8 @@ def read_node(raw: msgspec.Raw) -> NodeFacts:
 def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created_us: int) -> Group:
     """The PodGroup or CompositePodGroup in `raw`, which came at position `arrival`."""
     metadata = read_metadata(raw)
-    spec = _plain(raw).get("spec", {})
+    body = _plain(raw)
+    spec = body.get("spec", {})
     policy = spec.get("schedulingPolicy", {})
     gang = policy.get("gang")
     topology = (spec.get("schedulingConstraints") or {}).get("topology") or []
@@ -139,7 +159,16 @@ def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created
         created_us=created_us,
         kind=kind,
         foreign=SYSTEM in (metadata.annotations or ()),
+        claims=_group_claims(body) if "resourceClaims" in spec else _NO_CLAIMS,
     )
+
+
+def _group_claims(group: dict[str, Any]) -> GroupClaims:
+    return GroupClaims(claim_entries(group["spec"]), _generated(group.get("status") or {}))
+
+
+def _generated(status: dict[str, Any]) -> Generated:
+    return tuple(generated_claims(status).items())
 
 
 def read_priority_class(raw: msgspec.Raw) -> PriorityClassFacts:
@@ -260,7 +289,20 @@ def _pod_spec(spec: dict[str, Any], namespace: str, labels: dict[str, str]) -> S
         scheduler=spec.get("schedulerName", DEFAULT_SCHEDULER),
         gates=tuple(gate["name"] for gate in spec.get("schedulingGates") or ()),
         grace=spec.get("terminationGracePeriodSeconds", 30),
+        volumes=volume_needs(spec),
+        entries=claim_entries(spec),
+        extended=tuple(_extended_requests(spec)),
     )
+
+
+def _extended_requests(spec: dict[str, Any]) -> Iterator[ContainerRequest]:
+    first = spec.get("initContainers") or ()
+    for place, container in enumerate((*first, *(spec.get("containers") or ()))):
+        requests = (container.get("resources") or {}).get("requests") or {}
+        ends_early = place < len(first) and not is_sidecar(container)
+        for rank, name in enumerate(sorted(requests)):
+            if "/" in name and (amount := min(amounts_of(requests).get(name, 0), _MOST_DEVICES)):
+                yield ContainerRequest(container.get("name") or "", place, rank, name, amount, ends_early)
 
 
 def _plain(raw: msgspec.Raw) -> dict[str, Any]:

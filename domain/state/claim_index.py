@@ -1,0 +1,69 @@
+"""Which Pods use which claims. All of it is derived from the Pods, the groups and the claims of a State."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from ganger.domain.devices.device_objects import DeviceObjects
+from ganger.domain.kube.profile import Profile
+from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
+from ganger.domain.nodes.plugins.registry import claim_plugins
+from ganger.domain.state.queue import Hold, Lane
+from ganger.domain.volumes.needs import VolumeNeeds
+from ganger.domain.volumes.objects import VolumeObjects
+
+
+class ClaimIndex:
+    """Mutable, owned by one State. The order of its entries differs after a snapshot, so it means nothing."""
+
+    def __init__(self, volumes: VolumeObjects, devices: DeviceObjects) -> None:
+        self._pods_on: dict[str, dict[str, VolumeNeeds]] = {}
+        self._users: dict[str, dict[str, None]] = {}
+        self.cluster = ClaimCluster(volumes, devices, self._pods_on, self._users)
+        self.held: dict[str, Hold] = {}
+        """The pending Pods that PreEnqueue holds back."""
+        self._named_by: dict[str, tuple[str, ...]] = {}
+        self._pending: dict[str, dict[str, None]] = {}
+
+    def pending_for(self, claim: str) -> list[str]:
+        """The keys of the pending Pods that may use the claim with this subject, sorted."""
+        return sorted(self._pending.get(claim, ()))
+
+    def add_pending(self, pod: Claimant, profile: Profile) -> None:
+        self._named_by[pod.key] = tuple(dict.fromkeys(claims_named_by(pod)))
+        for claim in self._named_by[pod.key]:
+            self._pending.setdefault(claim, {})[pod.key] = None
+        for plugin in claim_plugins(profile):
+            if (text := plugin.pre_enqueue(pod, self.cluster)) is not None:
+                self.held.setdefault(pod.key, Hold(Lane.GATED, plugin.name, text))
+
+    def remove_pending(self, pod: str) -> None:
+        self.held.pop(pod, None)
+        for claim in self._named_by.pop(pod):
+            _drop(self._pending, claim, pod)
+
+    def add_on_node(self, pod: str, node: str, volumes: VolumeNeeds) -> None:
+        self._pods_on.setdefault(node, {})[pod] = volumes
+        for claim in volumes.claim_keys(pod):
+            self._users.setdefault(claim, {})[pod] = None
+
+    def remove_from_node(self, pod: str, node: str) -> None:
+        for claim in dict.fromkeys(self._pods_on[node][pod].claim_keys(pod)):
+            _drop(self._users, claim, pod)
+        _drop(self._pods_on, node, pod)
+
+
+def claims_named_by(pod: Claimant) -> Iterator[str]:
+    """The subjects of the claims that `pod` or its group names. They can repeat, and need not exist."""
+    if pod.volumes is not None:
+        yield from (f"PersistentVolumeClaim/{key}" for key in pod.volumes.claim_keys(pod.key))
+    namespace = pod.key.partition("/")[0]
+    names = (*(entry.claim for entry in pod.entries), *(name for _, name in pod.generated))
+    yield from (f"ResourceClaim/{namespace}/{name}" for name in names if name)
+    if pod.group is not None:
+        yield from claims_named_by(pod.group)
+
+
+def _drop(index: dict[str, dict[str, Any]], key: str, pod: str) -> None:
+    del index[key][pod]
+    if not index[key]:
+        del index[key]
