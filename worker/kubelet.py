@@ -100,7 +100,7 @@ def _moment(state: State, key: str) -> int | None:
         return None
     if pod.deletion is not None:
         return _in_time(_end_of_grace(state, pod, pod.deletion))
-    if pod.terminal or pod.node not in state.node_records:
+    if pod.terminal or pod.assumed is not None or pod.node not in state.node_records:
         return None
     return 0 if pod.phase == "Pending" else _in_time(_end_of_work(pod))
 

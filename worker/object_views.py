@@ -109,6 +109,8 @@ def record_at(state: State, record: Visible, now: int) -> Visible:
 
 def as_stored(record: Visible, manifest: Mapping[str, Any]) -> dict[str, Any]:
     """The object as admission sees it: with its node and its deletion."""
+    if isinstance(record, StoredObject) and record.body:
+        manifest = record.current()
     metadata = dict(manifest["metadata"])
     shown = {**manifest, "metadata": metadata}
     deletion = None if isinstance(record, NodeRecord) else record.deletion
@@ -117,7 +119,7 @@ def as_stored(record: Visible, manifest: Mapping[str, Any]) -> dict[str, Any]:
     if isinstance(record, Pod):
         metadata["generation"] = record.generation
         spec = {key: value for key, value in manifest["spec"].items() if key != "nodeName"}
-        if record.node is not None:
+        if record.node is not None and record.assumed is None:
             spec["nodeName"] = record.node
         shown["spec"] = spec
         shown["status"] = {**manifest.get("status", {}), "phase": record.phase}
@@ -142,6 +144,8 @@ def as_shown(record: Visible, manifest: Mapping[str, Any], count: Counted | None
         status.pop("nominatedNodeName", None)
         if record.nominated is not None:
             status["nominatedNodeName"] = record.nominated
+        elif record.assumed is not None:
+            status["nominatedNodeName"] = record.node
         ours = _pod_conditions(record)
         types = {each["type"] for each in ours}
         others = [each for each in status.get("conditions", ()) if each.get("type") not in types]

@@ -7,16 +7,23 @@ the smaller node name wins. Source: kube-scheduler 1.37, `schedule_one` and `sch
 from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
+from msgspec.structs import replace
 
 from ganger.domain.kube import messages as texts
+from ganger.domain.kube.times import rfc3339
+from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import (
+    ClaimPayload,
+    DevicesDeallocated,
     GroupAttempted,
     GroupFinding,
     Payload,
+    PodAssumed,
     PodBound,
     PodEvicted,
     PodNominated,
     PreemptionFinding,
+    ResourceClaimAdded,
     ShapeFinding,
 )
 from ganger.domain.log.findings_digest import findings_digest
@@ -27,8 +34,8 @@ from ganger.domain.scheduling.diagnosis import diagnose
 from ganger.domain.scheduling.findings import group_findings, shape_finding, shape_findings
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.scheduling.group_tree import GroupStatus, fail_tree, give_up, run_tree
-from ganger.domain.scheduling.homogeneity import Fault, disagreement
+from ganger.domain.scheduling.group_tree import GroupOutcome, GroupStatus, fail_tree, give_up, run_tree
+from ganger.domain.scheduling.homogeneity import Fault, Rule, disagreement
 from ganger.domain.scheduling.nominated_nodes import new_nominations, nominated_row, usage_with_nominated
 from ganger.domain.scheduling.placements import Running
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
@@ -56,6 +63,8 @@ class Decision(msgspec.Struct, frozen=True):
     - `victims`: the keys of the Pods that it evicts.
     - `rules`: whether rules about other Pods apply. Then it relies on all Pods on nodes, on all nodes, and on
       the labels of namespaces.
+    - `claims`: whether Pods with volumes or devices were tried. Then it relies on all objects about those,
+      and on all Pods with volumes that are on nodes.
     """
 
     snapshot: int
@@ -68,6 +77,7 @@ class Decision(msgspec.Struct, frozen=True):
     cause: int
     domain_nodes: frozenset[str] = frozenset()
     rules: bool = False
+    claims: bool = False
 
     @property
     def attempt(self) -> GroupAttempted:
@@ -76,9 +86,9 @@ class Decision(msgspec.Struct, frozen=True):
         return first
 
     @property
-    def bindings(self) -> list[PodBound]:
+    def bindings(self) -> list[PodBound | PodAssumed]:
         """The Pods for which there is room, and where."""
-        return [payload for payload in self.payloads if isinstance(payload, PodBound)]
+        return [payload for payload in self.payloads if isinstance(payload, (PodBound, PodAssumed))]
 
     @property
     def binds_all(self) -> bool:
@@ -104,15 +114,19 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
     attempt = _attempt(state, entity, now, found)
     evictions = tuple(_evictions(state, entity, waiting[0], found, now))
     bindings = [
-        PodBound(pod=pod.key, uid=pod.uid, group=pod.group, node=node) for pod, node in found.bindings
+        (PodAssumed if pod.key in found.assumed else PodBound)(
+            pod=pod.key, uid=pod.uid, group=pod.group, node=node
+        )
+        for pod, node in found.bindings
     ]
+    claims = [_dated(event, now) for event in found.claims]
     nodes = {node for _, node in found.bindings}
     if evictions and found.nominations is not None:
         nodes.update(found.nominations.values())
     return Decision(
         snapshot=state.position,
         at=now,
-        payloads=(attempt, *bindings, *_nominations(state, entity, waiting, found), *evictions),
+        payloads=(attempt, *bindings, *claims, *_nominations(state, entity, waiting, found), *evictions),
         pods=frozenset(pod.key for pod in waiting),
         groups=frozenset(finding.group for finding in found.groups),
         nodes=frozenset(nodes),
@@ -120,6 +134,7 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
         cause=state.queue.woken_at(entity),
         domain_nodes=frozenset() if tree is None else frozenset(_domain_nodes(state, tree)),
         rules=pod_rules_apply(state, waiting),
+        claims=state.has_claims(waiting),
     )
 
 
@@ -138,6 +153,7 @@ class _Found(msgspec.Struct, frozen=True):
 
     `bindings` are Pods with the names of their nodes, in order. `nominations` are the new nominated nodes by
     Pod; None means that they stay as they are. `victims` must end before the Pods can start there.
+    `claims` records what the Pods took. The Pods with the keys `assumed` must wait for it.
     """
 
     outcome: str
@@ -150,6 +166,23 @@ class _Found(msgspec.Struct, frozen=True):
     nominations: Mapping[str, str] | None = msgspec.field(default_factory=dict)
     preemption: PreemptionFinding | None = None
     victims: tuple[Pod, ...] = ()
+    claims: tuple[ClaimPayload, ...] = ()
+    assumed: frozenset[str] = frozenset()
+
+    def taking(self, usage: NodeUsage) -> "_Found":
+        """The same with the volumes and devices that are reserved in `usage`."""
+        if usage.claims is None:
+            return self
+        return replace(self, claims=tuple(usage.claims.events()), assumed=usage.claims.waiting())
+
+
+def _dated(event: ClaimPayload, now: int) -> ClaimPayload:
+    """`event`, with the time of creation if it adds a claim."""
+    if not isinstance(event, ResourceClaimAdded):
+        return event
+    claim = msgspec.json.decode(event.object)
+    claim["metadata"]["creationTimestamp"] = rfc3339(now)
+    return replace(event, object=msgspec.Raw(canonical(claim)))
 
 
 def _nominations(
@@ -214,15 +247,21 @@ def _try_pod(state: State, pod: Pod) -> _Found:
     usage = usage_with_nominated(state, pod.spec.priority, [pod])
     ((_, shape),) = shaped(state, [pod])
     nominated = nominated_row(usage, pod, shape)
+    if nominated is not None:
+        usage.assume(nominated, shape)
     rows = place(usage, shape, 1) if nominated is None else [nominated]
     if rows:
-        return _Found("scheduled", bindings=((pod, usage.names[rows[0]]),))
+        return _Found("scheduled", bindings=((pod, usage.names[rows[0]]),)).taking(usage)
     diagnosis = diagnose(usage, shape)
+    if diagnosis.failed:
+        fault = Fault(Rule.FILTER, diagnosis.message)
+        return _Found("error", fault=fault, shapes=(shape_finding(shape, diagnosis, (pod.key,)),))
     if not diagnosis.total:
         return _Found("unschedulable", shapes=(shape_finding(shape, diagnosis, (pod.key,)),))
     answer = preempt_for_pod(state, pod, diagnosis)
-    finding = shape_finding(shape, diagnosis, (pod.key,), f"preemption: {answer.text}")
-    return _refused(answer, shapes=(finding,))
+    before = f"{texts.DEALLOCATED}, " if diagnosis.deallocations else ""
+    finding = shape_finding(shape, diagnosis, (pod.key,), f"{before}preemption: {answer.text}")
+    return _refused(answer, shapes=(finding,), claims=diagnosis.deallocations)
 
 
 def _refused(
@@ -231,6 +270,7 @@ def _refused(
     groups: tuple[GroupFinding, ...] = (),
     shapes: tuple[ShapeFinding, ...],
     skipped: tuple[str, ...] = (),
+    claims: tuple[DevicesDeallocated, ...],
 ) -> _Found:
     """The findings of a refused attempt, with what preemption found."""
     return _Found(
@@ -241,6 +281,7 @@ def _refused(
         nominations=answer.nominations,
         preemption=PreemptionFinding(answer=answer.answer.value, message=answer.text),
         victims=answer.victims,
+        claims=claims,
     )
 
 
@@ -269,7 +310,7 @@ def _try_tree(state: State, tree: Tree, waiting: Sequence[Pod]) -> _Found:
             shapes=shape_findings(outcome),
             skipped=skipped,
             bindings=tuple((placed.pod, placed.node) for placed in outcome.placed),
-        )
+        ).taking(usage)
     answer = preempt_for_group(state, tree.group, tried, lambda cleared: _rerun(root, cleared, lean))
     if answer.fault is not None:
         failed = fail_tree(root, answer.fault)
@@ -277,7 +318,14 @@ def _try_tree(state: State, tree: Tree, waiting: Sequence[Pod]) -> _Found:
             "error", fault=answer.fault, groups=group_findings(state, failed, None), skipped=skipped
         )
     groups, shapes = group_findings(state, outcome, answer.text), shape_findings(outcome)
-    return _refused(answer, groups=groups, shapes=shapes, skipped=skipped)
+    return _refused(answer, groups=groups, shapes=shapes, skipped=skipped, claims=_deallocations(outcome))
+
+
+def _deallocations(refused: GroupOutcome) -> tuple[DevicesDeallocated, ...]:
+    """The unused claims to free. kube-scheduler 1.37 frees none for trees and with a topology constraint."""
+    if refused.branch.group.topology_key is not None:
+        return ()
+    return tuple(dict.fromkeys(each for misfit in refused.misfits for each in misfit.diagnosis.deallocations))
 
 
 def _rerun(root: GroupToTry, usage: NodeUsage, lean: bool) -> Rerun:

@@ -8,7 +8,7 @@ import numpy as np
 from ganger.domain.kube.fit_error import fit_error
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import Amount, at_rest
-from ganger.domain.log.events import NodeReason, ResourceFinding
+from ganger.domain.log.events import DevicesDeallocated, NodeReason, ResourceFinding
 from ganger.domain.nodes.filter import Evaluation, evaluate
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
@@ -21,7 +21,8 @@ class Diagnosis(msgspec.Struct, frozen=True):
 
     `message` is Kubernetes' text, without that of preemption. `nodes` are the reasons, in the order of the
     filters. `requests` and `resources` are sorted by name. `total` is the number of nodes, `resolvable` are
-    those on which preemption may help.
+    those on which preemption may help. If a filter has `failed`, `message` is its error. `deallocations`
+    would free unused claims that keep the Pod off nodes.
     """
 
     message: str
@@ -30,19 +31,25 @@ class Diagnosis(msgspec.Struct, frozen=True):
     resources: tuple[ResourceFinding, ...]
     total: int
     resolvable: frozenset[str]
+    failed: bool = False
+    deallocations: tuple[DevicesDeallocated, ...] = ()
 
 
 def diagnose(usage: NodeUsage, shape: PodShape) -> Diagnosis:
     """Why a Pod of `shape` fits on no node of `usage`."""
     evaluation = evaluate(usage, shape)
     helpable = ~(evaluation.unresolvable | evaluation.feasible)
+    refusal = fit_error(len(usage), evaluation.counts(), evaluation.prefilter)
+    claims, pod = usage.claims, shape.claimant
     return Diagnosis(
-        message=fit_error(len(usage), evaluation.counts(), evaluation.prefilter),
+        message=str(evaluation.prefilter) if evaluation.failed else refusal,
         nodes=_reasons(usage, evaluation),
         requests=shape.requests,
         resources=tuple(_resource(usage, name, asked) for name, asked in shape.requests),
         total=len(usage),
         resolvable=frozenset(compress(usage.names, helpable.tolist())),
+        failed=evaluation.failed,
+        deallocations=tuple(claims.post_filter(pod, evaluation.verdicts)) if claims and pod else (),
     )
 
 

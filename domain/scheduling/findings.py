@@ -51,7 +51,7 @@ def shape_findings(outcome: GroupOutcome) -> tuple[ShapeFinding, ...]:
     for below in outcome.each():
         merged: dict[tuple[PodShape, str], Misfit] = {}
         for misfit in below.misfits:
-            key = (misfit.shape, misfit.diagnosis.message)
+            key = (misfit.shape.without_claims, misfit.diagnosis.message)
             if key in merged:
                 merged[key].pods.extend(misfit.pods)
             else:

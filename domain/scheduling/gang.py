@@ -107,7 +107,7 @@ def _try_run(
     minimum: int,
     result: LeafResult,
 ) -> int | None:
-    """Try members of one shape. If the quorum check fails, return the index of the first one not tried.
+    """Try members of one shape. If the quorum check or a filter fails, return how many were tried.
 
     Once one of them does not fit, nothing changes any more, so those after it do not fit either.
     """
@@ -122,7 +122,10 @@ def _try_run(
     for index in range(len(rows), len(run)):
         misfit.pods.append(run[index][0])
         result.remaining -= 1
-        if quorum(minimum, result.scheduled, result.remaining) is QuorumCheck.IMPOSSIBLE:
+        if (
+            misfit.diagnosis.failed
+            or quorum(minimum, result.scheduled, result.remaining) is QuorumCheck.IMPOSSIBLE
+        ):
             return index + 1
     return None
 

@@ -126,16 +126,20 @@ def _lean_if_better(root: GroupToTry, usage: NodeUsage, greedy: GroupOutcome) ->
     if outcome.succeeded:
         _start_rest(outcome, usage)
     # An error in one group is an error of the whole tree, whatever the order in which groups are tried.
-    has_error = any(each.status is GroupStatus.ERROR for each in outcome.each())
-    if not has_error and _started(outcome) > _started(greedy):
+    if not _has_error(outcome) and _started(outcome) > _started(greedy):
         _place_rest(outcome, usage)
-        outcome.lean = True
-        return outcome
+        if not _has_error(outcome):
+            outcome.lean = True
+            return outcome
     if outcome.succeeded:
         give_up(outcome.placed, usage)
     if greedy.succeeded:
         _assume(greedy.placed, usage)
     return greedy
+
+
+def _has_error(outcome: GroupOutcome) -> bool:
+    return any(each.status is GroupStatus.ERROR for each in outcome.each())
 
 
 def _started(outcome: GroupOutcome) -> int:
@@ -182,7 +186,7 @@ def _place_rest(outcome: GroupOutcome, usage: NodeUsage) -> list[Placed]:
         rest = tuple(member for member in outcome.branch.members if member[0].key in left)
         bound = outcome.branch.bound + len(outcome.placed)
         more = _try_members(outcome.branch._replace(members=rest, bound=bound, most=None), inner)
-        outcome.scheduled, outcome.remaining = more.scheduled, more.remaining
+        outcome.status, outcome.scheduled, outcome.remaining = more.status, more.scheduled, more.remaining
         outcome.misfits, outcome.untried, placed = [*outcome.misfits, *more.misfits], [], more.placed
     else:
         placed = [each for child in outcome.children if child.succeeded for each in _place_rest(child, inner)]
@@ -231,6 +235,8 @@ def _try(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
 def _try_members(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
     minimum, most = branch.group.min_count, branch.most
     leaf = run_leaf(usage, branch.members, minimum=minimum, bound=branch.bound, most=most)
+    if leaf.misfits and leaf.misfits[-1].diagnosis.failed:
+        return _filter_failed(branch, leaf.misfits[-1])
     names = usage.names
     shapes = {pod.key: shape for pod, shape in branch.members}
     return GroupOutcome(
@@ -280,6 +286,14 @@ def _try_children(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
 def _failed(branch: GroupToTry, fault: Fault) -> GroupOutcome:
     outcome = _not_reached(branch, GroupStatus.ERROR, fault.text)
     outcome.broken = fault.rule
+    return outcome
+
+
+def _filter_failed(branch: GroupToTry, misfit: Misfit) -> GroupOutcome:
+    """The Pod on which a filter has failed gets that error, all other members the error of the group."""
+    outcome = _failed(branch, Fault(Rule.FILTER, texts.member_error(misfit.diagnosis.message)))
+    outcome.misfits = [misfit]
+    outcome.untried = [pod for pod in outcome.untried if pod not in misfit.pods]
     return outcome
 
 
@@ -375,7 +389,7 @@ def _choose_by_trial(branch: GroupToTry, usage: NodeUsage, key: str, numbers: Se
 def _taken_by(placed: Sequence[Placed], usage: NodeUsage) -> Whole:
     """What the members in `placed` use together: shape (R + 2,), as in `NodeUsage.used`."""
     taken: Whole = np.zeros(len(usage.used), dtype=np.int64)
-    for shape, alike in groupby(placed, key=lambda each: each.shape):
+    for shape, alike in groupby(placed, key=lambda each: each.shape.without_claims):
         taken = taken + usage.taken(shape) * sum(1 for _ in alike)
     return taken
 

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ganger.domain.kube import messages as texts
+from ganger.domain.log.events import FILTER_FAILED
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Group, Pod, SchedulingSpec
 from ganger.domain.state.state import State
@@ -29,6 +30,7 @@ class Rule(enum.Enum):
     PREEMPTION_POLICY = "preemptionPolicy"
     NO_DOMAIN = "noDomain"
     SEVERAL_DOMAINS = "severalDomains"
+    FILTER = FILTER_FAILED
 
 
 class Fault(NamedTuple):

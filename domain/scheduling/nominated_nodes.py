@@ -4,21 +4,33 @@ Until then, the resources are reserved from Pods of a lower priority.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cache
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log.events import PodNominated
+from ganger.domain.nodes.claim_usage import ClaimUsage
 from ganger.domain.nodes.filter import fits
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.nodes.plugins.registry import claim_plugins
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shape_now
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 
+def usage_for(state: State, own: Sequence[Pod]) -> NodeUsage:
+    """The node usage for `own` Pods: by their profile, and with volumes and devices if they need any."""
+    usage = state.nodes.for_cycle(state.profile_for(own))
+    if state.has_claims(own):
+        cycles = {plugin.name: plugin.begin(state.claims.cluster) for plugin in claim_plugins(usage.profile)}
+        usage.claims = ClaimUsage(usage.columns, cycles, cache(lambda key: state.claimant(state.pods[key])))
+    return usage
+
+
 def usage_with_nominated(state: State, priority: int, own: Sequence[Pod]) -> NodeUsage:
     """The node usage for `own` Pods of `priority`, in which other nominated Pods of the same or a higher
     priority have their resources reserved."""
-    usage = state.nodes.for_cycle(state.profile_for(own))
+    usage = usage_for(state, own)
     if state.nominated:
         rules = pod_rules_apply(state, own)
         mine = {pod.key for pod in own}
@@ -27,6 +39,8 @@ def usage_with_nominated(state: State, priority: int, own: Sequence[Pod]) -> Nod
             row = usage.columns.row.get(str(pod.nominated))
             if key not in mine and row is not None and pod.spec.priority >= priority:
                 usage.reserve(row, shape_now(state, pod, rules=rules))
+                if usage.claims is not None:
+                    usage.claims.add_pod(key, row)
     return usage
 
 

@@ -39,7 +39,7 @@ def can_fill_domains(branch: GroupToTry, usage: NodeUsage) -> bool:
     if not branch.is_leaf or any(pod.nominated is not None for pod, _ in branch.members):
         return False
     shapes = {shape for _, shape in branch.members}
-    if any(shape.peer is not None or shape.host_ports for shape in shapes):
+    if any(shape.peer is not None or shape.host_ports or shape.claimant for shape in shapes):
         return False
     return all(eligibility(usage, shape).indifferent for shape in shapes)
 

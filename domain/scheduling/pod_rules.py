@@ -27,7 +27,22 @@ def shaped(state: State, pods: Sequence[Pod]) -> list[tuple[Pod, PodShape]]:
     """`pods`, each with the shape that a cycle tries. Equal shapes are one object.
 
     Namespace and labels are a part of it only if rules about other Pods apply, or a plugin reads them.
+    A Pod with volumes or devices has a shape of its own.
     """
+    members = _with_peers(state, pods)
+    if not state.has_claims(pods):
+        return members
+    return [(pod, _with_claims(state, pod, shape)) for pod, shape in members]
+
+
+def _with_claims(state: State, pod: Pod, shape: PodShape) -> PodShape:
+    if not state.has_claims([pod]):
+        return shape
+    served = {request.resource for request in state.served_by_devices(pod.spec)}
+    return replace(shape, claimant=pod.key, from_devices=tuple(sorted(served)))
+
+
+def _with_peers(state: State, pods: Sequence[Pod]) -> list[tuple[Pod, PodShape]]:
     if not pod_rules_apply(state, pods) and not read_labels(state.config.added_plugins):
         return [(pod, pod.spec.shape) for pod in pods]
     seen: dict[SchedulingSpec, PodShape] = {}

@@ -142,7 +142,7 @@ def candidates_for_pod(
     refused for each reason."""
     usage = usage_with_nominated(state, pod.spec.priority, [pod])
     ((_, shape),) = shaped(state, [pod])
-    search = _at_once if shape.peer is None else _node_by_node
+    search = _at_once if shape.peer is None and shape.claimant is None else _node_by_node
     return search(state, usage, shape, on_node)
 
 
@@ -212,27 +212,30 @@ def _at_once(
 def _node_by_node(
     state: State, usage: NodeUsage, shape: PodShape, on_node: OnNode
 ) -> tuple[list[NodeWithVictims], Counter[str]]:
-    """The same where rules about other Pods apply: the units are removed from one node at a time."""
+    """The same where rules about other Pods or claims apply: units are removed from one node at a time."""
+    rules = shape.peer is not None
     candidates = []
     refusals = Counter[str]()
     allowed = allowances(state)
     for here, units in sorted(on_node.items()):
         row = usage.columns.row[here]
-        remove_units(state, usage, units, rules=True)
+        remove_units(state, usage, units, rules=rules)
         if fits(usage, shape, row):
             broken = violating(allowed, units)
-            victims = find_victims(state, usage, units, broken, [(shape, row)], rules=True)
+            victims = find_victims(state, usage, units, broken, [(shape, row)], rules=rules)
             candidates.append(NodeWithVictims.of(here, victims, broken))
         else:
             looked_at = np.arange(len(usage)) == row
             refusals += _refusals(evaluate(usage, shape), looked_at)
-        restore_units(state, usage, units, rules=True)
+        restore_units(state, usage, units, rules=rules)
     return candidates, refusals
 
 
 def _refusals(evaluation: Evaluation, looked_at: Mask) -> Counter[str]:
     """How many of the nodes `looked_at` are refused for each reason."""
     counts = Counter[str]()
+    if evaluation.failed:
+        counts[str(evaluation.prefilter)] = int(np.count_nonzero(looked_at))
     for verdict in evaluation.verdicts:
         for reason, nodes in verdict.among(looked_at).reasons.items():
             counts[reason] += int(np.count_nonzero(nodes))

@@ -4,13 +4,15 @@ Units are added again one by one, the most important first. Each stays if all Po
 on their nodes. There is no need to run the filters for that. Without rules about other Pods, only two things
 count: what is free on the preemptor's nodes, of the resources that its Pods request there (`PreemptorNodes`),
 and host ports. With such rules, the topology counts of its Pods are checked, too (`PreemptorPods`), but only
-for units that change one of these counts.
+for units that change one of these counts. If the preemptor has claims, the plugins about those are asked
+again for each unit with volumes (`PreemptorClaims`).
 
 Source: kube-scheduler 1.37, framework/preemption.
 """
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Sequence
+from functools import partial
 from itertools import takewhile
 from typing import TypeAlias
 
@@ -18,6 +20,7 @@ from ganger.domain.kube.host_ports import HostPort, ports_conflict
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS
+from ganger.domain.nodes.claim_usage import ClaimUsage
 from ganger.domain.nodes.filter import allowed_by_other_pods_at
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.topology_counts import topology_counts_of
@@ -30,16 +33,29 @@ Placed: TypeAlias = Sequence[tuple[PodShape, int]]
 """Shapes of Pods with the rows of their nodes, in the order of the cycle if they were placed in one."""
 
 
-def remove_units(state: State, usage: NodeUsage, units: Iterable[DisruptionUnit], *, rules: bool) -> None:
+def remove_units(state: State, usage: NodeUsage, units: Collection[DisruptionUnit], *, rules: bool) -> None:
     """Take the Pods of `units` off their nodes. `rules` is whether rules about other Pods apply."""
     for shape, by_row in _by_shape(state, usage, units, rules=rules):
         usage.forget_all(by_row, shape)
+    if usage.claims is not None:
+        for pod, row in _with_volumes(usage, units):
+            usage.claims.remove_pod(pod, row)
 
 
-def restore_units(state: State, usage: NodeUsage, units: Iterable[DisruptionUnit], *, rules: bool) -> None:
+def restore_units(state: State, usage: NodeUsage, units: Collection[DisruptionUnit], *, rules: bool) -> None:
     """Undo `remove_units`."""
     for shape, by_row in _by_shape(state, usage, units, rules=rules):
         usage.assume_all(list(by_row.elements()), shape)
+    if usage.claims is not None:
+        for pod, row in _with_volumes(usage, units):
+            usage.claims.add_pod(pod, row)
+
+
+def _with_volumes(usage: NodeUsage, units: Iterable[DisruptionUnit]) -> list[tuple[str, int]]:
+    """The keys of the Pods of `units` that have volumes, with the rows of their nodes."""
+    rows = usage.columns.row
+    pods = (pod for unit in units for pod in unit.pods if pod.spec.volumes is not None)
+    return [(pod.key, rows[pod.node]) for pod in pods if pod.node in rows]
 
 
 def _by_shape(
@@ -75,6 +91,8 @@ class PreemptorNodes:
         for shape, row in placed:
             spare = self._spare.setdefault(row, {})
             for column, amount in self._asked_by(shape):
+                if shape.from_devices and not usage.allocatable[column, row]:
+                    continue
                 if column not in free:
                     free[column] = usage.free(column).tolist()
                 spare[column] = spare.get(column, free[column][row]) - amount
@@ -125,7 +143,8 @@ class PreemptorNodes:
         if asked is None:
             usage, asked = self._usage, []
             if usage.profile.checks_resources:
-                asked = [(usage.columns.column[PODS], 1), *usage.ask(shape).columns]
+                ask = usage.ask(shape)
+                asked = [(usage.columns.column[PODS], 1), *ask.columns, *ask.if_offered]
             self._asked[shape] = asked
         return asked
 
@@ -182,10 +201,48 @@ class PreemptorPods:
         return fits
 
 
+class PreemptorClaims:
+    """The preemptor's Pods, which are `placed`, as the plugins about volumes see them."""
+
+    def __init__(self, usage: NodeUsage, claims: ClaimUsage, placed: Placed) -> None:
+        self._usage = usage
+        self._claims = claims.within(usage.columns)
+        pods = [(shape.claimant, row) for shape, row in placed if shape.claimant is not None]
+        # Pods of a PodGroup that failed count as placed, too. Others may have got their volumes afterwards.
+        self._placed = [(pod, row) for pod, row in pods if claims.claimant(pod).volumes is not None]
+        self._fitting = self._count_fitting()
+
+    def is_affected_by(self, unit: DisruptionUnit) -> bool:
+        return bool(self._placed and _with_volumes(self._usage, [unit]))
+
+    def add_if_fits(self, unit: DisruptionUnit, other_checks: Callable[[DisruptionUnit], bool]) -> bool:
+        """Add `unit`, if the preemptor's Pods then still fit and `other_checks` agree; whether it was."""
+        if not self.is_affected_by(unit):
+            return other_checks(unit)
+        pods = _with_volumes(self._usage, [unit])
+        for pod, row in pods:
+            self._claims.add_pod(pod, row)
+        if self._count_fitting() >= self._fitting and other_checks(unit):
+            return True
+        for pod, row in pods:
+            self._claims.remove_pod(pod, row)
+        return False
+
+    def _count_fitting(self) -> int:
+        fitting = []
+        for pod, row in self._placed:
+            if self._claims.fits(pod, row):
+                self._claims.reserve(pod, row)
+                fitting.append((pod, row))
+        for pod, row in reversed(fitting):
+            self._claims.unreserve(pod, row)
+        return len(fitting)
+
+
 def find_victims(
     state: State,
     usage: NodeUsage,
-    units: Iterable[DisruptionUnit],
+    units: Collection[DisruptionUnit],
     broken: Collection[str],
     placed: Placed,
     *,
@@ -197,50 +254,42 @@ def find_victims(
     would break a budget, `rules` is whether rules about other Pods apply. No unit can stay if the preemptor's
     Pods do not fit all at once; that happens, since Pods of a PodGroup that failed count as placed, too.
     """
-    preemptor_nodes = PreemptorNodes(usage, placed)
-    if not preemptor_nodes.fits_all():
+    claims = None
+    if usage.claims is not None:
+        claims = PreemptorClaims(usage, usage.claims, placed)
+        placed = [(shape.without_claims, row) for shape, row in placed]
+    nodes = PreemptorNodes(usage, placed)
+    peers = PreemptorPods(usage, placed) if rules else None
+    if not nodes.fits_all() or (peers is not None and not peers.all_fit()):
         return sorted(units, key=DisruptionUnit.importance)
-    if rules:
-        preemptor_pods = PreemptorPods(usage, placed)
-        if not preemptor_pods.all_fit():
-            return sorted(units, key=DisruptionUnit.importance)
-        return _among_rules(state, usage, units, broken, preemptor_nodes, preemptor_pods)
-    near = [unit for unit in units if preemptor_nodes.has_pod_of(unit)]
-    return choose_victims(
-        near, broken, lambda unit: preemptor_nodes.add_if_fits(_pods_on_nodes(state, usage, unit))
-    )
-
-
-def _among_rules(
-    state: State,
-    usage: NodeUsage,
-    units: Iterable[DisruptionUnit],
-    broken: Collection[str],
-    preemptor_nodes: PreemptorNodes,
-    preemptor_pods: PreemptorPods,
-) -> list[DisruptionUnit]:
-    affected = {
-        unit.name
-        for unit in units
-        if any(preemptor_pods.is_affected_by(state.peer(pod)) for pod in unit.pods)
-    }
+    affected = set() if peers is None else _seen_by_rules(state, units, peers)
 
     def can_stay(unit: DisruptionUnit) -> bool:
-        pods = _pods_on_nodes(state, usage, unit, rules=True)
-        if not preemptor_nodes.add_if_fits(pods):
+        pods = _pods_on_nodes(state, usage, unit, rules=rules)
+        if not nodes.add_if_fits(pods):
             return False
-        if unit.name not in affected or preemptor_pods.add_if_fits(pods):
+        if peers is None or unit.name not in affected or peers.add_if_fits(pods):
             return True
-        preemptor_nodes.remove(pods)
+        nodes.remove(pods)
         return False
 
+    near = [
+        unit
+        for unit in units
+        if nodes.has_pod_of(unit)
+        or (affected and unit.name in affected)
+        or (claims and claims.is_affected_by(unit))
+    ]
     victims = choose_victims(
-        [unit for unit in units if unit.name in affected or preemptor_nodes.has_pod_of(unit)],
-        broken,
-        can_stay,
+        near, broken, partial(claims.add_if_fits, other_checks=can_stay) if claims else can_stay
     )
-    preemptor_pods.remove_others()
+    if peers is not None:
+        peers.remove_others()
     return victims
+
+
+def _seen_by_rules(state: State, units: Iterable[DisruptionUnit], peers: PreemptorPods) -> set[str]:
+    return {unit.name for unit in units if any(peers.is_affected_by(state.peer(pod)) for pod in unit.pods)}
 
 
 def choose_victims(

@@ -97,7 +97,7 @@ class Survey(NamedTuple):
 def can_survey(branch: GroupToTry) -> bool:
     """Whether the number of Pods that fit in a domain decides how `branch` comes out there."""
     shape = branch.sole_shape()
-    if shape is None or shape.peer is not None or shape.host_ports:
+    if shape is None or shape.peer is not None or shape.host_ports or shape.claimant:
         return False
     return all(below.group.topology_key is None for child in branch.children for below in child.each())
 
