@@ -121,11 +121,14 @@ def concerns(state: State, event: ev.Event) -> list[tuple[str, str]]:
             found = [(POD, pod), *((each.kind, each.key) for each in above)]
         case (
             ev.PodBound(pod=pod)
+            | ev.PodAssumed(pod=pod)
             | ev.PodNominated(pod=pod)
             | ev.BindingFailed(pod=pod)
             | ev.PodPlaced(pod=pod)
         ):
             found = [(POD, pod)]
+        case ev.VolumeChosen() | ev.DevicesAllocated() | ev.ClaimReserved() | ev.DevicesDeallocated():
+            found = list(map(_split, ev.subjects(event.payload)))
         case ev.VerdictObserved(subject=subject):
             found = [_split(subject)]
         case (

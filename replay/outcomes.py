@@ -11,8 +11,11 @@ from ganger.domain.log.events import (
     Added,
     Advised,
     BindingFailed,
+    ClaimReserved,
     ClusterObserved,
     Deleted,
+    DevicesAllocated,
+    DevicesDeallocated,
     Event,
     GroupAttempted,
     NodeAdded,
@@ -20,6 +23,7 @@ from ganger.domain.log.events import (
     NotUnderstood,
     NotWatched,
     PodAdded,
+    PodAssumed,
     PodBound,
     PodDeleted,
     PodEvicted,
@@ -32,6 +36,7 @@ from ganger.domain.log.events import (
     SchedulerConfigured,
     Updated,
     VerdictObserved,
+    VolumeChosen,
 )
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
@@ -158,6 +163,11 @@ class OutcomeTracker:
                 case (
                     Added()
                     | Updated()
+                    | PodAssumed()
+                    | VolumeChosen()
+                    | DevicesAllocated()
+                    | ClaimReserved()
+                    | DevicesDeallocated()
                     | Deleted()
                     | SchedulerConfigured()
                     | GroupAttempted()

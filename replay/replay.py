@@ -16,11 +16,15 @@ from ganger.domain.log.envelope import Envelope
 from ganger.domain.log.events import (
     VERSIONS,
     Advised,
+    ClaimReserved,
+    DevicesAllocated,
     Fact,
     GroupAttempted,
+    PodAssumed,
     PodBound,
     PodEvicted,
     PodNominated,
+    VolumeChosen,
 )
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.log.upcasters import CURRENT
@@ -42,7 +46,18 @@ Progress = Callable[[int], None]
 """Called with the position that was reached, from time to time."""
 
 _PROGRESS_EVERY = 1000
-_DECIDED = frozenset(payload.__name__ for payload in (PodBound, PodNominated, PodEvicted))
+_DECIDED = frozenset(
+    payload.__name__
+    for payload in (
+        PodBound,
+        PodAssumed,
+        PodNominated,
+        PodEvicted,
+        VolumeChosen,
+        DevicesAllocated,
+        ClaimReserved,
+    )
+)
 """Types of events that only occur after an attempt, in its batch."""
 _encode = msgspec.json.Encoder().encode
 

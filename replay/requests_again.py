@@ -99,7 +99,17 @@ def _ask(batch: Batch, state: State, payload: Payload) -> bool:
                 return False
             batch.payloads.append(payload)
             return True
-        case ev.GroupAttempted() | ev.PodBound() | ev.PodNominated() | ev.PodEvicted():
+        case (
+            ev.GroupAttempted()
+            | ev.PodBound()
+            | ev.PodNominated()
+            | ev.PodEvicted()
+            | ev.PodAssumed()
+            | ev.VolumeChosen()
+            | ev.DevicesAllocated()
+            | ev.ClaimReserved()
+            | ev.DevicesDeallocated()
+        ):
             return False  # a decision of another scheduler
         case (
             ev.PodPlaced()

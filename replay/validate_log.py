@@ -21,14 +21,19 @@ from ganger.domain.log.envelope import Envelope, decode_line
 from ganger.domain.log.events import (
     Added,
     Advised,
+    BindingCompleted,
     BindingFailed,
+    ClaimReserved,
     ClusterObserved,
     Deleted,
+    DevicesAllocated,
+    DevicesDeallocated,
     Event,
     GroupAttempted,
     NotUnderstood,
     NotWatched,
     PodAdded,
+    PodAssumed,
     PodBound,
     PodDeleted,
     PodEvicted,
@@ -38,6 +43,7 @@ from ganger.domain.log.events import (
     SchedulerConfigured,
     Updated,
     VerdictObserved,
+    VolumeChosen,
     kind_of,
     subjects,
 )
@@ -168,6 +174,11 @@ class _Validation:
                 Deleted()
                 | PodDeleted()
                 | PodBound()
+                | PodAssumed()
+                | VolumeChosen()
+                | DevicesAllocated()
+                | ClaimReserved()
+                | DevicesDeallocated()
                 | PodNominated()
                 | PodEvicted()
                 | BindingFailed()
@@ -221,7 +232,11 @@ def _naming(stored: StoredEvent) -> Iterator[None]:
 def _attempt_before(event: Event, envelope: Envelope) -> int | None:
     """The position of the attempt that explains `event`; None for most events."""
     match event.payload:
-        case PodBound():
+        case (
+            BindingCompleted() | VolumeChosen() | DevicesAllocated() | ClaimReserved() | DevicesDeallocated()
+        ):
+            return None
+        case PodBound() | PodAssumed():
             return envelope.batch
         case GroupAttempted(same_as=earlier):
             return earlier

@@ -13,6 +13,7 @@ from typing import Any
 from ganger.domain.admission.pods import DEFAULT_GRACE_SECONDS
 from ganger.domain.kube.times import LATEST, SECOND, rfc3339
 from ganger.domain.log.events import (
+    BindingCompleted,
     BindingFailed,
     Deletion,
     Event,
@@ -32,7 +33,7 @@ ACTOR = "kubelet"
 
 _POD_OF: Mapping[type[Fact], Callable[[Any], str]] = {
     **dict.fromkeys((PodAdded, PodUpdated, PodDeleted), attrgetter("key")),
-    **dict.fromkeys((PodBound, PodEvicted, BindingFailed), attrgetter("pod")),
+    **dict.fromkeys((PodBound, BindingCompleted, PodEvicted, BindingFailed), attrgetter("pod")),
 }
 """The key of the Pod for which an event may mean work, by type of event."""
 

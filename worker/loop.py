@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from ganger.domain.errors import PositionConflict
 from ganger.domain.log.events import Event, GroupAttempted
 from ganger.domain.scheduling.cycle import Decision, decide
+from ganger.domain.state.pre_bind import binding_events, next_timeout
 from ganger.domain.state.state import State
 from ganger.store.errors import CommitConflict
 from ganger.worker import kubelet, podgc
@@ -95,6 +96,10 @@ class Worker:
 
     def next_due(self) -> int | None:
         """The next moment at which something is due without a new event; 0: at once; None: never."""
+        return earliest(self.next_progress(), next_timeout(self.cluster.state))
+
+    def next_progress(self) -> int | None:
+        """`next_due` without the timeouts of assumed Pods. Those repeat for ever if a volume never comes."""
         if self.cluster.is_observed:
             return None
         if self._controllers.has_work:
@@ -119,12 +124,12 @@ class Worker:
             clock.advance_to(due)
 
     def settle(self, clock: VirtualClock) -> None:
-        """Move the clock from one step to the next until nothing more is due at any time."""
+        """Move the clock from one step to the next until nothing more is due but timeouts."""
         while True:
             while self.step():
                 pass
             due = self.next_due()
-            if due is None:
+            if due is None or self.next_progress() is None:
                 return
             clock.advance_to(due)
 
@@ -143,7 +148,7 @@ class Worker:
         now = cluster.clock.now()
         due = self._kubelet.next_due(cluster.state)
         if due is None or due > now:
-            return self._collect(now) or self._reconcile()
+            return self._collect(now) or self._reconcile() or self._time_out(now)
         batch = cluster.new_batch()
         self._kubelet.act(cluster.state, batch, now)
         try:
@@ -175,6 +180,16 @@ class Worker:
             self.cluster.append(batch.payloads, actor=manager.ACTOR, epoch=self.epoch)
         except PositionConflict:
             self._controllers = manager.ControllerManager(self.cluster.state)
+        return True
+
+    def _time_out(self, now: int) -> bool:
+        """Give up on the assumed Pods that have waited for too long; False if there was none."""
+        due = next_timeout(self.cluster.state)
+        if due is None or due > now:
+            return False
+        events = list(binding_events(self.cluster.state, now))
+        with suppress(PositionConflict):
+            self.cluster.append(events, actor=manager.ACTOR, epoch=self.epoch)
         return True
 
     def _next_collection(self) -> int | None:

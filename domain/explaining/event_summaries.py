@@ -5,6 +5,7 @@ from collections.abc import Sequence
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain.devices.allocations import allocation_of
 from ganger.domain.explaining.findings import shape_outcomes
 from ganger.domain.explaining.waiting.not_watched import gap_sentence
 from ganger.domain.kube.resources import quantity_of
@@ -41,6 +42,15 @@ def summary_of(
             return _named("Pod", payload.key, subject, _pod_changed(payload, changed))
         case ev.PodBound() | ev.PodNominated() | ev.PodEvicted() | ev.BindingFailed():
             return _named("Pod", payload.pod, subject, _pod_placed(payload))
+        case ev.PodAssumed(node=node):
+            return _named(
+                "Pod", payload.pod, subject, f"has room on {node}, waits for its volumes or devices"
+            )
+        case ev.VolumeChosen(node=node, volume=volume):
+            gets = f"a new volume for {node}" if volume is None else f"the volume {volume}"
+            return _named("PersistentVolumeClaim", payload.claim, subject, f"gets {gets}")
+        case ev.DevicesAllocated() | ev.ClaimReserved() | ev.DevicesDeallocated():
+            return _named("ResourceClaim", payload.claim, subject, _claim_changed(payload))
         case ev.PodPlaced(node=node):
             return _named("Pod", payload.pod, subject, f"bound to {node}")
         case ev.VerdictObserved():
@@ -107,6 +117,17 @@ def _pod_placed(payload: ev.PodBound | ev.PodNominated | ev.PodEvicted | ev.Bind
             return f"preempted on {payload.node} by {payload.preemptor}: {payload.message}"
         case ev.BindingFailed():
             return f"binding to {payload.node} failed: {payload.message}"
+
+
+def _claim_changed(payload: ev.DevicesAllocated | ev.ClaimReserved | ev.DevicesDeallocated) -> str:
+    match payload:
+        case ev.DevicesAllocated():
+            devices = allocation_of(msgspec.json.decode(payload.allocation)).devices
+            return f"allocated: {', '.join(str(each.device_id) for each in devices) or 'no devices'}"
+        case ev.ClaimReserved():
+            return f"reserved for {payload.consumer}"
+        case ev.DevicesDeallocated():
+            return "deallocated"
 
 
 def _changed(payload: ev.Added | ev.Updated | ev.Deleted) -> str:

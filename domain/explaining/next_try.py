@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from ganger.domain.explaining.explanation import EntityAhead, QueuePlace
 from ganger.domain.explaining.queue_listing import what_helps
 from ganger.domain.explaining.uncounted_members import uncounted
+from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Members, Pod
@@ -20,6 +21,11 @@ _OWN_OF_POD = ("PodUpdated",)
 _FREED = ("NodeAdded", "NodeUpdated", "PodUpdated", "PodDeleted", "BindingFailed", "SchedulerConfigured")
 _MOVE = ("NodeDeleted", "PodAdded", "PodBound")
 _RULE = ("PodEvicted", "NamespaceAdded", "NamespaceUpdated", "NamespaceDeleted")
+_CLAIM = tuple(
+    kind.name + change
+    for kind in (*VOLUME_KINDS, *DEVICE_KINDS)
+    for change in ("Added", "Updated", "Deleted")
+)
 
 
 def next_try_us(state: State, entity: Entity, now: int) -> int | None:
@@ -43,7 +49,8 @@ def woken_by(state: State, entity: Entity) -> tuple[str, ...]:
     usage = _FREED if entity.wakes_on >= ChangeKind.FREED else ()
     move = _MOVE if entity.wakes_on >= ChangeKind.MOVE else ()
     rule = _RULE if entity.wakes_on >= ChangeKind.RULE else ()
-    return tuple(dict.fromkeys((*usage, *move, *rule, *own)))
+    claim = _CLAIM if entity.wakes_on >= ChangeKind.CLAIM else ()
+    return tuple(dict.fromkeys((*usage, *move, *rule, *claim, *own)))
 
 
 def _freed_by(state: State, entity: Entity) -> tuple[str, ...]:

@@ -86,6 +86,8 @@ def what_helps(state: State, entity: Entity) -> str:
             return f"{when}a suitable node is added, or {_usage(state, entity)} freed"
         case ChangeKind.MOVE:
             return f"{when}a node is added or removed, or Pods on a suitable node change"
+        case ChangeKind.CLAIM | ChangeKind.ANY:
+            return f"{when}a volume, a device, a claim or a node changes, or a Pod leaves a node"
         case ChangeKind.RULE if state.asks_of(entity).keys:
             return f"{when}any node changes, or any Pod on a node"
         case ChangeKind.RULE if all(shape.peer is None for shape in state.asks_of(entity).shapes):

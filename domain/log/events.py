@@ -474,7 +474,7 @@ class GroupAttempted(Fact, frozen=True, kw_only=True):
 
 
 class PodBound(Fact, frozen=True, kw_only=True):
-    """A Pod was bound to `node`. Comes after the GroupAttempted of its batch, or after PodAssumed."""
+    """A Pod was bound to `node`. Comes after the GroupAttempted of its batch."""
 
     group: str | None = None
     node: str
@@ -485,13 +485,17 @@ class PodBound(Fact, frozen=True, kw_only=True):
 class PodAssumed(Fact, frozen=True, kw_only=True):
     """A Pod has its resources on `node`, and waits for its volumes or devices before it is bound.
 
-    Comes after the GroupAttempted of its batch. PodBound or BindingFailed follows in a later batch.
+    Comes after the GroupAttempted of its batch. BindingCompleted or BindingFailed follows in a later batch.
     """
 
     group: str | None = None
     node: str
     pod: str
     uid: str
+
+
+class BindingCompleted(PodBound, frozen=True):
+    """An assumed Pod was bound: its volumes and devices are ready."""
 
 
 class VolumeChosen(Fact, frozen=True, kw_only=True):
@@ -762,6 +766,7 @@ Payload: TypeAlias = (
     | GroupAttempted
     | PodBound
     | PodAssumed
+    | BindingCompleted
     | ClaimChange
     | PodNominated
     | PodEvicted

@@ -25,6 +25,8 @@ def still_holds(decision: "Decision", event: ev.Event, state: State) -> bool:
     """
     if _brings_rules(event.payload, state) or (decision.rules and _matters_to_rules(event.payload)):
         return False
+    if decision.claims and _matters_to_claims(event.payload, state):
+        return False
     match event.payload:
         case ev.PodAdded() as added:
             joins = _of_group(decision, added.group, added.node) or _joins_tree(decision, added, state)
@@ -35,7 +37,7 @@ def still_holds(decision: "Decision", event: ev.Event, state: State) -> bool:
             return not takes_resources and not mine
         case ev.PodDeleted() as deleted:
             return not _concerns(decision, deleted.key, deleted.group, deleted.node)
-        case ev.PodBound() as bound:
+        case ev.PodBound() | ev.PodAssumed() as bound:
             return bound.node not in decision.nodes and bound.pod not in decision.pods
         case ev.PodNominated() | ev.PodEvicted() | ev.BindingFailed() | ev.PodPlaced() as changed:
             return not _concerns(decision, changed.pod, changed.group, changed.node)
@@ -47,8 +49,8 @@ def still_holds(decision: "Decision", event: ev.Event, state: State) -> bool:
             ev.PodDisruptionBudgetAdded() | ev.PodDisruptionBudgetUpdated() | ev.PodDisruptionBudgetDeleted()
         ):
             return not decision.victims
-        case other if isinstance(other, ev.VolumePayload | ev.DevicePayload):
-            return False
+        case other if isinstance(other, ev.VolumePayload | ev.DevicePayload | ev.ClaimChange):
+            return not decision.claims
         case ev.NodeUpdated() | ev.NodeDeleted() as changed:
             return changed.key not in decision.nodes and changed.key not in decision.domain_nodes
         case (
@@ -109,7 +111,7 @@ def _brings_rules(payload: ev.Payload, state: State) -> bool:
     yes.
     """
     match payload:
-        case ev.PodBound() as bound:
+        case ev.PodBound() | ev.PodAssumed() as bound:
             pod = state.pods.get(bound.pod)
             if pod is None or pod.uid != bound.uid:
                 return True
@@ -123,6 +125,10 @@ def _brings_rules(payload: ev.Payload, state: State) -> bool:
             ev.Added()
             | ev.Updated()
             | ev.Deleted()
+            | ev.VolumeChosen()
+            | ev.DevicesAllocated()
+            | ev.ClaimReserved()
+            | ev.DevicesDeallocated()
             | ev.PodDeleted()
             | ev.PodNominated()
             | ev.PodEvicted()
@@ -146,7 +152,7 @@ def _matters_to_rules(payload: ev.Payload) -> bool:
     match payload:
         case ev.PodAdded() | ev.PodUpdated() | ev.PodDeleted():
             return payload.node is not None
-        case ev.PodEvicted() | ev.BindingFailed() | ev.PodBound() | ev.PodPlaced():
+        case ev.PodEvicted() | ev.BindingFailed() | ev.PodBound() | ev.PodPlaced() | ev.PodAssumed():
             return True
         case ev.NodeAdded() | ev.NodeUpdated() | ev.NodeDeleted():
             return True
@@ -154,21 +160,13 @@ def _matters_to_rules(payload: ev.Payload) -> bool:
             return True
         case (
             ev.PodNominated()
-            | ev.PodGroupAdded()
-            | ev.PodGroupUpdated()
-            | ev.PodGroupDeleted()
-            | ev.CompositePodGroupAdded()
-            | ev.CompositePodGroupUpdated()
-            | ev.CompositePodGroupDeleted()
-            | ev.WorkloadAdded()
-            | ev.WorkloadUpdated()
-            | ev.WorkloadDeleted()
-            | ev.PriorityClassAdded()
-            | ev.PriorityClassUpdated()
-            | ev.PriorityClassDeleted()
-            | ev.PodDisruptionBudgetAdded()
-            | ev.PodDisruptionBudgetUpdated()
-            | ev.PodDisruptionBudgetDeleted()
+            | ev.Added()
+            | ev.Updated()
+            | ev.Deleted()
+            | ev.VolumeChosen()
+            | ev.DevicesAllocated()
+            | ev.ClaimReserved()
+            | ev.DevicesDeallocated()
             | ev.SchedulerConfigured()
             | ev.GroupAttempted()
             | ev.ClusterObserved()
@@ -180,3 +178,13 @@ def _matters_to_rules(payload: ev.Payload) -> bool:
             return False
         case unknown:
             assert_never(unknown)
+
+
+def _matters_to_claims(payload: ev.Payload, state: State) -> bool:
+    """Whether a Pod that has volumes, or may have, is on a node now: it can use a claim for one Pod."""
+    if isinstance(payload, ev.PodBound | ev.PodAssumed):
+        pod = state.pods.get(payload.pod)
+        return pod is None or pod.spec.volumes is not None
+    if isinstance(payload, ev.PodAdded | ev.PodUpdated) and payload.node is not None:
+        return payload.object is not UNSET and b'"persistentVolumeClaim"' in bytes(payload.object)
+    return False

@@ -177,19 +177,11 @@ def _pod_updated(state: State, updated: ev.PodUpdated, position: int, at: int) -
     if updated.deletion is not None:
         _begin_deletion(pod, updated.deletion)
     if status is not None:
-        pod.phase = intern(status.phase)
-        if status.resource_claim_statuses:
-            pod.generated = status.generated
-        if status.start_time is not None:
-            pod.started_us = moment(status.start_time, at)
-    if (
-        pod.node is not None
-        and pod.assumed is None
-        and (pod.condition is None or pod.condition.status != "True")
-    ):
-        pod.condition = scheduled_since(at)
+        _set_status(pod, status, at)
     if pod.node is not None:
         pod.nominated = None
+        if pod.assumed is None and (pod.condition is None or pod.condition.status != "True"):
+            pod.condition = scheduled_since(at)
     state.add_pod(pod)
     _mark_absence(state, old_node, position, at)
     _mark_absence(state, pod.node, position, at)
@@ -205,6 +197,14 @@ def _pod_updated(state: State, updated: ev.PodUpdated, position: int, at: int) -
         _recheck_nominated(state, is_on, position)
         hints.unit_gained_pod(state, pod, position)
     _update_entity(state, pod, position, at)
+
+
+def _set_status(pod: Pod, status: ObservedStatus, at: int) -> None:
+    pod.phase = intern(status.phase)
+    if status.resource_claim_statuses:
+        pod.generated = status.generated
+    if status.start_time is not None:
+        pod.started_us = moment(status.start_time, at)
 
 
 def _change_group(state: State, pod: Pod, group: str | None, position: int, at: int) -> None:
@@ -280,10 +280,6 @@ def _pod_deleted(state: State, deleted: ev.PodDeleted, position: int, at: int) -
 
 def _pod_bound(state: State, bound: ev.PodBound | ev.PodAssumed, position: int, at: int) -> None:
     pod = _the_pod(state, bound.pod, bound.uid)
-    if pod.node == bound.node and pod.key in state.assumed and isinstance(bound, ev.PodBound):
-        del state.assumed[pod.key]
-        pod.assumed, pod.condition, pod.revision = None, scheduled_since(at), position
-        return
     if pod.node is not None:
         raise CorruptLog(f"cannot bind Pod {pod.key} to {bound.node}: it is on {pod.node}")
     if bound.node not in state.node_records:
@@ -296,6 +292,14 @@ def _pod_assumed(state: State, assumed: ev.PodAssumed, position: int, at: int) -
     pod = state.pods[assumed.pod]
     pod.assumed, pod.condition = at, None
     state.assumed[pod.key] = None
+
+
+def _binding_completed(state: State, bound: ev.BindingCompleted, position: int, at: int) -> None:
+    pod = _the_pod(state, bound.pod, bound.uid)
+    if pod.key not in state.assumed or pod.node != bound.node:
+        raise CorruptLog(f"Pod {pod.key} does not wait to be bound to {bound.node}")
+    del state.assumed[pod.key]
+    pod.assumed, pod.condition, pod.revision = None, scheduled_since(at), position
 
 
 def _pod_placed(state: State, placed: ev.PodPlaced, position: int, at: int) -> None:
@@ -939,6 +943,7 @@ REDUCERS: Mapping[type[ev.Fact], _Reducer] = {
     ev.BindingFailed: _binding_failed,
     ev.GroupAttempted: _attempted,
     ev.PodBound: _pod_bound,
+    ev.BindingCompleted: _binding_completed,
     ev.PodAssumed: _pod_assumed,
     ev.VolumeChosen: _claim_decided,
     ev.DevicesAllocated: _claim_decided,

@@ -1,0 +1,74 @@
+"""PreBind: what an assumed Pod waits for, and how the waiting ends. Source: kube-scheduler 1.37."""
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import BindingCompleted, BindingFailed, DevicesDeallocated
+from ganger.domain.nodes.plugins.claims.claim_plugin import PodRefused
+from ganger.domain.nodes.plugins.registry import claim_plugins
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+
+BIND_TIMEOUT_US: Final = 600 * SECOND
+
+
+class NotReady(NamedTuple):
+    """A Pod `waits_for` something. Without that, its binding has failed. `error` is the text of a failure."""
+
+    waits_for: str | None
+    error: str
+
+
+def not_ready(state: State, pod: Pod) -> NotReady | None:
+    """Why the assumed `pod` cannot be bound now; None if it can."""
+    if pod.node not in state.node_records:
+        return NotReady(None, f'node "{pod.node}" not found')
+    claimant, node = state.claimant(pod), state.nodes.facts(pod.node)
+    for plugin in claim_plugins(state.profile_for([pod])):
+        running = f'running PreBind plugin "{plugin.name}"'
+        try:
+            waits_for = plugin.waits_for(claimant, node, state.claims.cluster)
+        except PodRefused as refusal:
+            return NotReady(None, f"{running}: {refusal}")
+        if waits_for is not None:
+            return NotReady(waits_for, f"{running}: {plugin.timeout}")
+    return None
+
+
+def assumed_pods(state: State) -> list[Pod]:
+    """The Pods that wait to be bound, oldest first. One that is being deleted will not be."""
+    pods = (state.pods[key] for key in state.assumed)
+    return sorted((pod for pod in pods if pod.deletion is None), key=lambda pod: pod.arrival)
+
+
+def timeout_of(pod: Pod) -> int:
+    """When the assumed `pod` stops waiting."""
+    assert pod.assumed is not None
+    return pod.assumed + BIND_TIMEOUT_US
+
+
+def next_timeout(state: State) -> int | None:
+    return min(map(timeout_of, assumed_pods(state)), default=None) if state.assumed else None
+
+
+def binding_events(state: State, now: int) -> Iterator[BindingCompleted | BindingFailed | DevicesDeallocated]:
+    """The events for all assumed Pods whose waiting is over at `now`."""
+    failed = set()
+    for pod in assumed_pods(state):
+        node, found = str(pod.node), not_ready(state, pod)
+        if found is None:
+            yield BindingCompleted(group=pod.group, node=node, pod=pod.key, uid=pod.uid)
+        elif found.waits_for is None or timeout_of(pod) <= now:
+            failed.add(pod.uid)
+            yield BindingFailed(group=pod.group, message=found.error, node=node, pod=pod.key, uid=pod.uid)
+    if failed:
+        yield from _given_back(state, failed)
+
+
+def _given_back(state: State, failed: set[str]) -> Iterator[DevicesDeallocated]:
+    """Free the claims that only the Pods with these uids use: a pending Pod holds no device."""
+    for key, claim in sorted(state.devices.claims.items()):
+        consumers = {consumer.uid for consumer in claim.reserved_for}
+        if claim.allocation is not None and consumers and consumers <= failed:
+            yield DevicesDeallocated(claim=key)
