@@ -1,11 +1,13 @@
 """Node selector terms and label selectors."""
 
+import re
 from collections.abc import Iterable, Mapping
 from typing import Any, TypeAlias
 
 import msgspec
 
 NODE_NAME_FIELD = "metadata.name"
+_INTEGER = re.compile(r"[+-]?[0-9]+", re.ASCII)
 _OPERATORS = {"In": "in", "NotIn": "notin", "Gt": ">", "Lt": "<"}
 
 
@@ -70,6 +72,15 @@ def selects(selector: LabelSelector, labels: Mapping[str, str]) -> bool:
     return selector is not None and all(_met(one, labels.get(one.key)) for one in selector)
 
 
+def selects_node(terms: Iterable[Term], name: str, labels: Mapping[str, str]) -> bool:
+    """Whether the node with this `name` and these `labels` meets one of `terms`."""
+    return any(
+        selects(term.labels, labels) and selects(term.fields, {NODE_NAME_FIELD: name})
+        for term in terms
+        if term.labels or term.fields
+    )
+
+
 def _met(requirement: Requirement, value: str | None) -> bool:
     match requirement.operator:
         case "In":
@@ -78,8 +89,18 @@ def _met(requirement: Requirement, value: str | None) -> bool:
             return value not in requirement.values
         case "Exists":
             return value is not None
+        case "Gt":
+            return any(is_larger(value or "", bound) for bound in requirement.values)
+        case "Lt":
+            return any(is_larger(bound, value or "") for bound in requirement.values)
         case _:
             return value is None
+
+
+def is_larger(one: str, other: str) -> bool:
+    """Whether both are integers of 64 bits, and `one` the larger."""
+    numbers = [int(text) for text in (one, other) if _INTEGER.fullmatch(text)]
+    return len(numbers) == 2 and -(2**63) <= numbers[1] < numbers[0] < 2**63
 
 
 def term_text(term: Term) -> str:

@@ -62,6 +62,11 @@ def canonical_quantity(value: Number) -> str:
     return _print(*_parse(str(value)))
 
 
+def quantity_like(amount: Fraction, example: Number) -> str:
+    """`amount` in canonical form, in the notation of the quantity `example`."""
+    return _print(amount, _parse(str(example))[1])
+
+
 def canonical_amount(value: Number) -> str:
     """As canonical_quantity, after rounding up to thousandths: how resource lists are stored.
 

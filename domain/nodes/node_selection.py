@@ -1,14 +1,11 @@
 """Which nodes meet a node selector term. Source: k8s.io/component-helpers, nodeaffinity."""
 
-import re
 from collections.abc import Callable
 
 import numpy as np
 
-from ganger.domain.kube.node_selectors import NODE_NAME_FIELD, Requirement, Term
+from ganger.domain.kube.node_selectors import NODE_NAME_FIELD, Requirement, Term, is_larger
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
-
-_INTEGER = re.compile(r"[+-]?[0-9]+", re.ASCII)
 
 
 def matching(columns: NodeColumns, term: Term) -> Mask:
@@ -44,17 +41,11 @@ def _acceptance(requirement: Requirement) -> Callable[[str], bool]:
         case "Exists":
             return lambda _: True
         case "Gt":
-            return lambda value: _larger(value, requirement.values[0])
+            return lambda value: is_larger(value, requirement.values[0])
         case "Lt":
-            return lambda value: _larger(requirement.values[0], value)
+            return lambda value: is_larger(requirement.values[0], value)
         case _:
             return lambda _: False
-
-
-def _larger(one: str, other: str) -> bool:
-    """Whether both are integers of 64 bits, and `one` the larger."""
-    numbers = [int(text) for text in (one, other) if _INTEGER.fullmatch(text)]
-    return len(numbers) == 2 and -(2**63) <= numbers[1] < numbers[0] < 2**63
 
 
 def _with_field(columns: NodeColumns, requirement: Requirement) -> Mask:
