@@ -1,7 +1,4 @@
-"""An allocation: the devices that a ResourceClaim has, and the nodes on which they can be used.
-
-These structs are part of events, so their names and fields stay.
-"""
+"""An allocation: the devices that a ResourceClaim has, and the nodes on which they can be used."""
 
 from collections.abc import Mapping
 from typing import Any, NamedTuple
@@ -15,6 +12,10 @@ class DeviceId(NamedTuple):
     driver: str
     pool: str
     name: str
+
+    @property
+    def pool_id(self) -> tuple[str, str]:
+        return self.driver, self.pool
 
     def __str__(self) -> str:
         return "/".join(self)

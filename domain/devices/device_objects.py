@@ -1,8 +1,11 @@
 """The DeviceClasses, ResourceSlices, ResourceClaims, templates and DeviceTaintRules of a cluster."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
+from ganger.domain.devices.device import Device
+from ganger.domain.devices.device_usage import DeviceUsage
+from ganger.domain.devices.pools import Pools
 from ganger.domain.devices.resource_claims import (
     ClaimedDevices,
     DeviceClassFacts,
@@ -13,10 +16,12 @@ from ganger.domain.devices.resource_claims import (
 )
 from ganger.domain.devices.resource_slices import (
     DeviceTaintRuleFacts,
-    ResourceSliceFacts,
     resource_slice_facts,
     taint_rule_facts,
 )
+from ganger.domain.kube.taints import Taint, taint_of
+
+CLASS_RESOURCE_PREFIX = "deviceclass.resource.kubernetes.io/"
 
 
 class DeviceObjects:
@@ -26,7 +31,8 @@ class DeviceObjects:
         self.classes: dict[str, DeviceClassFacts] = {}
         self.claims: dict[str, ResourceClaimFacts] = {}
         self.templates: dict[str, ClaimedDevices] = {}
-        self.slices: dict[str, ResourceSliceFacts] = {}
+        self.pools = Pools()
+        self.usage = DeviceUsage()
         self.taint_rules: dict[str, DeviceTaintRuleFacts] = {}
 
     def put(self, kind: str, key: str, manifest: Mapping[str, Any]) -> None:
@@ -35,11 +41,11 @@ class DeviceObjects:
             case "DeviceClass":
                 self.classes[key] = device_class_facts(key, manifest)
             case "ResourceClaim":
-                self.claims[key] = resource_claim_facts(key, manifest)
+                self._put_claim(resource_claim_facts(key, manifest))
             case "ResourceClaimTemplate":
                 self.templates[key] = claimed_devices((manifest.get("spec") or {}).get("spec") or {})
             case "ResourceSlice":
-                self.slices[key] = resource_slice_facts(key, manifest)
+                self.pools.put(resource_slice_facts(key, manifest))
             case "DeviceTaintRule":
                 self.taint_rules[key] = taint_rule_facts(manifest)
 
@@ -49,10 +55,47 @@ class DeviceObjects:
             case "DeviceClass":
                 del self.classes[key]
             case "ResourceClaim":
-                del self.claims[key]
+                self._remove_claim(key)
             case "ResourceClaimTemplate":
                 del self.templates[key]
             case "ResourceSlice":
-                del self.slices[key]
+                self.pools.remove(key)
             case "DeviceTaintRule":
                 del self.taint_rules[key]
+
+    def _put_claim(self, claim: ResourceClaimFacts) -> None:
+        if claim.key in self.claims:
+            self._remove_claim(claim.key)
+        self.claims[claim.key] = claim
+        if claim.allocation is not None:
+            self.usage.add(claim.key, claim.allocation)
+
+    def _remove_claim(self, key: str) -> None:
+        allocation = self.claims.pop(key).allocation
+        if allocation is not None:
+            self.usage.remove(key, allocation)
+
+    def taints_of(self, device: Device) -> Iterator[tuple[Taint, str | None]]:
+        """The taints of `device`: those of its driver, then those of DeviceTaintRules, with their names."""
+        for taint in device.manifest.get("taints") or ():
+            yield taint_of(taint), None
+        for name, rule in sorted(self.taint_rules.items()):
+            if rule.selects(device.id):
+                yield rule.taint, name
+
+    def class_for(self, resource: str) -> DeviceClassFacts | None:
+        """The DeviceClass which serves an extended resource: the oldest, then the first by name."""
+        if resource.startswith(CLASS_RESOURCE_PREFIX):
+            return self.classes.get(resource.removeprefix(CLASS_RESOURCE_PREFIX))
+        serving = (one for one in self.classes.values() if one.extended_resource == resource)
+        return min(serving, key=lambda one: (one.created, one.name), default=None)
+
+    def copy(self) -> "DeviceObjects":
+        copied = DeviceObjects()
+        copied.classes = dict(self.classes)
+        copied.claims = dict(self.claims)
+        copied.templates = dict(self.templates)
+        copied.pools = self.pools.copy()
+        copied.usage = self.usage.copy()
+        copied.taint_rules = dict(self.taint_rules)
+        return copied

@@ -5,7 +5,9 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.devices.allocations import Allocation, allocation_of, quantities_of
+from ganger.domain.devices.allocations import AllocatedDevice, Allocation, allocation_of, quantities_of
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.node_selectors import selects_node
 from ganger.domain.kube.taints import Toleration, toleration_of
 
 EXTENDED_RESOURCE_ANNOTATION = "resource.kubernetes.io/extended-resource-claim"
@@ -91,6 +93,26 @@ class ResourceClaimFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=T
     deleting: bool = False
     true_conditions: tuple[tuple[str, str], ...] = ()
 
+    @property
+    def devices(self) -> tuple[AllocatedDevice, ...]:
+        return () if self.allocation is None else self.allocation.devices
+
+    @property
+    def pending_condition(self) -> tuple[str, str] | None:
+        """The first binding condition which is not among `true_conditions`."""
+        needed = ((str(one.device_id), name) for one in self.devices for name in one.binding_conditions)
+        return next((condition for condition in needed if condition not in self.true_conditions), None)
+
+    def is_available_on(self, node: NodeFacts) -> bool:
+        """Whether `node` can use the allocated devices, and none of them has failed to bind."""
+        failures = (
+            (str(one.device_id), name) for one in self.devices for name in one.binding_failure_conditions
+        )
+        if any(condition in self.true_conditions for condition in failures):
+            return False
+        terms = None if self.allocation is None else self.allocation.node_selector
+        return terms is None or selects_node(terms, node.name, node.labels)
+
 
 def device_class_facts(name: str, manifest: Mapping[str, Any]) -> DeviceClassFacts:
     spec = manifest.get("spec") or {}
@@ -105,7 +127,11 @@ def device_class_facts(name: str, manifest: Mapping[str, Any]) -> DeviceClassFac
 def resource_claim_facts(key: str, manifest: Mapping[str, Any]) -> ResourceClaimFacts:
     metadata, status = manifest["metadata"], manifest.get("status") or {}
     allocation = status.get("allocation")
-    owners = (ClaimOwner(owner.get("kind") or "", owner.get("name") or "", owner.get("uid") or "") for owner in metadata.get("ownerReferences") or () if owner.get("controller"))
+    owners = (
+        ClaimOwner(owner.get("kind") or "", owner.get("name") or "", owner.get("uid") or "")
+        for owner in metadata.get("ownerReferences") or ()
+        if owner.get("controller")
+    )
     return ResourceClaimFacts(
         key=key,
         spec=claimed_devices(manifest.get("spec") or {}),

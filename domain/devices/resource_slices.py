@@ -6,7 +6,8 @@ from typing import Any, TypeAlias
 import msgspec
 
 from ganger.domain.devices.allocations import DeviceId, node_selector_of
-from ganger.domain.kube.node_selectors import Term
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.node_selectors import Term, selects_node
 from ganger.domain.kube.taints import Taint, taint_of
 
 PoolId: TypeAlias = tuple[str, str]
@@ -19,6 +20,11 @@ class NodeReach(msgspec.Struct, frozen=True, array_like=True):
     node_name: str | None = None
     selector: tuple[Term, ...] | None = None
     all_nodes: bool = False
+
+    def includes(self, node: NodeFacts) -> bool:
+        if self.node_name is not None:
+            return self.node_name == node.name
+        return self.all_nodes or selects_node(self.selector or (), node.name, node.labels)
 
 
 class ResourceSliceFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
@@ -36,8 +42,9 @@ class ResourceSliceFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=T
     counter_sets: tuple[dict[str, Any], ...] = ()
 
     @property
-    def reaches(self) -> list[NodeReach]:
-        return list(map(reach_of, self.devices)) if self.reach is None else [self.reach]
+    def node_names(self) -> set[str | None]:
+        """The nodes which it names, and None if it reaches nodes in another way."""
+        return {reach.node_name for reach in ([self.reach] if self.reach else map(reach_of, self.devices))}
 
 
 class DeviceTaintRuleFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
