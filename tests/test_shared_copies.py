@@ -36,6 +36,13 @@ def test_recordings_equal_the_shared_folder() -> None:
         assert ours == _machine_output(SHARED / "golden")
 
 
+def test_recorded_allocations_equal_the_shared_folder() -> None:
+    path = Path("storage", "recorded", "allocations.jsonl.gz")
+    ours = (TESTS / path).read_bytes()
+    if (SHARED / path).is_file():
+        assert ours == (SHARED / path).read_bytes()
+
+
 def test_exchanges_with_an_api_server_equal_the_shared_folder() -> None:
     ours = _machine_output(TESTS / "live" / "http")
     assert ours

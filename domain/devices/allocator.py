@@ -1,0 +1,223 @@
+"""The allocator: which devices the claims of a Pod get on one node.
+
+The search is depth first: claims, requests, alternatives and devices, each in their order. The devices of one
+request are a combination, never a permutation. The first whole solution is the answer. A selector which fails
+ends the search, but only if the search comes to that device.
+
+Kubernetes tries every combination, for ten seconds at most. A replay cannot read a clock, so ganger counts
+steps. Two rules save steps. They leave out only branches which have neither a solution nor an error:
+
+- A request stops when fewer candidates are left than it needs.
+- After a device has led to no solution, devices which no request can tell from it are not tried in its place.
+
+Source: k8s.io/dynamic-resource-allocation 0.37, structured.Allocator.
+"""
+
+from collections.abc import Hashable, Iterator, Sequence
+
+from ganger.domain.devices.device import Device
+from ganger.domain.devices.device_objects import DeviceObjects
+from ganger.domain.devices.device_usage import DeviceUsage
+from ganger.domain.devices.obstacles import ConstraintBroken
+from ganger.domain.devices.picks import DevicePick, DevicePicks
+from ganger.domain.devices.resource_claims import DeviceRequest, ResourceClaimFacts
+from ganger.domain.errors import GangerError
+from ganger.domain.kube.node_facts import NodeFacts
+
+MAX_DEVICES_OF_CLAIM = 32
+MAX_STEPS = 200_000
+"""How often the search for one node may look at a device."""
+
+
+class AllocationError(GangerError):
+    """The attempt to schedule the Pod ends, whatever other nodes offer. The text is that of Kubernetes."""
+
+    def __init__(self, claim: ResourceClaimFacts, request: DeviceRequest, text: str) -> None:
+        super().__init__(text)
+        self.claim = claim
+        self.request = request
+
+
+class DeviceSearch:
+    """One search for unallocated `claims` on `node`. The DeviceClasses which they name must exist.
+
+    After `run` has found nothing, `requests[reached]` is the first request which cannot be served together
+    with those before it, and `before` is the first way to serve those.
+    """
+
+    def __init__(
+        self,
+        objects: DeviceObjects,
+        usage: DeviceUsage,
+        claims: Sequence[ResourceClaimFacts],
+        node: NodeFacts,
+    ) -> None:
+        self._node = node
+        self._picks = DevicePicks(objects, usage)
+        self._steps = 0
+        self._all: dict[tuple[str, str], list[DevicePick]] = {}
+        """What each request for all devices needs, by claim and request."""
+        self._kinds: dict[Device, Hashable] = {}
+        self.pools = objects.pools.on(node)
+        self.devices = [
+            one for part in self.pools if part.pool.complete and part.valid for one in part.devices
+        ]
+        self.requests = [(claim, alternatives) for claim in claims for alternatives in claim.spec.requests]
+        self.reached = 0
+        self.before: tuple[DevicePick, ...] = ()
+
+    @property
+    def invalid_pools(self) -> list[str]:
+        return [str(part.pool) for part in self.pools if part.pool.complete and not part.valid]
+
+    def run(self) -> list[DevicePick] | None:
+        """The first solution, in the order of the requests; None if there is none. Raises AllocationError."""
+        self._check_sizes()
+        # One generator for each request which is served now. Each step of it puts its next way on the picks.
+        served: list[Iterator[bool]] = []
+        while len(served) < len(self.requests):
+            if len(served) > self.reached:
+                self.reached, self.before = len(served), tuple(self._picks.stack)
+            served.append(self._ways(*self.requests[len(served)]))
+            while not next(served[-1], False):
+                served.pop()
+                if not served:
+                    return None
+        return self._picks.stack
+
+    def _check_sizes(self) -> None:
+        """Raise if a claim is too large even with its smallest alternatives."""
+        counted: dict[str, int] = {}
+        for claim, alternatives in self.requests:
+            least = min(self._size(claim, request) for request in alternatives)
+            before = counted.get(claim.key, 0)
+            if before + least > MAX_DEVICES_OF_CLAIM:
+                raise AllocationError(
+                    claim,
+                    alternatives[0],
+                    f"claim {claim.key}, request {alternatives[0].name.partition('/')[0]}: "
+                    f"adding {least} devices exceeds the claim limit of {MAX_DEVICES_OF_CLAIM}, "
+                    f"with {before} already accounted for",
+                )
+            counted[claim.key] = before + least
+
+    def _size(self, claim: ResourceClaimFacts, request: DeviceRequest) -> int:
+        return len(self._every(claim, request)) if request.count is None else request.count
+
+    def _every(self, claim: ResourceClaimFacts, request: DeviceRequest) -> list[DevicePick]:
+        """What a request for all devices needs. That is known only if all pools are complete and valid."""
+        if (claim.key, request.name) not in self._all:
+            needed = self._all[claim.key, request.name] = []
+            for part in self.pools:
+                if not (part.pool.complete and part.valid):
+                    state = "invalid" if part.pool.complete else "being updated"
+                    text = f"asks for all devices, but resource pool {part.pool} is currently {state}"
+                    raise _request_error(claim, request, text)
+                picks = (DevicePick(claim, request, device) for device in part.devices)
+                needed.extend(
+                    one for one in picks if self._is_selected(one) and not self._picks.capacity(one)
+                )
+        return self._all[claim.key, request.name]
+
+    def _ways(self, claim: ResourceClaimFacts, alternatives: Sequence[DeviceRequest]) -> Iterator[bool]:
+        room = MAX_DEVICES_OF_CLAIM - sum(pick.claim is claim for pick in self._picks.stack)
+        for request in alternatives:
+            if not 0 < self._size(claim, request) <= room:
+                continue
+            if request.count is None:
+                yield from self._all_of(self._every(claim, request))
+            else:
+                yield from self._combinations(claim, request, request.count, 0)
+
+    def _all_of(self, needed: Sequence[DevicePick]) -> Iterator[bool]:
+        height = len(self._picks.stack)
+        for pick in needed:
+            self._step()
+            obstacle = self._picks.in_use(pick) or self._picks.unfit(pick)
+            if isinstance(obstacle, ConstraintBroken):
+                text = f"cannot add device {pick.device.id} because a claim constraint would not be satisfied"
+                raise _request_error(pick.claim, pick.request, text)
+            if obstacle:
+                break
+            self._picks.push(pick)
+        else:
+            yield True
+        while len(self._picks.stack) > height:
+            self._picks.pop()
+
+    def _combinations(
+        self, claim: ResourceClaimFacts, request: DeviceRequest, count: int, start: int
+    ) -> Iterator[bool]:
+        """Each way to pick `count` more devices from those at `start` and later."""
+        picks = self._picks
+        failed: set[Hashable] = set()
+        for index in range(start, len(self.devices)):
+            self._step()
+            pick = DevicePick(claim, request, self.devices[index])
+            if failed and self._kind(pick.device) in failed:
+                continue
+            if picks.in_use(pick) or not self._is_selected(pick) or picks.unfit(pick):
+                continue
+            picks.push(pick)
+            if count == 1:
+                yield True
+            else:
+                yield from self._combinations(claim, request, count - 1, index + 1)
+            picks.pop()
+            if count > 1 and self._too_few(claim, request, count, index + 1):
+                return
+            failed.add(self._kind(pick.device))
+
+    def _is_selected(self, pick: DevicePick) -> bool:
+        refusal = self._picks.not_selected(pick)
+        if refusal is not None and refusal.error is not None:
+            owner = f"class {refusal.device_class}" if refusal.device_class else f"claim {pick.claim.key}"
+            text = f"{owner}: selector #{refusal.index} on device {pick.device.id}: {refusal.error}"
+            raise AllocationError(pick.claim, pick.request, text)
+        return refusal is None
+
+    def _too_few(self, claim: ResourceClaimFacts, request: DeviceRequest, count: int, start: int) -> bool:
+        """Whether fewer than `count` devices from `start` on could be picked next.
+
+        A failed branch has asked the selectors about these devices already, so none of them fails here.
+        """
+        for device in self.devices[start:]:
+            self._step()
+            pick = DevicePick(claim, request, device)
+            count -= not (
+                self._picks.in_use(pick) or self._picks.not_selected(pick) or self._picks.unfit(pick)
+            )
+            if count == 0:
+                return False
+        return True
+
+    def _kind(self, device: Device) -> Hashable:
+        """A value which is equal for devices that can take each other's place in every solution."""
+        if self._all or not self._picks.is_unused(device):  # errors of "all" depend on the order of devices
+            return device
+        if device not in self._kinds:
+            picks = (DevicePick(claim, one, device) for claim, requests in self.requests for one in requests)
+            self._kinds[device] = (
+                device.counters and (device.id.pool_id, device.counters),
+                device.shared and repr(device.manifest.get("capacity")),
+                *map(self._traits, picks),
+            )
+        return self._kinds[device]
+
+    def _traits(self, pick: DevicePick) -> Hashable:
+        """What one request sees of an unused device."""
+        obstacle = self._picks.not_selected(pick) or self._picks.capacity(pick) or self._picks.taint(pick)
+        return obstacle, *(pick.device.attribute(one.attribute) for one in pick.claim.spec.constraints)
+
+    def _step(self) -> None:
+        self._steps += 1
+        if self._steps > MAX_STEPS:
+            claim, alternatives = self.requests[self.reached]
+            text = f"node {self._node.name}: timed out trying to allocate devices"
+            raise AllocationError(claim, alternatives[0], text)
+
+
+def _request_error(claim: ResourceClaimFacts, request: DeviceRequest, text: str) -> AllocationError:
+    return AllocationError(
+        claim, request, f"claim {claim.key}, request {request.name.rpartition('/')[2]}: {text}"
+    )
