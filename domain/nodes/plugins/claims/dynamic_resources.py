@@ -1,0 +1,239 @@
+"""DynamicResources: a node must have the devices which the ResourceClaims of a Pod ask for.
+
+No refusal is resolvable, since Kubernetes evicts no Pod for its devices.
+Source: kube-scheduler 1.37, DynamicResources.
+"""
+
+from collections import ChainMap
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple, Self
+
+import msgspec
+from msgspec.structs import replace
+
+from ganger.domain.devices.allocations import Allocation, allocation_manifest
+from ganger.domain.devices.allocator import AllocationError, DeviceSearch
+from ganger.domain.devices.device_objects import DeviceObjects
+from ganger.domain.devices.device_usage import DeviceUsage
+from ganger.domain.devices.resource_claims import ClaimedDevices, ResourceClaimFacts
+from ganger.domain.devices.results import allocation_for
+from ganger.domain.devices.unallocatable import Unallocatable, why_unallocatable
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.log import events as ev
+from ganger.domain.log.envelope import canonical
+from ganger.domain.nodes.plugins.claims.claim_plugin import (
+    ClaimCycle,
+    ClaimPlugin,
+    ClaimScore,
+    NodeAnswer,
+    PodRefused,
+    Reservation,
+)
+from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster, ContainerRequest
+from ganger.domain.nodes.plugins.claims.extended_resources import (
+    extended_claim,
+    extended_claim_manifest,
+    extended_devices,
+    made_claims,
+)
+from ganger.domain.nodes.plugins.claims.pod_claims import UsedClaim, used_claims
+from ganger.domain.nodes.plugins.score_plugin import Points
+
+CANNOT_ALLOCATE = "cannot allocate all claims"
+NOT_AVAILABLE = "resourceclaim not available on the node"
+INVALID_POOLS = "invalid resource pools were encountered"
+
+MAX_CONSUMERS = 256
+MAX_ALTERNATIVES = 8
+
+
+class DeviceDemand(NamedTuple):
+    """The claims of a Pod, without their names and consumers."""
+
+    unallocated: tuple[ClaimedDevices, ...]
+    allocated: tuple[ResourceClaimFacts, ...]
+    extended: tuple[ContainerRequest, ...]
+
+
+class DeviceCycle(ClaimCycle[DeviceDemand]):
+    """The claims and the devices in use, as the Pods which were placed in this cycle leave them."""
+
+    def __init__(self, objects: DeviceObjects) -> None:
+        self._objects = objects
+        self._usage = DeviceUsage(objects.usage)
+        self._changed: dict[str, ResourceClaimFacts] = {}
+        self._undo: list[list[ResourceClaimFacts]] = []
+        """For each `reserve`, the claims of the Pod as they were before."""
+        self.claims = ChainMap(self._changed, objects.claims)
+
+    def copy(self) -> Self:
+        copied = type(self)(self._objects)
+        copied._usage = self._usage.copy()
+        copied._changed.update(self._changed)
+        copied._undo = list(self._undo)
+        return copied
+
+    def pre_filter(self, pod: Claimant) -> DeviceDemand | None:
+        unallocated, allocated = [], []
+        for used in used_claims(pod, self.claims):
+            claim = used.facts
+            # Kubernetes learns this from the API server, after it has bound a part of the gang.
+            if len(claim.reserved_for) >= MAX_CONSUMERS and not used.is_reserved:
+                raise PodRefused(f"resourceclaim {claim.key} cannot have more than {MAX_CONSUMERS} consumers")
+            if claim.allocation is None:
+                self._check_classes(claim.spec)
+                unallocated.append(claim.spec)
+            else:
+                allocated.append(replace(claim, key="", reserved_for=(), owner=None))
+        demand = DeviceDemand(tuple(unallocated), tuple(allocated), pod.extended)
+        return demand if any(demand) else None
+
+    def _check_classes(self, spec: ClaimedDevices) -> None:
+        for request in (one for alternatives in spec.requests for one in alternatives):
+            if request.device_class not in self._objects.classes:
+                raise PodRefused(
+                    f"request {request.name}: device class {request.device_class} does not exist"
+                )
+
+    def filter(self, demand: DeviceDemand, node: NodeFacts) -> NodeAnswer:
+        specs = demand.unallocated
+        if demand.extended and (extended := extended_devices(demand.extended, node, self._objects)):
+            specs += (extended,)
+        claims = [ResourceClaimFacts(key=str(number), spec=spec) for number, spec in enumerate(specs)]
+        search = DeviceSearch(self._objects, self._usage, claims, node)
+        try:
+            picks = search.run()
+        except AllocationError as error:
+            return NodeAnswer(error=str(error))
+        if picks is None:
+            return NodeAnswer((INVALID_POOLS if search.invalid_pools else CANNOT_ALLOCATE,))
+        score = 0
+        for claim in demand.allocated:
+            if not claim.is_available_on(node):
+                return NodeAnswer((NOT_AVAILABLE,))
+            score += _score(claim.spec, {device.request for device in claim.devices})
+        for claim in claims:
+            score += _score(claim.spec, {pick.request.name for pick in picks if pick.claim is claim})
+        return NodeAnswer(score=score)
+
+    def error_text(self, pod: Claimant, node: NodeFacts, error: str) -> str:
+        cause = self.why_not(pod, node)
+        return cause.error if cause and cause.error else error
+
+    def why_not(self, pod: Claimant, node: NodeFacts) -> Unallocatable | None:
+        """Why `pod`, which has a demand, gets no new devices on `node`; None if it gets them."""
+        return why_unallocatable(self._objects, self._usage, _unallocated(self._used_on(pod, node)), node)
+
+    def _used_on(self, pod: Claimant, node: NodeFacts) -> list[UsedClaim]:
+        """The claims of `pod`, and last the one for the extended resources which `node` lacks."""
+        used = used_claims(pod, self.claims)
+        if extended := extended_devices(pod.extended, node, self._objects):
+            used.append(UsedClaim(extended_claim(pod, extended, self.claims), POD, pod))
+        return used
+
+    def reserve(self, pod: Claimant, node: NodeFacts) -> Reservation:
+        used = self._used_on(pod, node)
+        picks = DeviceSearch(self._objects, self._usage, _unallocated(used), node).run()
+        assert picks is not None, f"Filter has not allowed {node.name} for {pod.key}"
+        self._undo.append([one.facts for one in used])
+        events: list[ev.ClaimPayload] = []
+        for one in used:
+            events += self._take(one, one.facts.allocation or allocation_for(one.facts.key, picks, node.name))
+        return Reservation(
+            events=tuple(events),
+            local=all(self._objects.pools.is_local(pick.device, node.name) for pick in picks),
+            waits=any(self.claims[one.facts.key].pending_condition for one in used),
+        )
+
+    def _take(self, used: UsedClaim, allocation: Allocation) -> list[ev.ClaimPayload]:
+        claim, user = used.facts, used.user
+        events: list[ev.ClaimPayload] = []
+        if claim.key not in self._objects.claims:
+            events.append(
+                ev.ResourceClaimAdded(key=claim.key, object=_raw(extended_claim_manifest(user, claim)))
+            )
+        if claim.allocation is None:
+            self._usage.add(claim.key, allocation)
+            events.append(
+                ev.DevicesAllocated(claim=claim.key, allocation=_raw(allocation_manifest(allocation)))
+            )
+        if not used.is_reserved:
+            claim = replace(claim, reserved_for=(*claim.reserved_for, used.consumer))
+            events.append(
+                ev.ClaimReserved(claim=claim.key, consumer=f"{used.kind.name}/{user.key}", uid=user.uid)
+            )
+        self._changed[claim.key] = replace(claim, allocation=allocation)
+        return events
+
+    def unreserve(self, pod: Claimant, node: NodeFacts) -> None:
+        for before in self._undo.pop():
+            allocation = self._changed[before.key].allocation
+            if before.allocation is None and allocation is not None:
+                self._usage.remove(before.key, allocation)
+            self._changed[before.key] = before
+
+    def post_filter(self, pod: Claimant, refused: Iterable[NodeFacts]) -> ev.DevicesDeallocated | None:
+        """The first claim which no other Pod uses, and whose devices kept `pod` off a node."""
+        unused = [
+            claim
+            for claim, _, _ in used_claims(pod, self.claims)
+            if claim.allocation is not None and all(one.uid == pod.uid for one in claim.reserved_for)
+        ]
+        if not unused or (demand := self.pre_filter(pod)) is None:
+            return None
+        nodes = [node for node in refused if NOT_AVAILABLE in self.filter(demand, node).reasons]
+        hindering = (claim for claim in unused if not all(map(claim.is_available_on, nodes)))
+        return next((ev.DevicesDeallocated(claim=claim.key) for claim in hindering), None)
+
+
+class DynamicResources(ClaimPlugin[DeviceDemand]):
+    name = "DynamicResources"
+    timeout = "device binding timeout"
+
+    def pre_enqueue(self, pod: Claimant, cluster: ClaimCluster) -> str | None:
+        try:
+            used_claims(pod, cluster.devices.claims)
+        except PodRefused as refusal:
+            return str(refusal)
+        return None
+
+    def begin(self, cluster: ClaimCluster) -> DeviceCycle:
+        return DeviceCycle(cluster.devices)
+
+    def waits_for(self, pod: Claimant, node: NodeFacts, cluster: ClaimCluster) -> str | None:
+        """The first binding condition of its devices which the driver has not set to True."""
+        claims = [used.facts for used in used_claims(pod, cluster.devices.claims)]
+        claims += (one for one in made_claims(pod, cluster.devices.claims) if one.reserved_for)
+        for claim in claims:
+            if claim.allocation is None or not claim.is_available_on(node):
+                raise PodRefused(f"claim {claim.key} failed to bind")
+        pending = filter(None, (claim.pending_condition for claim in claims))
+        return next((f"the binding condition {name} of device {device}" for device, name in pending), None)
+
+
+class FirstAvailableScore(ClaimScore):
+    """Prefers the nodes on which requests get their earlier alternatives."""
+
+    name = "DynamicResources"
+    weight = "dynamic_resources"
+
+    def points(self, raw: Points) -> Points:
+        return raw * 100 // int(raw.max(initial=1))
+
+
+def _score(spec: ClaimedDevices, served: set[str]) -> int:
+    return sum(
+        MAX_ALTERNATIVES - number
+        for alternatives in spec.requests
+        for number, request in enumerate(alternatives)
+        if request.is_alternative and request.name in served
+    )
+
+
+def _unallocated(used: Sequence[UsedClaim]) -> list[ResourceClaimFacts]:
+    return [one.facts for one in used if one.facts.allocation is None]
+
+
+def _raw(manifest: object) -> msgspec.Raw:
+    return msgspec.Raw(canonical(manifest))

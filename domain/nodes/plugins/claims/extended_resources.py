@@ -1,0 +1,107 @@
+"""The ResourceClaim that the scheduler makes for the extended resources of a Pod. Source: KEP-5004."""
+
+import hashlib
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import count, takewhile
+from typing import Any
+
+from ganger.domain.devices.device_objects import DeviceObjects
+from ganger.domain.devices.resource_claims import (
+    EXTENDED_RESOURCE_ANNOTATION,
+    ClaimedDevices,
+    DeviceRequest,
+    ResourceClaimFacts,
+)
+from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.uids import uid_text
+from ganger.domain.nodes.plugins.claims.claimant import Claimant, ContainerRequest
+
+_MAX_PREFIX = 58
+_SUFFIX = 5
+"""The lengths of the two parts of a name that the API server generates."""
+
+
+def extended_devices(
+    requests: Sequence[ContainerRequest], node: NodeFacts, objects: DeviceObjects
+) -> ClaimedDevices | None:
+    """What a Pod must claim on `node`; None if the node has all these resources from device plugins."""
+    made = [
+        DeviceRequest(
+            name=f"container-{one.place}-request-{one.rank}", device_class=serving.name, count=one.amount
+        )
+        for resource in dict.fromkeys(one.resource for one in requests)
+        if not node.allocatable.get(resource) and (serving := objects.class_for(resource))
+        for one in _with_own_devices([one for one in requests if one.resource == resource])
+        if one.amount > 0
+    ]
+    made.sort(key=lambda request: request.name)
+    return ClaimedDevices(requests=tuple((request,) for request in made)) if made else None
+
+
+def _with_own_devices(requests: Sequence[ContainerRequest]) -> list[ContainerRequest]:
+    """An init container uses the devices of later containers. One request covers the most that one lacks."""
+    lasting = [one for one in requests if not one.ends_early]
+    lacking = [
+        one._replace(amount=one.amount - sum(later.amount for later in lasting if later.place > one.place))
+        for one in requests
+        if one.ends_early
+    ]
+    return [*lasting, max(lacking, key=lambda one: one.amount)] if lacking else lasting
+
+
+def extended_claim(
+    pod: Claimant, spec: ClaimedDevices, claims: Mapping[str, ResourceClaimFacts]
+) -> ResourceClaimFacts:
+    """An unallocated claim for `spec`: one that is left from a failed binding of `pod`, or a new one."""
+    candidates = (claims.get(key) or ResourceClaimFacts(key=key, spec=spec) for key in _keys(pod))
+    return next(one for one in candidates if one.spec == spec and one.allocation is None and not one.deleting)
+
+
+def made_claims(pod: Claimant, claims: Mapping[str, ResourceClaimFacts]) -> list[ResourceClaimFacts]:
+    """The claims that were made for the extended resources of `pod`."""
+    return [claims[key] for key in takewhile(claims.__contains__, _keys(pod))]
+
+
+def _keys(pod: Claimant) -> Iterator[str]:
+    """Kubernetes ends a name with random letters. These follow from the uid of the Pod."""
+    namespace, _, name = pod.key.partition("/")
+    prefix = f"{name}-extended-resources-"[:_MAX_PREFIX]
+    return (f"{namespace}/{prefix}{_derived(pod, str(number))[:_SUFFIX]}" for number in count())
+
+
+def _derived(pod: Claimant, purpose: str) -> str:
+    return uid_text(hashlib.sha256(f"{pod.uid}/{purpose}".encode()).digest()[:16])
+
+
+def extended_claim_manifest(pod: Claimant, claim: ResourceClaimFacts) -> dict[str, Any]:
+    namespace, _, name = claim.key.partition("/")
+    owner = {
+        "apiVersion": POD.api_version,
+        "kind": POD.name,
+        "name": pod.key.partition("/")[2],
+        "uid": pod.uid,
+    }
+    requests = [
+        {
+            "name": one.name,
+            "exactly": {
+                "deviceClassName": one.device_class,
+                "allocationMode": "ExactCount",
+                "count": one.count,
+            },
+        }
+        for (one,) in claim.spec.requests
+    ]
+    return {
+        "apiVersion": RESOURCE_CLAIM.api_version,
+        "kind": RESOURCE_CLAIM.name,
+        "metadata": {
+            "name": name,
+            "namespace": namespace,
+            "uid": _derived(pod, name),
+            "annotations": {EXTENDED_RESOURCE_ANNOTATION: "true"},
+            "ownerReferences": [{**owner, "controller": True}],
+        },
+        "spec": {"devices": {"requests": requests}},
+    }
