@@ -19,11 +19,13 @@ from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import (
     Advised,
+    BindingCompleted,
     BindingFailed,
     Event,
     GroupAttempted,
     Payload,
     PodAdded,
+    PodAssumed,
     PodBound,
     PodDeleted,
     PodPlaced,
@@ -42,6 +44,11 @@ from ganger.worker.cluster import Cluster
 
 _CATCHING_UP_US = 2 * SECOND
 """An object that comes so soon after a gap may have been created in it."""
+
+NODE_DECIDED = (PodBound.__name__, PodAssumed.__name__)
+"""The events by which a Pod gets its node, in the batch of an attempt."""
+
+BOUND = (PodBound.__name__, BindingCompleted.__name__, PodPlaced.__name__)
 
 
 class Entry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -170,7 +177,7 @@ def _waits(own: Iterable[StoredEvent]) -> Iterator[_Wait]:
 def _ends_wait(payload: Payload) -> bool:
     if isinstance(payload, PodUpdated):
         return payload.node is not None or ends_pod(payload)
-    return isinstance(payload, PodBound | PodPlaced | PodDeleted)
+    return isinstance(payload, PodBound | PodAssumed | PodPlaced | PodDeleted)
 
 
 def ends_pod(payload: Payload) -> bool:
@@ -216,10 +223,13 @@ def _of_group(log: EventLog, subject: str, *, after: int, until: int | None) -> 
     return (event for event in heapq.merge(own, *again) if event.position > after)
 
 
-def newest_of(log: EventLog, kind: str, subject: str, *, after: int = 0, until: int) -> StoredEvent | None:
-    """The newest event of type `kind` about `subject`, after `after` up to position `until`."""
+def newest_of(
+    log: EventLog, kind: str | tuple[str, ...], subject: str, *, after: int = 0, until: int
+) -> StoredEvent | None:
+    """The newest event of the type or types `kind` about `subject`, after `after` up to position `until`."""
+    kinds = (kind,) if isinstance(kind, str) else kind
     concerning = log.history(subject, after=after, until=until, newest_first=True)
-    return next((stored for stored in concerning if stored.type == kind), None)
+    return next((stored for stored in concerning if stored.type in kinds), None)
 
 
 def attempt_of(stored: StoredEvent) -> GroupAttempted:

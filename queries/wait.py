@@ -23,7 +23,7 @@ from ganger.domain.kube.readable_amounts import readable
 from ganger.domain.kube.resources import effective_requests, quantity_of
 from ganger.domain.kube.times import parse_rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import number_of, so_many
-from ganger.domain.log.events import PodAdded, PodBound, PodPlaced
+from ganger.domain.log.events import PodAdded, PodAssumed, PodBound, PodPlaced
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
@@ -257,7 +257,7 @@ def _bound(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Start], 
     starts = []
     for stored in log.read_positions(list(entities)):
         bound = CURRENT.event(stored.type, stored.line).payload
-        if isinstance(bound, PodBound):
+        if isinstance(bound, PodBound | PodAssumed):
             entity = entities[stored.position]
             starts.append(_Start(stored.position, stored.at, entity, bound.pod, bound.node))
     return starts[::-1], read == MOST_STARTS or len(entities) >= MOST_STARTS

@@ -21,11 +21,11 @@ from ganger.domain.kube.kinds import Kind, not_found
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import number_of, pods_named
 from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.events import PodBound, PodEvicted, PodPlaced
+from ganger.domain.log.events import PodEvicted
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.queries.find import found_in, namespaces_with
-from ganger.queries.history import attempt_in, newest_of
+from ganger.queries.history import BOUND, NODE_DECIDED, attempt_in, newest_of
 from ganger.queries.wait import WaitInState, wait_in, with_wait
 from ganger.store.chain import StoredEvent
 from ganger.store.tables import ATTEMPT
@@ -219,15 +219,16 @@ class PastCluster:
 
     def _placed_by(self, pod: Pod) -> int | None:
         """The attempt that bound `pod`: the first event of the batch."""
-        bound = None if self.state.observed is not None else self._bound(pod)
+        if pod.node is None or self.state.observed is not None:
+            return None
+        bound = self._newest(NODE_DECIDED, pod.subject, after=pod.arrival)
         return None if bound is None else decode_line(bound.line).batch
 
     def _bound(self, pod: Pod) -> StoredEvent | None:
         """The binding of `pod`; None if it has no node or was created on it."""
-        if pod.node is None:
+        if pod.bound_to is None:
             return None
-        bound = PodPlaced if self.state.observed is not None else PodBound
-        return self._newest(bound.__name__, pod.subject, after=pod.arrival)
+        return self._newest(BOUND, pod.subject, after=pod.arrival)
 
     def _last_of(self, group: Group) -> int | None:
         """The last attempt of a group without waiting members: the one that bound its newest Pod."""
@@ -242,7 +243,9 @@ class PastCluster:
         found = self._newest(ATTEMPT, group.subject, after=group.arrival)
         return None if found is None else found.position
 
-    def _newest(self, event_type: str, subject: str, *, after: int = 0) -> StoredEvent | None:
+    def _newest(
+        self, event_type: str | tuple[str, ...], subject: str, *, after: int = 0
+    ) -> StoredEvent | None:
         """The newest event of a type among those that concern `subject`."""
         return newest_of(self.cluster.log, event_type, subject, after=after, until=self.state.position)
 
@@ -301,4 +304,4 @@ class PastCluster:
 
 
 def _placed_since(pod: Pod) -> tuple[int, int]:
-    return (0 if pod.condition is None else pod.condition.since, pod.arrival)
+    return ((pod.assumed or 0) if pod.condition is None else pod.condition.since, pod.arrival)

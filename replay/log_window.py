@@ -19,7 +19,7 @@ from ganger.domain.state.snapshot_codec import FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.live.advising.scheduler_verdicts import names_no_cause
 from ganger.live.recording.logged_gaps import gaps_by_kind
-from ganger.queries.history import attempt_of, newest_of
+from ganger.queries.history import BOUND, NODE_DECIDED, attempt_of, newest_of
 from ganger.store.beginnings import Beginning, Start, StateLine
 from ganger.store.chain import Head
 from ganger.store.log import PAGE, EventLog, before_beginning
@@ -138,8 +138,13 @@ def _decisions_about(log: EventLog, state: State, record: Record) -> set[int]:
         if record.node is None:
             position = attempt_at(state, "Pod", record.key)
             return set() if position is None else {position}
-        bound = newest_of(log, "PodBound", record.subject, after=record.arrival, until=state.position)
-        return set() if bound is None else {bound.position, decode_line(bound.line).batch}
+        bound = newest_of(log, NODE_DECIDED, record.subject, after=record.arrival, until=state.position)
+        if bound is None:
+            return set()
+        later = None
+        if bound.type not in BOUND:
+            later = newest_of(log, BOUND, record.subject, after=bound.position, until=state.position)
+        return {bound.position, (later or bound).position, decode_line(bound.line).batch}
     if isinstance(record, Group):
         attempt = newest_of(log, ATTEMPT, record.subject, after=record.arrival, until=state.position)
         return set() if attempt is None else {attempt.position}

@@ -119,7 +119,7 @@ def as_stored(record: Visible, manifest: Mapping[str, Any]) -> dict[str, Any]:
     if isinstance(record, Pod):
         metadata["generation"] = record.generation
         spec = {key: value for key, value in manifest["spec"].items() if key != "nodeName"}
-        if record.node is not None and record.assumed is None:
+        if record.bound_to is not None:
             spec["nodeName"] = record.node
         shown["spec"] = spec
         shown["status"] = {**manifest.get("status", {}), "phase": record.phase}

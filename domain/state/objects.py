@@ -158,6 +158,11 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
         return self.spec.peer.labels
 
     @property
+    def bound_to(self) -> str | None:
+        """Its `spec.nodeName`: `node`, unless it is only assumed there."""
+        return self.node if self.assumed is None else None
+
+    @property
     def terminal(self) -> bool:
         return self.phase in TERMINAL_PHASES
 
