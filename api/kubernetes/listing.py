@@ -133,7 +133,7 @@ def _may_match(fields: FieldSelector, record: Visible) -> bool:
             case "metadata.name":
                 value: str | None = record.key.rpartition("/")[2]
             case "spec.nodeName" if isinstance(record, Pod):
-                value = record.node
+                value = record.bound_to
             case "status.phase" if isinstance(record, Pod):
                 value = record.phase
             case _:

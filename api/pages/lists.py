@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
+from ganger.domain.explaining.queue_listing import BINDING
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.state.objects import Group, Pod
@@ -104,6 +105,8 @@ def _pod(state: State, key: str, now: int) -> _Cells:
 def _pod_state(state: State, pod: Pod, now: int) -> str:
     if pod.deletion is not None:
         return "Terminating"
+    if pod.key in state.assumed:
+        return BINDING
     lane = state.lane_of(pod, now)
     return pod.phase if lane is None else lane.value
 
@@ -123,6 +126,8 @@ def _lane(state: State, entity: str, now: int, *, started: bool) -> str:
     waiting = state.queue.entities.get(entity)
     if waiting is not None:
         return state.queue.lane(waiting, now).value
+    if any(state.entity_name(state.pods[key]) == entity for key in state.assumed):
+        return BINDING
     return "started" if started else ""
 
 

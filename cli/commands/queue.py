@@ -39,7 +39,8 @@ def command(settings: Settings, output: str | None, at: str | None, server: str 
 
     The queues are: active, tried next; backoff, retried after a waiting time; unschedulable, retried
     when the cluster changes; gated, waiting for scheduling gates, more members or the admission by
-    another system; incomplete, waiting for a group that does not exist.
+    another system; incomplete, waiting for a group that does not exist; binding, decided and waiting for
+    volumes or devices.
 
     `-o wide` shows which jobs have the nodes that each one could use, and which were created later and
     started first.

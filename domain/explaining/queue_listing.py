@@ -1,13 +1,20 @@
 """The queue for people: what waits, with its queue state and place, since when, and for what."""
 
+from collections.abc import Iterator
+
 import msgspec
 from msgspec import UNSET, UnsetType
 
 from ganger.domain.explaining.waiting.contention import entity_waits_since
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.pre_bind import assumed_pods, not_ready
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
 from ganger.domain.state.state import State
+
+BINDING = "binding"
+"""The queue state of Pods that have their nodes, and wait for their volumes or devices."""
 
 
 class QueuedEntity(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -60,7 +67,31 @@ def list_queue(state: State, now: int) -> QueueListing:
                 waits_for=waits_for(state, entity, lane),
             )
         )
-    return QueueListing(position=state.position, time=rfc3339_micro(now), waiters=tuple(waiters))
+    return QueueListing(
+        position=state.position, time=rfc3339_micro(now), waiters=(*_binding(state), *waiters)
+    )
+
+
+def _binding(state: State) -> Iterator[QueuedEntity]:
+    """The assumed Pods by entity, oldest first. They are ahead of all others, and need no attempt."""
+    by_entity: dict[str, list[Pod]] = {}
+    for pod in assumed_pods(state):
+        by_entity.setdefault(state.entity_name(pod), []).append(pod)
+    for place, (name, pods) in enumerate(by_entity.items(), start=1):
+        first = pods[0]
+        found = not_ready(state, first)
+        what = (found and found.waits_for) or "its binding"
+        yield QueuedEntity(
+            entity=name,
+            lane=BINDING,
+            place=place,
+            priority=first.spec.priority,
+            pods=len(pods),
+            attempts=first.attempts,
+            since=rfc3339_micro(first.created_us),
+            due=None,
+            waits_for=f"none needed: {first.name} has room on {first.node} and waits for {what}",
+        )
 
 
 def waits_for(state: State, entity: Entity, lane: Lane) -> str:
