@@ -108,7 +108,7 @@ def _activities(state: State) -> dict[str, Activity]:
         if members.bound:
             found[state.forest.entity_name(group)] = "runs"
     for pod in state.pods.values():
-        if pod.group is None and pod.node is not None and not pod.terminal:
+        if pod.group is None and pod.bound_to is not None and not pod.terminal:
             found[pod.subject] = "runs"
     return found
 

@@ -76,6 +76,11 @@ class Fork:
         it."""
         return self._worker.next_due()
 
+    @property
+    def has_settled(self) -> bool:
+        """Whether nothing is left to come but timeouts of assumed Pods."""
+        return self.requests.next_due is None and self._worker.next_progress() is None
+
     def _count(self, _: State, events: Iterable[Event]) -> None:
         self.attempts += sum(isinstance(event.payload, GroupAttempted) for event in events)
 
@@ -160,7 +165,7 @@ def advance_together(
             return True
         due = _next_due(forks, pace)
         target = due if until is None else until if due is None else min(due, until)
-        if target is None:
+        if target is None or (until is None and _only_timeouts_are_left(forks)):
             return True
         for fork in forks:
             fork.clock.advance_to(target)
@@ -188,6 +193,10 @@ def _next_due(forks: Sequence[Fork], pace: Pace | None) -> int | None:
     turn = None if pace is None else pace.turn(first)
     waits = turn is not None and turn > first.clock.now()
     return earliest(turn if waits else first.requests.next_due, *(fork.next_act() for fork in forks))
+
+
+def _only_timeouts_are_left(forks: Sequence[Fork]) -> bool:
+    return any(fork.state.assumed for fork in forks) and all(fork.has_settled for fork in forks)
 
 
 def _any(moved: Iterable[bool]) -> bool:

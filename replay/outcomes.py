@@ -115,7 +115,7 @@ class OutcomeTracker:
             verdict = explain(state, kind, key, now=now).verdict
         else:
             verdict = VerdictKind.GATED if pods else VerdictKind.DELETED
-        bound = {pod.key: pod.node for pod in pods if pod.node is not None}
+        bound = {pod.key: pod.node for pod in pods if pod.node is not None and pod.assumed is None}
         started, began = self._started.get(entity), self._began.get(entity)
         left = [Orphan(pod=key, node=self._left[key], ended=None) for key in bound if key in self._left]
         return EntityOutcome(

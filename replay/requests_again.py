@@ -140,7 +140,7 @@ def _delete(
 def _update_pod(batch: Batch, state: State, pod: Pod, updated: ev.PodUpdated) -> bool:
     """Change a Pod. It keeps its node and phase in this fork, unless the change says that it has ended."""
     foreign = state.stage_of(pod) is PodStage.FOREIGN
-    node = pod.node or (updated.node if foreign else None)
+    node = pod.bound_to or (updated.node if foreign else None)
     if updated.object is UNSET:
         batch.payloads.append(msgspec.structs.replace(updated, node=node))
         return True

@@ -10,6 +10,7 @@ from msgspec import UNSET
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import Decision, decide
+from ganger.domain.state.pre_bind import binding_events
 from ganger.domain.state.queue import Entity, Hold, Lane, LastOutcome
 from ganger.domain.state.state import State
 from ganger.testing.manifests import Manifest
@@ -89,6 +90,8 @@ class MemoryCluster(MemoryLog):
             batch = self._batch()
             self.controllers.act(self.state, batch)
             self.append(*batch.payloads)
+        if self.state.assumed:
+            self.append(*binding_events(self.state, self.now))
         return self
 
     def cycle(self) -> Decision | None:
