@@ -37,6 +37,11 @@ class Need(NamedTuple):
         """How many of the members have each shape."""
         return Counter(shape for _, shape in self.members)
 
+    def without_claims(self) -> "Need":
+        """The same if volumes and devices were no limit. What is impossible then is impossible with them."""
+        members = tuple((pod, shape.without_claims) for pod, shape in self.members)
+        return self._replace(members=members, children=tuple(map(Need.without_claims, self.children)))
+
     def each(self) -> "Iterator[Need]":
         """The need, and all needs below it."""
         yield self

@@ -40,7 +40,11 @@ class Searched(NamedTuple):
 
 
 def search(state: State, entity: Entity) -> Searched | None:
-    """Try all placements that could start `entity` now; None if there are too many."""
+    """Try all placements that could start `entity` now; None if there are too many.
+
+    It tries every node, but not every volume and device. So once a Pod with claims was placed, to find nothing
+    proves nothing, and gives None, too.
+    """
     own = members_of(state, entity)
     need = need_of(state, entity)
     usage = usage_with_nominated(state, entity.priority, own)
@@ -62,7 +66,7 @@ def search(state: State, entity: Entity) -> Searched | None:
             return Searched(steps, placed)
         if tried.exhausted:
             return None
-    return Searched(steps)
+    return None if steps and usage.claims is not None else Searched(steps)
 
 
 def missed(state: State, entity: Entity, searched: Searched) -> bool:

@@ -26,7 +26,7 @@ from ganger.domain.state.state import State
 
 def infeasible(state: State, entity: Entity) -> str | None:
     """Why no placement can start `entity` now; None if that cannot be shown."""
-    need = need_of(state, entity)
+    need = need_of(state, entity).without_claims()
     if (lacking := _too_few(need)) is not None:
         return lacking
     usage = state.nodes.for_cycle(state.profile_for(state.pending_of(entity)))
@@ -63,6 +63,7 @@ def _resource_sums(usage: NodeUsage, need: Need, who: str) -> str | None:
     scarce = None
     shapes = {shape for part in need.each() for shape in part.waiting}
     asked_for = {PODS} | {resource for shape in shapes for resource, _ in shape.requests}
+    asked_for -= {resource for shape in shapes for resource in shape.from_devices}
     for resource in sorted(asked_for, key=scarce_first):
         asked = _least(need, resource)
         if asked is None:
