@@ -14,7 +14,7 @@ from ganger.domain.errors import FieldError, PluginError
 from ganger.domain.kube.profile import AddedScore, Weights
 from ganger.domain.nodes.plugins.installed import installed
 from ganger.domain.nodes.plugins.plugin import NodeFilter
-from ganger.domain.nodes.plugins.registry import FILTERS, SCORES
+from ganger.domain.nodes.plugins.registry import CLAIM_PLUGINS, FILTERS, SCORES
 from ganger.domain.nodes.plugins.score_plugin import NodeScore
 
 _ALL = "*"
@@ -38,15 +38,11 @@ _ALWAYS = {
 }
 """The plugins that ganger cannot go without, with the points at which that would be asked."""
 
-IDLE = (
-    "VolumeRestrictions",
-    "NodeVolumeLimits",
-    "VolumeBinding",
-    "VolumeZone",
-    "DynamicResources",
-    "NodeDeclaredFeatures",
-)
+IDLE = ("NodeDeclaredFeatures",)
 """The plugins that are about what does not exist in ganger: on or off is the same."""
+
+ABOUT_CLAIMS = tuple(plugin.name for plugin in CLAIM_PLUGINS)
+"""These extend more points, such as `reserve` and `preBind`. They are on at those if their filter is."""
 
 _KNOWN = frozenset((*_CHOSEN, *_ALWAYS, *IDLE))
 _NOT_KNOWN = "is no plugin of kube-scheduler 1.37's default profile, and no installed package has it"
@@ -157,7 +153,7 @@ def _enabled_faults(plugin: Plugin, point: str, path: str) -> Iterator[FieldErro
     name, weight = plugin.name or "", plugin.weight or 0
     if (rule := unknown(name)) is not None:
         yield faults.invalid(f"{path}.name", name, rule)
-    elif name not in (*_ALWAYS, *IDLE) and point not in (_MULTI_POINT, *_points_of(name)):
+    elif name not in (*_ALWAYS, *IDLE, *ABOUT_CLAIMS) and point not in (_MULTI_POINT, *_points_of(name)):
         yield faults.invalid(f"{path}.name", name, f"does not extend {point}")
     if weight < 0:
         yield faults.invalid(f"{path}.weight", weight, "must be at least 1")

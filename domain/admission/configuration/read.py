@@ -21,7 +21,7 @@ from ganger.domain.admission.api_types.kube_scheduler import (
 )
 from ganger.domain.admission.api_types.structs import Struct, fields_of, unknown_fields
 from ganger.domain.admission.configuration.plugin_args import READERS, Fields
-from ganger.domain.admission.configuration.plugins import IDLE, chosen, plugin_faults, unknown
+from ganger.domain.admission.configuration.plugins import ABOUT_CLAIMS, IDLE, chosen, plugin_faults, unknown
 from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.errors import BadRequest, FieldError, Invalid
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER, Profile, Weights
@@ -135,7 +135,7 @@ class _Reading:
         if (rule := unknown(name)) is not None:
             self.found.append(faults.invalid(f"{path}.name", name, rule))
             return {}
-        if name in IDLE or name == "DefaultPreemption":
+        if name in (*IDLE, *ABOUT_CLAIMS, "DefaultPreemption"):
             if args:
                 self.notes.append(f"arguments of {name} have no effect in ganger")
             return {}

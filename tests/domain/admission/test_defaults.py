@@ -348,21 +348,6 @@ CLAIM = {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
             id="runtime class",
         ),
         pytest.param(
-            a_pod(volumes=[{"name": "tmp", "emptyDir": {}}, CLAIM]),
-            "spec.volumes[1].persistentVolumeClaim: ignored: ganger does not support volumes",
-            id="a claim of a volume",
-        ),
-        pytest.param(
-            a_pod(resourceClaims=[{"name": "gpu"}]),
-            "spec.resourceClaims: ignored: ganger does not support dynamic resource allocation",
-            id="a claim of a resource",
-        ),
-        pytest.param(
-            a_group(resourceClaims=[{"name": "gpu", "resourceClaimName": "gpus"}]),
-            "spec.resourceClaims: ignored: ganger does not support dynamic resource allocation",
-            id="a claim of a group",
-        ),
-        pytest.param(
             a_pod() | {"metadata": {"name": "p", "annotations": {"ganger.dev/run-seconds": "2h"}}},
             'metadata.annotations[ganger.dev/run-seconds]: "2h" is ignored: '
             "must be a whole number of seconds with at most ten digits",
