@@ -62,7 +62,7 @@ def copy_state(state: State) -> State:
     """An equal State. It shares the specs of Pods, which never change and can be most of a State."""
     image = _image_of(state)
     specs, image.pods.specs.values = image.pods.specs.values, []
-    return _decoded(_encode(image), specs, None)
+    return _decoded(_encode(image), specs, ClaimIndex(state.volumes.copy(), state.devices.copy()))
 
 
 def _image_of(state: State) -> _EncodedState:

@@ -42,8 +42,8 @@ class Searched(NamedTuple):
 def search(state: State, entity: Entity) -> Searched | None:
     """Try all placements that could start `entity` now; None if there are too many.
 
-    It tries every node, but not every volume and device. So once a Pod with claims was placed, to find nothing
-    proves nothing, and gives None, too.
+    It tries every node, but not every volume and device. So once a Pod with claims was placed, to find
+    nothing proves nothing, and gives None, too.
     """
     own = members_of(state, entity)
     need = need_of(state, entity)

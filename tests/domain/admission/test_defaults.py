@@ -335,9 +335,6 @@ class TestUnknownFields:
         )
 
 
-CLAIM = {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
-
-
 @pytest.mark.parametrize(
     ("manifest", "warning"),
     [
