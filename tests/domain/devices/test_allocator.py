@@ -93,6 +93,21 @@ CASES: dict[str, tuple[list[Manifest], str | None]] = {
         ],
         "r0=d0 r1=d0",
     ),
+    "a shared device is tried after a whole one": (
+        [
+            pool([device("d0", **MEMORY), device("d1", **SHARED)]),
+            claim("c", memory("1Gi"), memory("1Gi"), memory("40Gi")),
+        ],
+        "r0=d1 r1=d1 r2=d0",
+    ),
+    "a device with a share is tried after an unused one": (
+        [
+            pool([device("d1", **SHARED), device("d0", **SHARED)]),
+            share("20Gi"),
+            claim("c", memory("1Gi"), memory("40Gi")),
+        ],
+        "r0=d0 r1=d1",
+    ),
     "an unknown counter spoils the pool": (
         [pool([device("d0"), device("d1", **slots(1))]), claim("c")],
         None,
@@ -103,8 +118,10 @@ CASES: dict[str, tuple[list[Manifest], str | None]] = {
     ),
     "requests above the limit": (
         [claim("c", request(count=30), request(count=3))],
-        "claim default/c, request r1: adding 3 devices exceeds the claim limit of 32, "
-        "with 30 already accounted for",
+        (
+            "claim default/c, request r1: adding 3 devices exceeds the claim limit of 32, "
+            "with 30 already accounted for"
+        ),
     ),
     "a failing selector is not reached": (
         [pool([device("d0", "A"), device("d1")]), claim("c", request("A"))],
