@@ -10,6 +10,7 @@ from ganger.domain.errors import PluginError
 from ganger.domain.kube.profile import Profile
 from ganger.domain.nodes.plugins.balanced_allocation import NodeResourcesBalancedAllocation
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin, ClaimScore
+from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources, FirstAvailableScore
 from ganger.domain.nodes.plugins.image_locality import ImageLocality
 from ganger.domain.nodes.plugins.installed import Plugin, installed
 from ganger.domain.nodes.plugins.inter_pod_affinity import InterPodAffinity
@@ -32,6 +33,7 @@ DEFAULT_FILTERS: tuple[Filter, ...] = (
     NodeResourcesFit(),
     PodTopologySpread(),
     InterPodAffinity(),
+    DynamicResources(),
 )
 
 FILTERS = tuple(each.name for each in DEFAULT_FILTERS)
@@ -55,6 +57,7 @@ SCORES: tuple[Score, ...] = (
     NodeResourcesFit(),
     PodTopologySpread(),
     InterPodAffinity(),
+    FirstAvailableScore(),
     NodeResourcesBalancedAllocation(),
     ImageLocality(),
 )
