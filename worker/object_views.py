@@ -152,7 +152,7 @@ def as_shown(record: Visible, manifest: Mapping[str, Any], count: Counted | None
         if ours:
             status["conditions"] = [*others, *ours]
     elif isinstance(record, Group) and (conditions := _group_conditions(record)):
-        shown["status"] = {"conditions": conditions}
+        shown["status"] = {**shown.get("status", {}), "conditions": conditions}
     elif count is not None:
         shown["status"] = {
             **manifest.get("status", {}),

@@ -9,7 +9,16 @@ from collections.abc import Iterable
 from typing import ClassVar
 from uuid import NAMESPACE_OID, uuid5
 
-from ganger.domain.log.events import Payload
+from ganger.domain.log.events import (
+    Added,
+    Deleted,
+    Payload,
+    PodAdded,
+    PodDeleted,
+    PodUpdated,
+    Updated,
+    kind_of,
+)
 from ganger.domain.state.state import State
 from ganger.worker.batch import Batch
 
@@ -37,6 +46,32 @@ class Controller(ABC):
     @abstractmethod
     def reconcile(self, state: State, batch: Batch, key: str) -> None:
         """Put into `batch` what `key` needs, and nothing if all is well. Its object may no longer exist."""
+
+
+class Dependents:
+    """Which keys of a controller depend on which other objects. `reconcile` notes what it has read."""
+
+    def __init__(self) -> None:
+        self._keys: dict[tuple[str, str], set[str]] = {}
+        self._objects: dict[str, set[tuple[str, str]]] = {}
+
+    def add(self, key: str, kind: str, other: str) -> None:
+        """`key` depends on the object of `kind` with the key `other`, which need not exist."""
+        self._keys.setdefault((kind, other), set()).add(key)
+        self._objects.setdefault(key, set()).add((kind, other))
+
+    def forget(self, key: str) -> None:
+        """`key` depends on nothing."""
+        for other in self._objects.pop(key, ()):
+            self._keys[other].remove(key)
+            if not self._keys[other]:
+                del self._keys[other]
+
+    def of(self, payload: Payload) -> list[str]:
+        """The keys that depend on the object which `payload` adds, updates or deletes, sorted."""
+        if not isinstance(payload, (Added, Updated, Deleted, PodAdded, PodUpdated, PodDeleted)):
+            return []
+        return sorted(self._keys.get((kind_of(payload), payload.key), ()))
 
 
 def derived_uid(owner_uid: str, purpose: str) -> str:

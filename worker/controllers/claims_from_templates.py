@@ -1,0 +1,135 @@
+"""Makes ResourceClaims from the templates that Pods and PodGroups name.
+
+Source: kube-controller-manager 1.37, resourceclaim.
+"""
+
+from collections.abc import Iterator, Mapping
+from itertools import count
+from typing import Any
+
+from ganger.domain.admission.api_types.meta import generated_name
+from ganger.domain.devices.claim_entries import ENTRY_ANNOTATION, ClaimEntry
+from ganger.domain.kube.kinds import POD, POD_GROUP, RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE, Kind
+from ganger.domain.log import events as ev
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.state import State
+from ganger.worker.batch import Batch
+from ganger.worker.controllers.controller import Controller, Dependents, derived_uid
+from ganger.worker.object_views import record_of
+
+
+class ClaimsFromTemplates(Controller):
+    """Its keys are the subjects of Pods and PodGroups. Their status gets the names of the claims."""
+
+    def __init__(self) -> None:
+        self._dependents = Dependents()
+
+    @staticmethod
+    def is_needed(state: State) -> bool:
+        return bool(state.devices.templates)
+
+    def start(self, state: State) -> Iterator[str]:
+        yield from (group.subject for group in state.groups.values() if group.entries)
+        yield from (pod.subject for pod in state.pods.values() if pod.spec.entries)
+
+    def concerned(self, state: State, payload: ev.Payload) -> Iterator[str]:
+        if isinstance(
+            payload,
+            ev.PodAdded
+            | ev.PodUpdated
+            | ev.PodDeleted
+            | ev.PodGroupAdded
+            | ev.PodGroupUpdated
+            | ev.PodGroupDeleted,
+        ):
+            yield f"{ev.kind_of(payload)}/{payload.key}"
+        yield from self._dependents.of(payload)
+
+    def reconcile(self, state: State, batch: Batch, key: str) -> None:
+        self._dependents.forget(key)
+        owner = record_of(state, *key.split("/", 1))
+        if not isinstance(owner, Pod | Group) or is_done(owner):
+            return
+        made = dict(owner.generated)
+        for entry in owner.spec.entries if isinstance(owner, Pod) else owner.entries:
+            if (
+                entry.template
+                and self._lacks_claim(state, owner, entry)
+                and (name := self._claim_for(state, batch, owner, entry))
+            ):
+                made[entry.name] = name
+        if made != dict(owner.generated):
+            _write_names(batch, owner, made)
+
+    def _lacks_claim(self, state: State, owner: Pod | Group, entry: ClaimEntry) -> bool:
+        """A claim that was deleted is made again. In an observed cluster it may only be unread."""
+        made = dict(owner.generated)
+        if made.get(entry.name) is None or state.observed is not None:
+            return entry.name not in made
+        key = f"{owner.namespace}/{made[entry.name]}"
+        self._dependents.add(owner.subject, RESOURCE_CLAIM.name, key)
+        return key not in state.devices.claims
+
+    def _claim_for(self, state: State, batch: Batch, owner: Pod | Group, entry: ClaimEntry) -> str | None:
+        """The name of the claim for `entry`; None while its template or the group of the Pod is missing."""
+        if isinstance(owner, Pod) and owner.group is not None:
+            self._dependents.add(owner.subject, POD_GROUP.name, owner.group)
+            group = state.groups.get(owner.group)
+            if group is None or entry in group.entries:
+                return None if group is None else dict(group.generated).get(entry.name)
+        key = f"{owner.namespace}/{entry.template}"
+        self._dependents.add(owner.subject, RESOURCE_CLAIM_TEMPLATE.name, key)
+        template = batch.get(RESOURCE_CLAIM_TEMPLATE.name, key)
+        return None if template is None else _make(batch, owner, entry, template.get("spec") or {})
+
+
+def is_done(user: Pod | Group) -> bool:
+    """Whether it will never use a device again. A group keeps its devices for as long as it exists."""
+    return isinstance(user, Pod) and (user.terminal or (user.deletion is not None and user.node is None))
+
+
+def _make(batch: Batch, owner: Pod | Group, entry: ClaimEntry, template: Mapping[str, Any]) -> str:
+    """Create the claim unless it exists, and return its name. A name that another claim has is left out."""
+    uids = (derived_uid(owner.uid, f"{entry.name}/{attempt}") for attempt in count())
+    while True:
+        uid = next(uids)
+        name = generated_name(f"{owner.name}-{entry.name}-", uid)
+        existing = batch.get(RESOURCE_CLAIM.name, f"{owner.namespace}/{name}")
+        if existing is None:
+            batch.create(_claim(owner, entry, template, name=name, uid=uid), namespace=owner.namespace)
+        if existing is None or existing["metadata"]["uid"] == uid:
+            return name
+
+
+def _claim(
+    owner: Pod | Group, entry: ClaimEntry, template: Mapping[str, Any], *, name: str, uid: str
+) -> dict[str, Any]:
+    kind, given = _kind_of(owner), template.get("metadata") or {}
+    reference = {"apiVersion": kind.api_version, "kind": kind.name, "name": owner.name, "uid": owner.uid}
+    return {
+        "apiVersion": RESOURCE_CLAIM.api_version,
+        "kind": RESOURCE_CLAIM.name,
+        "metadata": {
+            "name": name,
+            "uid": uid,
+            "labels": given.get("labels"),
+            "annotations": {**(given.get("annotations") or {}), ENTRY_ANNOTATION: entry.name},
+            "ownerReferences": [{**reference, "controller": True}],
+        },
+        "spec": template.get("spec") or {},
+    }
+
+
+def _write_names(batch: Batch, owner: Pod | Group, made: Mapping[str, str | None]) -> None:
+    kind = _kind_of(owner)
+    stored = batch.get(kind.name, owner.key)
+    assert stored is not None
+    names = [
+        {"name": entry} | ({"resourceClaimName": claim} if claim else {}) for entry, claim in made.items()
+    ]
+    status = {**stored.get("status", {}), "resourceClaimStatuses": names}
+    batch.overwrite(kind, owner.key, {**stored, "status": status})
+
+
+def _kind_of(owner: Pod | Group) -> Kind:
+    return POD if isinstance(owner, Pod) else POD_GROUP
