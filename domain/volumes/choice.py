@@ -1,18 +1,8 @@
-"""What a decision chooses for a claim that waited for its first consumer, and how objects show that."""
+"""How manifests show which volume, or which node, was chosen for a claim."""
 
 from typing import Any
 
-import msgspec
-
 from ganger.domain.volumes.facts import BOUND_BY_CONTROLLER, SELECTED_NODE, Json, VolumeClaimFacts
-
-
-class VolumeChoice(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """The claim with the key `claim` gets the existing `volume`. If that is None, one is made for `node`."""
-
-    claim: str
-    node: str
-    volume: str | None = None
 
 
 def with_claim_ref(volume: Json, claim: VolumeClaimFacts) -> dict[str, Any]:

@@ -1,12 +1,9 @@
 """The volumes, claims, storage classes and CSI objects of one cluster."""
 
-from collections.abc import Callable, Hashable
+from collections import Counter
+from collections.abc import Callable, Hashable, Mapping
 from typing import Any, TypeAlias, TypeVar
 
-import msgspec
-from msgspec.structs import replace
-
-from ganger.domain.volumes.choice import VolumeChoice
 from ganger.domain.volumes.facts import (
     CapacityFacts,
     CsiDriverFacts,
@@ -43,17 +40,6 @@ _REMEMBERED = 256
 T = TypeVar("T")
 
 
-class StoredVolumes(msgspec.Struct, frozen=True, array_like=True):
-    """VolumeObjects in a snapshot: the facts of each of VOLUME_KIND_NAMES, sorted by key."""
-
-    volumes: dict[str, VolumeFacts] = {}
-    claims: dict[str, VolumeClaimFacts] = {}
-    classes: dict[str, StorageClassFacts] = {}
-    csi_nodes: dict[str, CsiNodeFacts] = {}
-    drivers: dict[str, CsiDriverFacts] = {}
-    capacities: dict[str, CapacityFacts] = {}
-
-
 class VolumeObjects:
     """Facts by key, for each of the six kinds; mutable, owned by one State.
 
@@ -68,6 +54,8 @@ class VolumeObjects:
         self.csi_nodes: dict[str, CsiNodeFacts] = self._tables["CSINode"]
         self.drivers: dict[str, CsiDriverFacts] = self._tables["CSIDriver"]
         self.capacities: dict[str, CapacityFacts] = self._tables["CSIStorageCapacity"]
+        self.handles: Counter[tuple[str, str]] = Counter()
+        """How many volumes have each driver and handle."""
         self._by_claim: dict[str | None, dict[str, VolumeFacts]] = {}
         """Volumes by the claim of their `claimRef`; under None are those without one."""
         self._remembered: dict[str, dict[Hashable, Any]] = {}
@@ -77,34 +65,20 @@ class VolumeObjects:
 
     def put(self, kind: str, key: str, manifest: Json) -> None:
         """Add or replace an object. `kind` is one of VOLUME_KIND_NAMES."""
-        self._set(kind, key, _READERS[kind](key, manifest))
-
-    def begin_deletion(self, kind: str, key: str) -> None:
-        """Note that an object is being deleted, while a finalizer keeps it."""
-        facts = self.get(kind, key)
-        if isinstance(facts, VolumeFacts | VolumeClaimFacts):
-            self._set(kind, key, replace(facts, deleting=True))
-
-    def choose(self, choice: VolumeChoice) -> None:
-        """Write `choice` into its volume or its claim. Raises KeyError if one of them does not exist."""
-        claim = self.claims[choice.claim]
-        if choice.volume is None:
-            self._set("PersistentVolumeClaim", claim.key, replace(claim, selected_node=choice.node))
-        else:
-            volume = replace(self.volumes[choice.volume], claim=claim.key, claim_uid=claim.uid)
-            self._set("PersistentVolume", volume.name, volume)
-
-    def _set(self, kind: str, key: str, facts: StorageFacts) -> None:
+        facts = _READERS[kind](key, manifest)
         self.remove(kind, key)
         self._tables[kind][key] = facts
         if isinstance(facts, VolumeFacts):
             self._by_claim.setdefault(facts.claim, {})[key] = facts
+            self.handles[facts.driver, facts.handle] += 1
 
     def remove(self, kind: str, key: str) -> None:
         """Remove an object, if it is there."""
         facts = self._tables[kind].pop(key, None)
         self._remembered.pop(kind, None)
         if isinstance(facts, VolumeFacts):
+            if left := self.handles.pop((facts.driver, facts.handle)) - 1:
+                self.handles[facts.driver, facts.handle] = left
             del self._by_claim[facts.claim][key]
             if not self._by_claim[facts.claim]:
                 del self._by_claim[facts.claim]
@@ -112,6 +86,10 @@ class VolumeObjects:
     def volumes_naming(self, claim: str | None) -> list[VolumeFacts]:
         """The volumes whose `claimRef` has the key `claim` (None: which have none), by size and name."""
         return sorted(self._by_claim.get(claim, {}).values(), key=lambda volume: (volume.size, volume.name))
+
+    def limits_on(self, node: str) -> Mapping[str, int | None]:
+        """The CSI drivers of a node, each with its largest number of volumes, if it has one."""
+        return self.csi_nodes[node].limits if node in self.csi_nodes else {}
 
     def class_of(self, claim: VolumeClaimFacts) -> StorageClassFacts | None:
         return self.classes.get(claim.request.storage_class)
@@ -135,17 +113,10 @@ class VolumeObjects:
             found = known[what, more] = what(self, *more)
         return found
 
-    def stored(self) -> StoredVolumes:
-        return StoredVolumes(*(dict(sorted(table.items())) for table in self._tables.values()))
-
-    def load(self, stored: StoredVolumes) -> None:
-        for kind, table in zip(VOLUME_KIND_NAMES, msgspec.structs.astuple(stored), strict=True):
-            for key, facts in table.items():
-                self._set(kind, key, facts)
-
     def copy(self) -> "VolumeObjects":
         copy = VolumeObjects()
         for kind, table in self._tables.items():
             copy._tables[kind].update(table)
         copy._by_claim = {claim: volumes.copy() for claim, volumes in self._by_claim.items()}
+        copy.handles = self.handles.copy()
         return copy

@@ -1,0 +1,147 @@
+"""What one node offers to claims that wait for their first consumer: existing volumes, or new ones.
+
+Source: kube-scheduler 1.37, VolumeBinding, FindPodVolumes.
+"""
+
+import enum
+from collections.abc import Container, Sequence
+from typing import NamedTuple
+
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.node_selectors import Term
+from ganger.domain.volumes.facts import CapacityFacts, VolumeClaimFacts, VolumeFacts, VolumeRequest
+from ganger.domain.volumes.matching import available_volumes, volume_set_aside
+from ganger.domain.volumes.objects import VolumeObjects
+from ganger.domain.volumes.topology import ReachIndex, reaches
+
+
+class DelayedClaim(NamedTuple):
+    """A claim that waits for its first consumer, without its name. `volume` is set aside for it."""
+
+    request: VolumeRequest
+    selected_node: str | None = None
+    volume: str | None = None
+
+
+class VolumeSource(NamedTuple):
+    """An existing `volume`, or None for a new one. `capacity` is what the score counts, if that is known."""
+
+    volume: str | None = None
+    capacity: int | None = None
+
+
+class VolumeLack(enum.Enum):
+    """Why a claim gets no volume on a node."""
+
+    OTHER_NODE = enum.auto()
+    SET_ASIDE = enum.auto()
+    PROVISIONER = enum.auto()
+    TOPOLOGY = enum.auto()
+    CAPACITY = enum.auto()
+
+
+class UnservedClaim(NamedTuple):
+    """The claim with this `number` gets no volume."""
+
+    number: int
+    lack: VolumeLack
+
+
+def supply(
+    objects: VolumeObjects, claims: Sequence[DelayedClaim], node: NodeFacts, taken: Container[str] = ()
+) -> list[VolumeSource] | UnservedClaim:
+    """A source on `node` for each of `claims`, which are in `serving_order`. `taken` volumes are not free."""
+    for number, claim in enumerate(claims):
+        if claim.selected_node not in (None, node.name):
+            return UnservedClaim(number, VolumeLack.OTHER_NODE)
+    sources: list[VolumeSource] = []
+    for number, claim in enumerate(claims):
+        source = _existing(objects, claim, node, taken, sources) or _new(objects, claim.request, node)
+        if isinstance(source, VolumeLack):
+            return UnservedClaim(number, source)
+        sources.append(source)
+    return sources
+
+
+def delayed_claim(objects: VolumeObjects, claim: VolumeClaimFacts) -> DelayedClaim:
+    volume = volume_set_aside(objects, claim)
+    return DelayedClaim(claim.request, claim.selected_node, None if volume is None else volume.name)
+
+
+def serving_order(claim: DelayedClaim) -> int:
+    """The sort key: claims with a selected node come first, then the others from small to large."""
+    return claim.request.size if claim.selected_node is None else -1
+
+
+def _existing(
+    objects: VolumeObjects,
+    claim: DelayedClaim,
+    node: NodeFacts,
+    taken: Container[str],
+    earlier: Sequence[VolumeSource],
+) -> VolumeSource | VolumeLack | None:
+    """The smallest volume for `claim` on `node`; None if a new one is needed."""
+    if claim.selected_node is not None:
+        return None
+    if claim.volume is not None:
+        # No new volume instead: the PV controller binds the claim to this one in any case.
+        own = objects.volumes[claim.volume]
+        return (
+            VolumeSource(own.name, own.size) if reaches(own.affinity, node.labels) else VolumeLack.SET_ASIDE
+        )
+    used = [source.volume for source in earlier]
+    groups = objects.remembered("PersistentVolume", _volumes_for, claim.request).groups_on(node.labels)
+    firsts = (
+        next((one for one in group if one.name not in taken and one.name not in used), None)
+        for group in groups
+    )
+    best = min(filter(None, firsts), key=lambda volume: (volume.size, volume.name), default=None)
+    return None if best is None else VolumeSource(best.name, best.size)
+
+
+def _volumes_for(objects: VolumeObjects, request: VolumeRequest) -> ReachIndex[VolumeFacts]:
+    return ReachIndex((volume.affinity, volume) for volume in available_volumes(objects, request))
+
+
+def _new(objects: VolumeObjects, request: VolumeRequest, node: NodeFacts) -> VolumeSource | VolumeLack:
+    storage_class = objects.classes[request.storage_class]
+    if not storage_class.provisions:
+        return VolumeLack.PROVISIONER
+    if not reaches(storage_class.allowed_topologies, node.labels):
+        return VolumeLack.TOPOLOGY
+    driver = objects.drivers.get(storage_class.provisioner)
+    if driver is None or not driver.reports_capacity:
+        return VolumeSource()
+    reports = capacities_on(objects, storage_class.name, node)
+    enough = next((each for each in reports if each.largest_volume >= request.size), None)
+    return VolumeLack.CAPACITY if enough is None else VolumeSource(capacity=enough.capacity)
+
+
+def capacities_on(objects: VolumeObjects, storage_class: str, node: NodeFacts) -> list[CapacityFacts]:
+    """The CSIStorageCapacities of a class for `node`, by name."""
+    groups = objects.remembered("CSIStorageCapacity", _capacities_of, storage_class).groups_on(node.labels)
+    return [objects.capacities[key] for key in sorted(key for group in groups for key in group)]
+
+
+def _capacities_of(objects: VolumeObjects, storage_class: str) -> ReachIndex[str]:
+    return ReachIndex(
+        ((Term(each.topology, ()),) if each.topology else None, key)
+        for key, each in objects.capacities.items()
+        if each.storage_class == storage_class and each.topology is not None
+    )
+
+
+def capacity_score(claims: Sequence[DelayedClaim], sources: Sequence[VolumeSource]) -> int:
+    """The percentage of the capacity that stays free, as a mean over storage classes; 0 if none is known.
+
+    If a claim gets an existing volume, only such claims count. New volumes of a class share one capacity.
+    """
+    existing = any(source.volume is not None for source in sources)
+    by_class: dict[str, tuple[int, int]] = {}
+    for (request, _, _), source in zip(claims, sources, strict=True):
+        if source.capacity is not None and (source.volume is not None) == existing:
+            requested, capacity = by_class.get(request.storage_class, (0, 0))
+            capacity = capacity + source.capacity if existing else source.capacity
+            by_class[request.storage_class] = requested + request.size, capacity
+    free = [100 - asked * 100 // has if asked < has else 0 for asked, has in by_class.values()]
+    return (2 * sum(free) + len(free)) // (2 * len(free)) if free else 0

@@ -1,0 +1,85 @@
+"""Which nodes can reach a volume: by its node affinity, and by its zone labels."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Generic, TypeAlias, TypeVar
+
+from ganger.domain.kube.node_selectors import Requirement, Term, selects
+from ganger.domain.volumes.facts import VolumeFacts
+
+ZONE = "topology.kubernetes.io/zone"
+REGION = "topology.kubernetes.io/region"
+HOSTNAME = "kubernetes.io/hostname"
+
+_CURRENT_KEYS = {
+    "failure-domain.beta.kubernetes.io/zone": ZONE,
+    "failure-domain.beta.kubernetes.io/region": REGION,
+    ZONE: ZONE,
+    REGION: REGION,
+}
+
+Reach: TypeAlias = tuple[Term, ...] | None
+"""Terms of which a node must meet one; None allows all nodes."""
+
+T = TypeVar("T")
+
+
+def reaches(terms: Reach, labels: Mapping[str, str]) -> bool:
+    """Whether a node with `labels` is allowed. Kubernetes does not read `matchFields` here."""
+    return terms is None or any(
+        (term.labels or term.fields) and selects(term.labels, labels) for term in terms
+    )
+
+
+def zones_of(volume: VolumeFacts) -> Iterator[Requirement]:
+    """The zone and region labels of `volume`. `a__b` means both; a label with an empty part is ignored."""
+    for key in _CURRENT_KEYS:
+        values = tuple(value.strip() for value in volume.labels.get(key, "").split("__"))
+        if all(values):
+            yield Requirement(key, "In", values)
+
+
+def in_zones(zones: Iterable[Requirement], labels: Mapping[str, str]) -> bool:
+    """Whether a node with `labels` is in all `zones`. One without any zone or region label is."""
+    if not any(key in labels for key in _CURRENT_KEYS):
+        return True
+    return all(labels.get(zone.key, labels.get(_CURRENT_KEYS[zone.key])) in zone.values for zone in zones)
+
+
+def narrowest(term: Term) -> Requirement | None:
+    """The `In` requirement of `term` which probably allows the fewest nodes; None if it has none."""
+    listed = (each for each in term.labels if each.operator == "In")
+    return min(listed, key=lambda each: (each.key != HOSTNAME, each.key in _CURRENT_KEYS), default=None)
+
+
+class ReachIndex(Generic[T]):
+    """Finds the items that a node can reach, without a look at the others.
+
+    A cluster with local disks has as many affinities as nodes. Each is filed under a label that it requires.
+    """
+
+    def __init__(self, items: Iterable[tuple[Reach, T]]) -> None:
+        grouped: dict[Reach, list[T]] = {}
+        for terms, item in items:
+            grouped.setdefault(terms, []).append(item)
+        self._groups = list(grouped.items())
+        self._by_label: dict[str, dict[str, list[int]]] = {}
+        self._unfiled: list[int] = []
+        for number, terms in enumerate(grouped):
+            for required in [None] if terms is None else map(narrowest, terms):
+                self._file(number, required)
+
+    def _file(self, number: int, required: Requirement | None) -> None:
+        if required is None:
+            self._unfiled.append(number)
+            return
+        for value in required.values:
+            self._by_label.setdefault(required.key, {}).setdefault(value, []).append(number)
+
+    def groups_on(self, labels: Mapping[str, str]) -> list[list[T]]:
+        """The items for a node with `labels`. Those with equal terms are one group, in their given order."""
+        numbers = self._unfiled.copy()
+        for key, by_value in self._by_label.items():
+            if key in labels:
+                numbers += by_value.get(labels[key], ())
+        groups = (self._groups[number] for number in dict.fromkeys(numbers))
+        return [items for terms, items in groups if reaches(terms, labels)]
