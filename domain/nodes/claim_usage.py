@@ -40,8 +40,8 @@ class NodeAnswers:
         for nodes, answer in cycle.in_bulk(demand, columns):
             self._codes[nodes] = self._code(answer)
 
-    def forget(self, row: int) -> None:
-        self._codes[row] = _UNKNOWN
+    def forget(self, nodes: int | Mask) -> None:
+        self._codes[nodes] = _UNKNOWN
 
     def allows(self, row: int) -> bool:
         answer = self._cycle.filter(self._demand, self._columns.facts[row])
@@ -202,3 +202,7 @@ class ClaimUsage:
         for plugin, reservation in reservations.items():
             if not reservation.local:
                 self._answers[plugin].clear()
+            elif reservation.changed is not None:
+                nodes = reservation.changed(self._columns)
+                for answers in self._answers[plugin].values():
+                    answers.forget(nodes)

@@ -11,6 +11,10 @@ from ganger.domain.kube.profile import Profile
 from ganger.domain.nodes.plugins.balanced_allocation import NodeResourcesBalancedAllocation
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin, ClaimScore
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources, FirstAvailableScore
+from ganger.domain.nodes.plugins.claims.node_volume_limits import NodeVolumeLimits
+from ganger.domain.nodes.plugins.claims.volume_binding import VolumeBinding
+from ganger.domain.nodes.plugins.claims.volume_restrictions import VolumeRestrictions
+from ganger.domain.nodes.plugins.claims.volume_zone import VolumeZone
 from ganger.domain.nodes.plugins.image_locality import ImageLocality
 from ganger.domain.nodes.plugins.installed import Plugin, installed
 from ganger.domain.nodes.plugins.inter_pod_affinity import InterPodAffinity
@@ -31,6 +35,10 @@ DEFAULT_FILTERS: tuple[Filter, ...] = (
     NodeAffinity(),
     NodePorts(),
     NodeResourcesFit(),
+    VolumeRestrictions(),
+    NodeVolumeLimits(),
+    VolumeBinding(),
+    VolumeZone(),
     PodTopologySpread(),
     InterPodAffinity(),
     DynamicResources(),
@@ -55,6 +63,7 @@ SCORES: tuple[Score, ...] = (
     TaintToleration(),
     NodeAffinity(),
     NodeResourcesFit(),
+    VolumeBinding(),
     PodTopologySpread(),
     InterPodAffinity(),
     FirstAvailableScore(),

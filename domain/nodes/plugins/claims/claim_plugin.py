@@ -8,7 +8,7 @@ The methods are named for the extension points of kube-scheduler.
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Hashable, Iterable
+from collections.abc import Callable, Hashable, Iterable
 from typing import ClassVar, Generic, NamedTuple, Self, TypeVar
 
 from ganger.domain.kube.node_facts import NodeFacts
@@ -50,6 +50,8 @@ class Reservation(NamedTuple):
     events: tuple[ClaimPayload, ...] = ()
     local: bool = True
     waits: bool = False
+    changed: Callable[[NodeColumns], Mask] | None = None
+    """The exceptions to `local`: further nodes for which Filter may answer differently."""
 
 
 class ClaimCycle(ABC, Generic[D]):

@@ -1,0 +1,101 @@
+"""NodeVolumeLimits: a CSI driver can attach only so many volumes to a node."""
+
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.nodes.plugins.claims.claim_plugin import (
+    FITS,
+    ClaimCycle,
+    ClaimPlugin,
+    NodeAnswer,
+)
+from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
+from ganger.domain.nodes.plugins.claims.volume_users import CycleWithUsers
+from ganger.domain.volumes.facts import VolumeClaimFacts
+from ganger.domain.volumes.needs import VolumeNeeds
+from ganger.domain.volumes.objects import VolumeObjects
+
+TOO_MANY = "node(s) exceed max volume count"
+
+
+class AttachedVolume(NamedTuple):
+    """A volume of a CSI driver. One that is yet to be made has the key of its `claim` and no `handle`."""
+
+    driver: str
+    handle: str = ""
+    claim: str = ""
+
+
+class Attachments(NamedTuple):
+    """The volumes of a Pod. `shared` ones may be on a node already; of the others only the drivers matter."""
+
+    shared: tuple[AttachedVolume, ...]
+    drivers_of_others: tuple[str, ...]
+
+
+class NodeVolumeLimits(ClaimPlugin[Attachments]):
+    """Source: kube-scheduler 1.37, NodeVolumeLimits."""
+
+    name = "NodeVolumeLimits"
+    cause = "volumes"
+
+    def begin(self, cluster: ClaimCluster) -> ClaimCycle[Attachments]:
+        return _LimitsCycle(cluster)
+
+
+class _LimitsCycle(CycleWithUsers[Attachments]):
+    def pre_filter(self, pod: Claimant) -> Attachments | None:
+        objects = self.cluster.volumes
+        if pod.volumes is None or not (objects.csi_nodes or objects.drivers):
+            return None
+        volumes = attached(objects, {pod.key: pod.volumes})
+        shared = tuple(
+            volume
+            for volume, claim in volumes.items()
+            if self.is_used(claim) or objects.handles[volume.driver, volume.handle] > 1
+        )
+        others = tuple(volume.driver for volume in volumes if volume not in shared)
+        return Attachments(shared, others) if volumes else None
+
+    def filter(self, demand: Attachments, node: NodeFacts) -> NodeAnswer:
+        objects = self.cluster.volumes
+        limits = objects.limits_on(node.name)
+        drivers = sorted({*demand.drivers_of_others, *(volume.driver for volume in demand.shared)})
+        for driver in drivers:
+            if lacks_driver(objects, node.name, driver):
+                return NodeAnswer((f"{driver} CSI driver is not installed on the node",), resolvable=True)
+        if all(limits.get(driver) is None for driver in drivers):
+            return FITS
+        there = attached(objects, self.pods_on(node.name))
+        new = [*demand.drivers_of_others, *(volume.driver for volume in demand.shared if volume not in there)]
+        return NodeAnswer((TOO_MANY,), resolvable=True) if over_limit(limits, there, new) else FITS
+
+
+def lacks_driver(objects: VolumeObjects, node: str, driver: str) -> bool:
+    """Whether `driver` must be installed on the nodes of its Pods, and is not on this one."""
+    facts = objects.drivers.get(driver)
+    return facts is not None and facts.required_on_node and driver not in objects.limits_on(node)
+
+
+def over_limit(
+    limits: Mapping[str, int | None], there: Iterable[AttachedVolume], new: list[str]
+) -> str | None:
+    """The first driver that would have too many volumes. `new` has the driver of each further volume."""
+    drivers = [*new, *(volume.driver for volume in there)]
+    return next(
+        (one for one in new if (most := limits.get(one)) is not None and drivers.count(one) > most), None
+    )
+
+
+def attached(objects: VolumeObjects, pods: Mapping[str, VolumeNeeds]) -> dict[AttachedVolume, str]:
+    """The distinct CSI volumes of `pods`, each with the key of a claim for it."""
+    claims = (objects.claims.get(key) for pod, needs in pods.items() for key in needs.claim_keys(pod))
+    return {volume: claim.key for claim in claims if claim and (volume := _volume_for(objects, claim))}
+
+
+def _volume_for(objects: VolumeObjects, claim: VolumeClaimFacts) -> AttachedVolume | None:
+    if (volume := objects.volume_of(claim)) is not None:
+        return AttachedVolume(volume.driver, volume.handle) if volume.driver else None
+    storage_class = objects.class_of(claim)
+    return None if storage_class is None else AttachedVolume(storage_class.provisioner, claim=claim.key)

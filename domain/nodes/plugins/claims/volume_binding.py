@@ -1,0 +1,190 @@
+"""VolumeBinding: a node must reach the bound volumes of a Pod, and have volumes for its other claims.
+
+As a score: the more of the storage stays free, the better.
+"""
+
+from collections.abc import Iterable, Iterator
+from functools import partial
+from typing import NamedTuple, Self
+
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.log.events import VolumeChosen
+from ganger.domain.nodes.node_columns import Mask, NodeColumns
+from ganger.domain.nodes.plugins.claims.claim_plugin import (
+    FITS,
+    ClaimCycle,
+    ClaimPlugin,
+    ClaimScore,
+    NodeAnswer,
+    PodRefused,
+    Reservation,
+)
+from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
+from ganger.domain.nodes.plugins.claims.volume_reach import reaching_all, reaching_any
+from ganger.domain.nodes.plugins.claims.volume_users import existing_claim
+from ganger.domain.volumes.facts import VolumeClaimFacts
+from ganger.domain.volumes.matching import volume_set_aside
+from ganger.domain.volumes.needs import ClaimUse
+from ganger.domain.volumes.objects import VolumeObjects
+from ganger.domain.volumes.supply import (
+    DelayedClaim,
+    UnservedClaim,
+    VolumeLack,
+    capacity_score,
+    delayed_claim,
+    serving_order,
+    supply,
+)
+from ganger.domain.volumes.topology import Reach, reaches
+
+UNBOUND_IMMEDIATE = "pod has unbound immediate PersistentVolumeClaims"
+OUT_OF_REACH = "node(s) didn't match PersistentVolume's node affinity"
+NO_VOLUME = "node(s) didn't find available persistent volumes to bind"
+NO_STORAGE = "node(s) did not have enough free storage"
+VOLUME_MISSING = "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)"
+
+
+class VolumeDemand(NamedTuple):
+    """The `affinities` of the bound volumes of a Pod, and its `delayed` claims in serving order."""
+
+    affinities: tuple[Reach, ...]
+    delayed: tuple[DelayedClaim, ...]
+    volume_missing: bool
+
+
+class VolumeBinding(ClaimPlugin[VolumeDemand], ClaimScore):
+    """Source: kube-scheduler 1.37, VolumeBinding."""
+
+    name = "VolumeBinding"
+    cause = "volumes"
+    weight = "volume_binding"
+    timeout = "binding volumes: context deadline exceeded"
+
+    def begin(self, cluster: ClaimCluster) -> ClaimCycle[VolumeDemand]:
+        return _BindingCycle(cluster.volumes)
+
+    def waits_for(self, pod: Claimant, node: NodeFacts, cluster: ClaimCluster) -> str | None:
+        keys = [] if pod.volumes is None else pod.volumes.claim_keys(pod.key)
+        try:
+            awaited = [_awaited(cluster.volumes, key, node) for key in keys]
+        except PodRefused as failure:
+            raise PodRefused(f"binding volumes: {failure}") from failure
+        return next(filter(None, awaited), None)
+
+
+def _awaited(objects: VolumeObjects, key: str, node: NodeFacts) -> str | None:
+    claim = existing_claim(objects, key)
+    volume = objects.volume_of(claim) or volume_set_aside(objects, claim)
+    if volume is None:
+        if claim.selected_node != node.name:
+            raise PodRefused(f'provisioning failed for PVC "{claim.name}"')
+        storage_class = objects.class_of(claim)
+        maker = "a provisioner" if storage_class is None else storage_class.provisioner
+        return f"{maker} to make a volume for PersistentVolumeClaim {claim.name}"
+    if not reaches(volume.affinity, node.labels):
+        mismatch = f'pv "{volume.name}" node affinity doesn\'t match node "{node.name}"'
+        raise PodRefused(f"{mismatch}: no matching NodeSelectorTerms")
+    return (
+        None if claim.is_bound else f"PersistentVolumeClaim {claim.name} to be bound to volume {volume.name}"
+    )
+
+
+class _BindingCycle(ClaimCycle[VolumeDemand]):
+    """Later members of a gang see the volumes and nodes that were chosen for the claims of earlier ones."""
+
+    def __init__(self, objects: VolumeObjects) -> None:
+        self._objects = objects
+        self._by_pod: dict[str, tuple[VolumeChosen, ...]] = {}
+        self._by_claim: dict[str, VolumeChosen] = {}
+        self._taken: set[str] = set()
+        """The names of the volumes that were chosen."""
+
+    def pre_filter(self, pod: Claimant) -> VolumeDemand | None:
+        claims = self._claims(pod)
+        if not all(claim.is_bound or self._objects.is_delayed(claim) for claim in claims):
+            raise PodRefused(UNBOUND_IMMEDIATE)
+        volumes = [self._objects.volume_of(claim) for claim in claims if claim.is_bound]
+        demand = VolumeDemand(
+            affinities=tuple(volume.affinity for volume in volumes if volume and volume.affinity is not None),
+            delayed=tuple(self._delayed(claims).values()),
+            volume_missing=None in volumes,
+        )
+        return demand if any(demand) else None
+
+    def _claims(self, pod: Claimant) -> list[VolumeClaimFacts]:
+        uses = () if pod.volumes is None else pod.volumes.claims
+        return [_usable_claim(self._objects, pod, use) for use in uses]
+
+    def _delayed(self, claims: Iterable[VolumeClaimFacts]) -> dict[str, DelayedClaim]:
+        """Those of `claims` that are not bound, by key and in serving order."""
+        delayed = [(claim.key, self._with_choice(claim)) for claim in claims if not claim.is_bound]
+        return dict(sorted(delayed, key=lambda item: serving_order(item[1])))
+
+    def _with_choice(self, claim: VolumeClaimFacts) -> DelayedClaim:
+        if (chosen := self._by_claim.get(claim.key)) is not None:
+            return DelayedClaim(claim.request, None if chosen.volume else chosen.node, chosen.volume)
+        return delayed_claim(self._objects, claim)
+
+    def filter(self, demand: VolumeDemand, node: NodeFacts) -> NodeAnswer:
+        reasons: tuple[str, ...] = ()
+        if not all(reaches(affinity, node.labels) for affinity in demand.affinities):
+            reasons = (OUT_OF_REACH,)
+        elif demand.volume_missing:
+            reasons = (VOLUME_MISSING,)
+        found = supply(self._objects, demand.delayed, node, self._taken)
+        if isinstance(found, UnservedClaim):
+            return NodeAnswer((*reasons, NO_STORAGE if found.lack is VolumeLack.CAPACITY else NO_VOLUME))
+        return NodeAnswer(reasons, score=capacity_score(demand.delayed, found))
+
+    def in_bulk(self, demand: VolumeDemand, columns: NodeColumns) -> Iterator[tuple[Mask, NodeAnswer]]:
+        """Members with a local disk each have different demands, which would all be put to every node."""
+        if not demand.delayed and not demand.volume_missing:
+            reached = reaching_all(demand.affinities, columns)
+            yield reached, FITS
+            yield ~reached, NodeAnswer((OUT_OF_REACH,))
+
+    def reserve(self, pod: Claimant, node: NodeFacts) -> Reservation:
+        delayed = self._delayed(self._claims(pod))
+        sources = supply(self._objects, list(delayed.values()), node, self._taken)
+        assert not isinstance(sources, UnservedClaim), f"Filter has allowed {node.name} for {pod.key}"
+        choices = self._by_pod[pod.key] = tuple(
+            VolumeChosen(claim=key, node=node.name, volume=source.volume)
+            for (key, claim), source in zip(delayed.items(), sources, strict=True)
+            if claim.selected_node is None and claim.volume is None
+        )
+        self._by_claim.update((choice.claim, choice) for choice in choices)
+        volumes = [choice.volume for choice in choices if choice.volume is not None]
+        self._taken.update(volumes)
+        affinities = [self._objects.volumes[name].affinity for name in volumes]
+        changed = partial(reaching_any, affinities) if volumes else None
+        return Reservation(choices, changed=changed, waits=bool(delayed))
+
+    def unreserve(self, pod: Claimant, node: NodeFacts) -> None:
+        for choice in self._by_pod.pop(pod.key):
+            del self._by_claim[choice.claim]
+            if choice.volume is not None:
+                self._taken.remove(choice.volume)
+
+    def copy(self) -> Self:
+        copy = type(self)(self._objects)
+        copy._by_pod, copy._by_claim, copy._taken = (
+            self._by_pod.copy(),
+            self._by_claim.copy(),
+            self._taken.copy(),
+        )
+        return copy
+
+
+def _usable_claim(objects: VolumeObjects, pod: Claimant, use: ClaimUse) -> VolumeClaimFacts:
+    key = use.key_for(pod.key)
+    named = f'persistentvolumeclaim "{key.partition("/")[2]}"'
+    if use.ephemeral and key not in objects.claims:
+        raise PodRefused(f"waiting for ephemeral volume controller to create the {named}")
+    claim = existing_claim(objects, key)
+    if claim.phase == "Lost":
+        raise PodRefused(f'{named} bound to non-existent persistentvolume "{claim.volume or ""}"')
+    if claim.deleting:
+        raise PodRefused(f"{named} is being deleted")
+    if use.ephemeral and claim.owner_uid != pod.uid:
+        raise PodRefused(f"PVC {key} was not created for pod {pod.key} (pod is not owner)")
+    return claim

@@ -1,0 +1,61 @@
+"""VolumeRestrictions: a ReadWriteOncePod claim serves one Pod, and an inline disk one writer on a node."""
+
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.nodes.plugins.claims.claim_plugin import (
+    FITS,
+    ClaimCycle,
+    ClaimPlugin,
+    NodeAnswer,
+)
+from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
+from ganger.domain.nodes.plugins.claims.volume_users import CycleWithUsers, existing_claim, named_claims
+from ganger.domain.volumes.needs import InlineDisk, VolumeNeeds
+
+DISK_IN_USE = "node(s) had no available disk"
+CLAIM_IN_USE = (
+    "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode "
+    "already in-use by another pod"
+)
+
+
+class ExclusiveUse(NamedTuple):
+    disks: tuple[InlineDisk, ...]
+    claim_in_use: bool
+
+
+class VolumeRestrictions(ClaimPlugin[ExclusiveUse]):
+    """Source: kube-scheduler 1.37, VolumeRestrictions."""
+
+    name = "VolumeRestrictions"
+    cause = "volumes"
+
+    def begin(self, cluster: ClaimCluster) -> ClaimCycle[ExclusiveUse]:
+        return _RestrictionsCycle(cluster)
+
+
+class _RestrictionsCycle(CycleWithUsers[ExclusiveUse]):
+    def pre_filter(self, pod: Claimant) -> ExclusiveUse | None:
+        if pod.volumes is None:
+            return None
+        claims = [existing_claim(self.cluster.volumes, key) for key in named_claims(pod)]
+        in_use = any(claim.is_for_one_pod and self.is_used(claim.key) for claim in claims)
+        return ExclusiveUse(pod.volumes.disks, in_use) if in_use or pod.volumes.disks else None
+
+    def filter(self, demand: ExclusiveUse, node: NodeFacts) -> NodeAnswer:
+        if disk_conflicts(demand.disks, self.pods_on(node.name)):
+            return NodeAnswer((DISK_IN_USE,), resolvable=True)
+        return NodeAnswer((CLAIM_IN_USE,), resolvable=True) if demand.claim_in_use else FITS
+
+
+def disk_conflicts(disks: Iterable[InlineDisk], pods: Mapping[str, VolumeNeeds]) -> list[tuple[str, str]]:
+    """The names of those `disks` which one of `pods` cannot share, each with the key of that Pod."""
+    return [
+        (disk.name, key)
+        for disk in disks
+        for key, needs in pods.items()
+        for other in needs.disks
+        if disk.name == other.name and not (disk.read_only and other.read_only)
+    ]

@@ -1,0 +1,61 @@
+"""The Pods with volumes on each node, as one cycle sees them."""
+
+from collections.abc import Mapping
+from typing import Self
+
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimCycle, D, PodRefused
+from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
+from ganger.domain.volumes.facts import VolumeClaimFacts
+from ganger.domain.volumes.needs import VolumeNeeds
+from ganger.domain.volumes.objects import VolumeObjects
+
+
+class CycleWithUsers(ClaimCycle[D]):
+    """The cycle of a plugin that reads the volumes of other Pods. It keeps what differs from `cluster`."""
+
+    def __init__(self, cluster: ClaimCluster) -> None:
+        self.cluster = cluster
+        self._pods_on: dict[str, Mapping[str, VolumeNeeds]] = {}
+        self._more_users: dict[str, int] = {}
+
+    def pods_on(self, node: str) -> Mapping[str, VolumeNeeds]:
+        return self._pods_on[node] if node in self._pods_on else self.cluster.pods_on.get(node, {})
+
+    def is_used(self, claim: str) -> bool:
+        """Whether a Pod on a node uses the claim with this key."""
+        return len(self.cluster.users.get(claim, ())) + self._more_users.get(claim, 0) > 0
+
+    def add_pod(self, pod: Claimant, node: NodeFacts) -> None:
+        if pod.volumes is not None:
+            self._pods_on[node.name] = {**self.pods_on(node.name), pod.key: pod.volumes}
+            self._count(pod.volumes.claim_keys(pod.key), 1)
+
+    def remove_pod(self, pod: Claimant, node: NodeFacts) -> None:
+        if pod.volumes is not None:
+            self._pods_on[node.name] = {
+                key: each for key, each in self.pods_on(node.name).items() if key != pod.key
+            }
+            self._count(pod.volumes.claim_keys(pod.key), -1)
+
+    def _count(self, claims: list[str], step: int) -> None:
+        for claim in claims:
+            self._more_users[claim] = self._more_users.get(claim, 0) + step
+
+    def copy(self) -> Self:
+        copy = type(self)(self.cluster)
+        copy._pods_on, copy._more_users = self._pods_on.copy(), self._more_users.copy()
+        return copy
+
+
+def named_claims(pod: Claimant) -> list[str]:
+    """The keys of the claims that `pod` names itself: not those of its ephemeral volumes."""
+    uses = () if pod.volumes is None else pod.volumes.claims
+    return [use.key_for(pod.key) for use in uses if not use.ephemeral]
+
+
+def existing_claim(objects: VolumeObjects, key: str) -> VolumeClaimFacts:
+    """Raises PodRefused if there is no claim with this key."""
+    if key not in objects.claims:
+        raise PodRefused(f'persistentvolumeclaim "{key.partition("/")[2]}" not found')
+    return objects.claims[key]

@@ -1,0 +1,56 @@
+"""VolumeZone: a node must be in the zone and the region that the labels of a bound volume name."""
+
+from collections.abc import Iterable
+from typing import Self, TypeAlias
+
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.node_selectors import Requirement
+from ganger.domain.nodes.plugins.claims.claim_plugin import (
+    FITS,
+    ClaimCycle,
+    ClaimPlugin,
+    NodeAnswer,
+    PodRefused,
+)
+from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
+from ganger.domain.nodes.plugins.claims.volume_users import existing_claim, named_claims
+from ganger.domain.volumes.objects import VolumeObjects
+from ganger.domain.volumes.topology import in_zones, zones_of
+
+OTHER_ZONE = "node(s) had no available volume zone"
+
+Zones: TypeAlias = tuple[Requirement, ...]
+
+
+class VolumeZone(ClaimPlugin[Zones]):
+    """Source: kube-scheduler 1.37, VolumeZone."""
+
+    name = "VolumeZone"
+    cause = "volumes"
+
+    def begin(self, cluster: ClaimCluster) -> ClaimCycle[Zones]:
+        return _ZoneCycle(cluster.volumes)
+
+
+class _ZoneCycle(ClaimCycle[Zones]):
+    def __init__(self, objects: VolumeObjects) -> None:
+        self._objects = objects
+
+    def pre_filter(self, pod: Claimant) -> Zones | None:
+        return tuple(zone for key in named_claims(pod) for zone in self._zones(key)) or None
+
+    def _zones(self, key: str) -> Iterable[Requirement]:
+        claim = existing_claim(self._objects, key)
+        if self._objects.is_delayed(claim):
+            return ()
+        if claim.volume is None:
+            raise PodRefused("PersistentVolume had no name")
+        if (volume := self._objects.volume_of(claim)) is None:
+            raise PodRefused(f'persistentvolume "{claim.volume}" not found')
+        return zones_of(volume)
+
+    def filter(self, demand: Zones, node: NodeFacts) -> NodeAnswer:
+        return FITS if in_zones(demand, node.labels) else NodeAnswer((OTHER_ZONE,))
+
+    def copy(self) -> Self:
+        return self  # nothing in it changes
