@@ -24,6 +24,11 @@ class ClaimIndex:
         self._named_by: dict[str, tuple[str, ...]] = {}
         self._pending: dict[str, dict[str, None]] = {}
 
+    @property
+    def any_in_use(self) -> bool:
+        """Whether a pending Pod names a claim, or a Pod on a node has volumes."""
+        return bool(self._pending or self._pods_on)
+
     def pending_for(self, claim: str) -> list[str]:
         """The keys of the pending Pods that may use the claim with this subject, sorted."""
         return sorted(self._pending.get(claim, ()))

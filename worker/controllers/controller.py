@@ -5,10 +5,11 @@ to write follows from the State alone, so a controller that starts anew does wha
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterable
-from typing import ClassVar
+from collections.abc import Iterable, Mapping
+from typing import Any, ClassVar
 from uuid import NAMESPACE_OID, uuid5
 
+from ganger.domain.kube.kinds import Kind
 from ganger.domain.log.events import (
     Added,
     Deleted,
@@ -72,6 +73,13 @@ class Dependents:
         if not isinstance(payload, (Added, Updated, Deleted, PodAdded, PodUpdated, PodDeleted)):
             return []
         return sorted(self._keys.get((kind_of(payload), payload.key), ()))
+
+
+def existing(batch: Batch, kind: Kind, key: str) -> Mapping[str, Any]:
+    """The manifest of an object that the State has, with the changes of `batch`."""
+    manifest = batch.get(kind.name, key)
+    assert manifest is not None, f"{kind.name} {key} was deleted in this batch"
+    return manifest
 
 
 def derived_uid(owner_uid: str, purpose: str) -> str:

@@ -1,0 +1,120 @@
+"""The simulated provisioners: each makes a volume at once for a claim of its StorageClass.
+
+Every provisioner answers, so that the classes of a real cluster work as they are. To simulate one that does
+not answer, give it a name that begins with `broken.`.
+"""
+
+from collections.abc import Iterable
+
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS
+from ganger.domain.log import events as ev
+from ganger.domain.state.state import State
+from ganger.domain.volumes.choice import with_claim_ref
+from ganger.domain.volumes.facts import (
+    Json,
+    StorageClassFacts,
+    VolumeClaimFacts,
+)
+from ganger.domain.volumes.objects import VolumeObjects
+from ganger.domain.volumes.topology import ZONE
+from ganger.worker.batch import Batch
+from ganger.worker.controllers.controller import Controller, derived_uid, existing
+
+_SILENT = "broken."
+_PURPOSE = "volume"
+_LONGEST_NAME = 253
+
+
+class Provisioner(Controller):
+    """Its keys are those of claims. It acts after the PV controller, so existing volumes are used first."""
+
+    def __init__(self) -> None:
+        self._without_node: dict[str, dict[str, None]] = {}
+        """Claims by their selected node, which does not exist."""
+
+    @staticmethod
+    def is_needed(state: State) -> bool:
+        return bool(state.volumes.classes)
+
+    def start(self, state: State) -> Iterable[str]:
+        return sorted(key for key, claim in state.volumes.claims.items() if claim.volume is None)
+
+    def concerned(self, state: State, payload: ev.Payload) -> Iterable[str]:
+        match payload:
+            case ev.PersistentVolumeClaimAdded() | ev.PersistentVolumeClaimUpdated():
+                return (payload.key,)
+            case ev.VolumeChosen():
+                return (payload.claim,)
+            case ev.StorageClassAdded():
+                return self.start(state)
+            case ev.NodeAdded():
+                return self._without_node.pop(payload.key, ())
+            case _:
+                return ()
+
+    def reconcile(self, state: State, batch: Batch, key: str) -> None:
+        claim = state.volumes.claims.get(key)
+        if claim is None or not _needs_volume(state.volumes, claim):
+            return
+        storage_class = state.volumes.class_of(claim)
+        if (
+            storage_class is None
+            or not storage_class.provisions
+            or storage_class.provisioner.startswith(_SILENT)
+        ):
+            return
+        node = claim.selected_node
+        if node is None:
+            if not storage_class.waits_for_consumer:
+                _provision(batch, claim, storage_class, _first_zone(storage_class))
+        elif node in state.nodes:
+            zone = state.nodes.facts(node).labels.get(ZONE)
+            _provision(batch, claim, storage_class, None if zone is None else (ZONE, zone))
+        else:
+            self._without_node.setdefault(node, {})[key] = None
+
+
+def is_simulated(volume: Json) -> bool:
+    """Whether a simulated provisioner has made `volume`, which has a claim."""
+    return bool(volume["metadata"].get("uid") == derived_uid(volume["spec"]["claimRef"]["uid"], _PURPOSE))
+
+
+def _needs_volume(objects: VolumeObjects, claim: VolumeClaimFacts) -> bool:
+    has_one = any(volume.claim_uid == claim.uid for volume in objects.volumes_naming(claim.key))
+    return not (has_one or claim.volume or claim.bind_completed or claim.deleting)
+
+
+def _first_zone(storage_class: StorageClassFacts) -> tuple[str, str] | None:
+    """The label of the first allowed zone. Drivers have keys of their own: `topology.gke.io/zone`."""
+    allowed = (each for term in storage_class.allowed_topologies or () for each in term.labels)
+    return next(
+        ((each.key, zone) for each in allowed if each.key.endswith("/zone") for zone in each.values), None
+    )
+
+
+def _provision(
+    batch: Batch, claim: VolumeClaimFacts, storage_class: StorageClassFacts, zone: tuple[str, str] | None
+) -> None:
+    name = f"pvc-{claim.name}"
+    if len(name) > _LONGEST_NAME or batch.get(PERSISTENT_VOLUME.name, name) is not None:
+        name = f"pvc-{claim.uid}"
+    asked = existing(batch, PERSISTENT_VOLUME_CLAIM, claim.key)["spec"]
+    policy = existing(batch, STORAGE_CLASS, storage_class.name).get("reclaimPolicy")
+    spec = {
+        "accessModes": list(claim.request.access_modes),
+        "capacity": {"storage": asked.get("resources", {}).get("requests", {}).get("storage")},
+        # The name of a CSI driver has no slash, but that of a provisioner can: `rancher.io/local-path`.
+        "csi": {"driver": storage_class.provisioner.replace("/", "."), "volumeHandle": name},
+        "persistentVolumeReclaimPolicy": policy or "Delete",
+        "storageClassName": storage_class.name,
+        "volumeMode": claim.request.mode,
+    }
+    if claim.request.attributes_class:
+        spec["volumeAttributesClassName"] = claim.request.attributes_class
+    if zone is not None:
+        term = {"matchExpressions": [{"key": zone[0], "operator": "In", "values": [zone[1]]}]}
+        spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [term]}}
+    made_by = {"pv.kubernetes.io/provisioned-by": storage_class.provisioner}
+    metadata = {"name": name, "uid": derived_uid(claim.uid, _PURPOSE), "annotations": made_by}
+    volume = {"apiVersion": "v1", "kind": PERSISTENT_VOLUME.name, "metadata": metadata, "spec": spec}
+    batch.create(with_claim_ref(volume, claim), namespace=None)

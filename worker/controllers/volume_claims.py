@@ -1,0 +1,152 @@
+"""The simulated PV controller for claims: binds them to volumes, and keeps those that Pods use.
+
+Source: Kubernetes 1.37, persistentvolume (syncClaim) and pvcprotection.
+"""
+
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM
+from ganger.domain.log import events as ev
+from ganger.domain.state.state import State
+from ganger.domain.volumes.choice import annotated, with_claim_ref
+from ganger.domain.volumes.facts import (
+    BIND_COMPLETED,
+    BOUND_BY_CONTROLLER,
+    Json,
+    VolumeClaimFacts,
+    VolumeFacts,
+    volume_facts,
+)
+from ganger.domain.volumes.matching import VolumeFlaw, available_volumes, flaw_of, volume_set_aside
+from ganger.domain.volumes.objects import VolumeObjects
+from ganger.worker.batch import Batch
+from ganger.worker.controllers.controller import Controller, existing
+
+PROTECTION = "kubernetes.io/pvc-protection"
+
+
+class VolumeClaimController(Controller):
+    """Its keys are those of PersistentVolumeClaims."""
+
+    def __init__(self) -> None:
+        self._searching: dict[str, None] = {}
+        """Claims that wait for a free volume, or for the one that they name."""
+        self._deleting: dict[str, None] = {}
+        self._claim_of: dict[str, str] = {}
+        """By volume, since the event of its deletion does not name the claim."""
+
+    @staticmethod
+    def is_needed(state: State) -> bool:
+        return bool(state.volumes.claims)
+
+    def start(self, state: State) -> Iterable[str]:
+        return _oldest_first(state, state.volumes.claims)
+
+    def concerned(self, state: State, payload: ev.Payload) -> Iterable[str]:
+        match payload:
+            case (
+                ev.PersistentVolumeClaimAdded()
+                | ev.PersistentVolumeClaimUpdated()
+                | ev.PersistentVolumeClaimDeleted()
+            ):
+                return (payload.key,)
+            case ev.VolumeChosen():
+                return (payload.claim,)
+            case ev.PersistentVolumeAdded() | ev.PersistentVolumeUpdated() | ev.PersistentVolumeDeleted():
+                return self._waiting_for(state, payload.key)
+            case ev.StorageClassAdded() | ev.StorageClassDeleted():
+                return self.start(state)
+            case ev.PodUpdated() | ev.PodDeleted() | ev.BindingFailed():
+                return [key for key in self._deleting if not state.claims.cluster.users.get(key)]
+            case _:
+                return ()
+
+    def _waiting_for(self, state: State, name: str) -> Iterator[str]:
+        if name in self._claim_of:
+            yield self._claim_of.pop(name)
+        if (volume := state.volumes.volumes.get(name)) is None:
+            return
+        if volume.claim is not None:
+            yield volume.claim
+        else:
+            yield from _oldest_first(state, self._searching)
+            self._searching.clear()
+
+    def reconcile(self, state: State, batch: Batch, key: str) -> None:
+        self._searching.pop(key, None)
+        self._deleting.pop(key, None)
+        claim = state.volumes.claims.get(key)
+        if claim is None:
+            return
+        if claim.deleting:
+            self._deleting[key] = None
+        needed = not claim.deleting or bool(state.claims.cluster.users.get(key))
+        manifest = protected(existing(batch, PERSISTENT_VOLUME_CLAIM, key), PROTECTION, needed=needed)
+        if needed:
+            manifest = self._synced(state.volumes, batch, claim, manifest)
+        batch.overwrite(PERSISTENT_VOLUME_CLAIM, key, manifest)
+
+    def _synced(
+        self, objects: VolumeObjects, batch: Batch, claim: VolumeClaimFacts, manifest: Json
+    ) -> dict[str, Any]:
+        """Bind a volume to `claim` if there is one, and return the claim as it must be then."""
+        for candidate in _candidates(objects, claim):
+            volume = existing(batch, PERSISTENT_VOLUME, candidate.name)
+            # An earlier claim of this batch may have taken it, which the State does not show.
+            if not volume["spec"].get("claimRef") or volume_facts(candidate.name, volume).names(claim):
+                if not (candidate.claim_uid and candidate.phase == "Bound"):
+                    bound = with_phase(with_claim_ref(volume, claim), "Bound")
+                    batch.overwrite(PERSISTENT_VOLUME, candidate.name, bound)
+                self._claim_of[candidate.name] = claim.key
+                return _bound_to(volume, claim, manifest)
+        if not objects.is_delayed(claim):
+            self._searching[claim.key] = None
+        return with_phase(manifest, "Lost" if claim.bind_completed else "Pending")
+
+
+def _oldest_first(state: State, keys: Iterable[str]) -> list[str]:
+    records = state.other_objects.get(PERSISTENT_VOLUME_CLAIM.name, {})
+    return sorted(filter(records.__contains__, keys), key=lambda key: records[key].arrival)
+
+
+def _candidates(objects: VolumeObjects, claim: VolumeClaimFacts) -> list[VolumeFacts]:
+    """The volumes that `claim` may be bound to, the best first."""
+    if claim.volume is not None or claim.bind_completed:
+        named = objects.volume_of(claim)
+        if named is None:
+            return []
+        agreed = claim.bind_completed or named.names(claim)
+        return [named] if agreed or flaw_of(named, claim.request) in (None, VolumeFlaw.LABELS) else []
+    if (own := volume_set_aside(objects, claim)) is not None:
+        return [own]
+    if objects.is_delayed(claim):
+        return []
+    available = objects.remembered(PERSISTENT_VOLUME.name, available_volumes, claim.request)
+    return sorted(available, key=lambda volume: len(volume.access_modes))
+
+
+def _bound_to(volume: Json, claim: VolumeClaimFacts, manifest: Json) -> dict[str, Any]:
+    if claim.is_bound and claim.phase == "Bound":
+        return dict(manifest)
+    if claim.volume is None:
+        manifest = annotated(manifest, BOUND_BY_CONTROLLER, "yes")
+    bound = with_phase(annotated(manifest, BIND_COMPLETED, "yes"), "Bound")
+    bound["spec"] = {**bound["spec"], "volumeName": volume["metadata"]["name"]}
+    bound["status"] |= {
+        field: value for field, value in volume["spec"].items() if field in ("accessModes", "capacity")
+    }
+    return bound
+
+
+def with_phase(manifest: Json, phase: str) -> dict[str, Any]:
+    return {**manifest, "status": {**(manifest.get("status") or {}), "phase": phase}}
+
+
+def protected(manifest: Json, finalizer: str, *, needed: bool) -> dict[str, Any]:
+    """`manifest` with `finalizer` if that is `needed`, else without it."""
+    finalizers = manifest["metadata"].get("finalizers") or []
+    if needed == (finalizer in finalizers):
+        return dict(manifest)
+    changed = [*finalizers, finalizer] if needed else [each for each in finalizers if each != finalizer]
+    return {**manifest, "metadata": {**manifest["metadata"], "finalizers": changed}}
