@@ -96,6 +96,10 @@ class Suitability:
         """How many such Pods each node has enough resources for, 2 standing for more."""
         return self._usage.capacity(self._shape, slice(None), limit=2)
 
+    def room_on(self, nodes: Mask) -> int:
+        """How many such Pods `nodes` have enough resources for, all together."""
+        return int(self._usage.capacity(self._shape, slice(None), limit=_ANY_NUMBER)[nodes].sum())
+
     def largest(self, resource: str) -> int:
         """The most of `resource` that a node has which the Pod may use, free or not."""
         column = self._usage.columns.column.get(resource)

@@ -5,6 +5,7 @@ Each filter plugin has its own sentences.
 
 from collections.abc import Iterator
 
+from ganger.domain.explaining.volumes.obstacles import volume_obstacles
 from ganger.domain.log.events import ShapeFinding
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, PodOnNode
 from ganger.domain.nodes.plugins.registry import filter_named
@@ -16,7 +17,8 @@ def obstacles(state: State, found: ShapeFinding) -> tuple[str, ...]:
     """A sentence for each rule that ruled out nodes for Pods of one shape, with the current rules and
     nodes."""
     filters = dict.fromkeys(reason.filter for reason in found.nodes)
-    return tuple(sentence for name in filters for sentence in of_filter(state, found, name))
+    of_filters = (sentence for name in filters for sentence in of_filter(state, found, name))
+    return (*of_filters, *(each.text for each in volume_obstacles(state, found)))
 
 
 def of_filter(state: State, found: ShapeFinding, name: str) -> tuple[str, ...]:

@@ -11,6 +11,7 @@ from ganger.domain.explaining.misfits.nearly_suitable import (
     suitability,
 )
 from ganger.domain.explaining.misfits.obstacles import of_filter
+from ganger.domain.explaining.volumes.obstacles import volume_obstacles
 from ganger.domain.kube.readable_amounts import readable_pair, scarce_first
 from ganger.domain.kube.resources import shortage
 from ganger.domain.kube.wording import number_of
@@ -46,6 +47,13 @@ class WhyNoneFits(NamedTuple):
 
 def misfit_of(state: State, shape: ShapeFinding) -> WhyNoneFits:
     """Why the Pods of `shape` do not fit, with the current nodes."""
+    if volumes := volume_obstacles(state, shape)[:_SAID]:
+        return WhyNoneFits(
+            CauseKind.VOLUMES,
+            tuple(each.text for each in volumes),
+            resource=volumes[0].resource,
+            objects=tuple(dict.fromkeys(subject for each in volumes for subject in each.objects)),
+        )
     ranked = sorted(shape.nodes, key=lambda reason: _most_first(shape, reason))
     if not ranked:
         return WhyNoneFits(CauseKind.PLUGIN, (shape.message,))

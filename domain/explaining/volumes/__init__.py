@@ -1,0 +1,1 @@
+"""Which claim and which volume keep a Pod off nodes."""
