@@ -5,7 +5,7 @@ was reserved before. So Pods that are assumed again, in the same order on the sa
 That is how the result of a trial in one topology domain is taken over.
 """
 
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -106,6 +106,13 @@ class ClaimUsage:
     def within(self, part: NodeColumns) -> "ClaimUsage":
         """An independent copy for a part of the nodes. It can undo only what is reserved from now on."""
         return ClaimUsage(part, {name: cycle.copy() for name, cycle in self._cycles.items()}, self.claimant)
+
+    def skip_idle_plugins(self, pods: Iterable[str]) -> None:
+        """From now on, ask only the plugins that have something to check for one of `pods` now."""
+        asked = {
+            plugin for found in map(self.pre_filter, pods) if isinstance(found, dict) for plugin in found
+        }
+        self._cycles = {plugin: cycle for plugin, cycle in self._cycles.items() if plugin in asked}
 
     def pre_filter(self, pod: str) -> dict[str, NodeAnswers] | PluginText:
         """The answers of each plugin that has something to check, or the first refusal of `pod`."""

@@ -103,6 +103,9 @@ def preempt_for_group(
     if not rerun.succeeded:
         return PreemptionResult(rerun.text, fault=rerun.fault)
     placed = [(shape, row) for _, shape, row in rerun.placed]
+    if usage.claims is not None:
+        # As in 1.37.2, PreFilter has run without the units. So the user of a ReadWriteOncePod claim can stay.
+        usage.claims.skip_idle_plugins(shape.claimant for shape, _ in placed if shape.claimant is not None)
     broken = violating(allowances(state), units)
     victims = _pods_of(find_victims(state, usage, units, broken, placed, rules=rules))
     return PreemptionResult(

@@ -20,6 +20,8 @@ def claims_in_use(waiting: PodWithVolumes) -> Iterator[VolumeObstacle]:
             yield about(
                 claim, f"is ReadWriteOncePod, and Pod {user.key} on {user.node} uses it", user.subject
             )
+            if waiting.pod.group is not None and user.spec.priority < waiting.pod.spec.priority:
+                yield VolumeObstacle("Kubernetes does not evict a Pod to free such a claim for a group")
         elif members := waiting.members_using(claim):
             yield about(claim, f"is ReadWriteOncePod, but {len(members) + 1} members use it")
 
