@@ -133,7 +133,8 @@ def _cause(state: State, found: FindingsByGroup, path: list[GroupFinding]) -> Ca
     if last.placements and best is not None:
         domain = best.domain
         text = domains_line(last, where=_inside(path[:-1])) + _where_others_run(state, last)
-        misfit = WhyNoneFits(CauseKind.TOPOLOGY, (text,), resource=best.resource or misfit.resource)
+        said = (text, *(misfit.reasons if misfit.kind is CauseKind.VOLUMES else ()))
+        misfit = WhyNoneFits(CauseKind.TOPOLOGY, said, resource=best.resource or misfit.resource)
     text, *more = misfit.clauses
     if not last.placements and (where := _inside(path)):
         text += f",{where}"
@@ -218,10 +219,10 @@ def _nodes_needed(state: State, last: GroupFinding, shape: ShapeFinding) -> WhyN
 
 
 def cause_of_misfit(state: State, shape: ShapeFinding) -> Cause | None:
-    """Why a single Pod does not fit on any node; None if no node gives a reason."""
-    if not shape.nodes:
-        return None
+    """Why a single Pod does not fit on any node; None if only Kubernetes' text says why."""
     misfit = misfit_of(state, shape)
+    if not shape.nodes and misfit.kind is CauseKind.PLUGIN:
+        return None
     return Cause(
         kind=misfit.kind,
         path=tuple(f"Pod/{key}" for key in shape.pods),
