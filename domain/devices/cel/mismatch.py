@@ -69,6 +69,20 @@ def reads(node: Expr, view: DeviceView) -> tuple[DeviceRead, ...]:
     return tuple(found)
 
 
+def attributes_named(node: Expr) -> frozenset[str] | None:
+    """The attributes whose values `node` may read, each `domain/name`; None if it may read any."""
+    names = set()
+    for path in _paths(node, {"device": ()}, driver=""):
+        match path:
+            case ["attributes", domain, name, *_] if domain and name:
+                names.add(f"{domain}/{name}")
+            case [] | ["attributes", *_]:
+                return None
+            case _:
+                continue
+    return frozenset(names)
+
+
 def _is_bind(node: Expr) -> bool:
     return node.kind is ExprKind.MACRO and node.name == "bind"
 

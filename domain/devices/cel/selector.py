@@ -4,7 +4,7 @@ from functools import cached_property, lru_cache
 
 from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError
 from ganger.domain.devices.cel.evaluation import CelRun, CostExceeded
-from ganger.domain.devices.cel.mismatch import SelectorMismatch, conjuncts, reads
+from ganger.domain.devices.cel.mismatch import SelectorMismatch, attributes_named, conjuncts, reads
 from ganger.domain.devices.cel.syntax import Expr
 from ganger.domain.devices.cel.values import type_name
 from ganger.domain.devices.cel.view import DeviceView
@@ -58,6 +58,11 @@ class DeviceSelector:
         start, end = part._tree.span
         error = None if outcome is False else outcome.removesuffix(_MISSING_KEY_HINT)
         return SelectorMismatch(self._text[start:end], error, reads(part._tree, view))
+
+    @cached_property
+    def attributes(self) -> frozenset[str] | None:
+        """The attributes that it may read; None for any."""
+        return attributes_named(self._tree)
 
     def _outcome(self, view: DeviceView) -> bool | str:
         try:
