@@ -80,7 +80,7 @@ class DeviceObjects:
         for taint in device.manifest.get("taints") or ():
             yield taint_of(taint), None
         for name, rule in sorted(self.taint_rules.items()):
-            if rule.selects(device.id):
+            if rule.applies_to(device.id):
                 yield rule.taint, name
 
     def class_for(self, resource: str) -> DeviceClassFacts | None:

@@ -1,15 +1,36 @@
 """Which claims hold which devices."""
 
+from collections.abc import Hashable
 from fractions import Fraction
+from functools import cached_property
 from typing import NamedTuple
 
 from ganger.domain.devices.allocations import AllocatedDevice, Allocation, DeviceId
+from ganger.domain.devices.resource_slices import PoolId
 from ganger.domain.kube.quantities import parse_quantity
 
 
 class DeviceHolder(NamedTuple):
     claim: str
     allocated: AllocatedDevice
+
+
+class PoolUsage:
+    """The holders of the allocated devices of one pool, by the name of the device. It never changes."""
+
+    def __init__(self, holders: dict[str, tuple[DeviceHolder, ...]]) -> None:
+        self.holders = holders
+
+    @cached_property
+    def pattern(self) -> Hashable:
+        """What is taken, without the names of the pool and of the claims."""
+        return frozenset(
+            (name, *((bool(one.share_id), one.consumed_capacity) for _, one in holders))
+            for name, holders in self.holders.items()
+        )
+
+
+_UNUSED = PoolUsage({})
 
 
 class DeviceUsage:
@@ -20,19 +41,19 @@ class DeviceUsage:
 
     def __init__(self, base: "DeviceUsage | None" = None) -> None:
         self._base = base
-        self._holders: dict[DeviceId, tuple[DeviceHolder, ...]] = {}
+        self._pools: dict[PoolId, PoolUsage] = {}
 
     def copy(self) -> "DeviceUsage":
         copied = DeviceUsage(self._base)
-        copied._holders = dict(self._holders)
+        copied._pools = dict(self._pools)
         return copied
+
+    def of_pool(self, pool: PoolId) -> PoolUsage:
+        return self._pools.get(pool) or (_UNUSED if self._base is None else self._base.of_pool(pool))
 
     def holders(self, device: DeviceId) -> tuple[DeviceHolder, ...]:
         """One entry for a whole device, or one for each share, in no fixed order."""
-        own = self._holders.get(device)
-        if own is not None:
-            return own
-        return () if self._base is None else self._base.holders(device)
+        return self.of_pool(device.pool_id).holders.get(device.name, ())
 
     def consumed(self, device: DeviceId, capacity: str) -> Fraction:
         """How much of a capacity the shares of `device` have."""
@@ -42,12 +63,18 @@ class DeviceUsage:
     def add(self, claim: str, allocation: Allocation) -> None:
         for one in allocation.devices:
             if not one.admin_access:
-                self._holders[one.device_id] = (*self.holders(one.device_id), DeviceHolder(claim, one))
+                self._set(one.device_id, (*self.holders(one.device_id), DeviceHolder(claim, one)))
 
     def remove(self, claim: str, allocation: Allocation) -> None:
         for one in allocation.devices:
             left = tuple(holder for holder in self.holders(one.device_id) if holder.claim != claim)
-            if left or self._base is not None:
-                self._holders[one.device_id] = left
-            else:
-                self._holders.pop(one.device_id, None)
+            self._set(one.device_id, left)
+
+    def _set(self, device: DeviceId, holders: tuple[DeviceHolder, ...]) -> None:
+        changed = {**self.of_pool(device.pool_id).holders, device.name: holders}
+        if not holders:
+            del changed[device.name]
+        if changed or self._base is not None:
+            self._pools[device.pool_id] = PoolUsage(changed)
+        else:
+            self._pools.pop(device.pool_id, None)

@@ -3,13 +3,23 @@
 Source: k8s.io/dynamic-resource-allocation 0.37, GatherPools.
 """
 
+import hashlib
 from collections.abc import Collection
-from typing import NamedTuple
+from fractions import Fraction
+from functools import cached_property
+from typing import Any, NamedTuple, TypeAlias
+
+import msgspec
 
 from ganger.domain.devices.allocations import DeviceId
-from ganger.domain.devices.device import Device, counters_of
-from ganger.domain.devices.resource_slices import PoolId, ResourceSliceFacts, reach_of
+from ganger.domain.devices.device import CounterId, Device, counters_of
+from ganger.domain.devices.resource_slices import NodeReach, PoolId, ResourceSliceFacts, reach_of
 from ganger.domain.kube.node_facts import NodeFacts
+
+AttributeNames: TypeAlias = frozenset[str] | None
+"""None stands for all."""
+
+_KEPT_DIGESTS = 16
 
 
 class PoolOnNode(NamedTuple):
@@ -32,18 +42,50 @@ class Pool:
         newest = sorted((one for one in slices if one.generation == generation), key=lambda one: one.name)
         self.id = pool_id
         self.complete = len(newest) == newest[0].slice_count
-        self.counters = {
-            counter: amount
-            for one in newest
-            for counter_set in one.counter_sets
-            for counter, amount in counters_of(counter_set.get("name") or "", counter_set)
-        }
-        self._slices = [(one.reach, _devices(one)) for one in newest]
-        self.devices = [device for _, devices in self._slices for device in devices]
-        self._whole = self._part(self.devices, self.devices)
+        self._newest = newest
+        self._reaches = [reach for one in newest for reach in one.reaches]
+        self._digests: dict[AttributeNames, bytes] = {}
 
     def __str__(self) -> str:
         return "/".join(self.id)
+
+    @cached_property
+    def counters(self) -> dict[CounterId, Fraction]:
+        sets = (counter_set for one in self._newest for counter_set in one.counter_sets)
+        return dict(counter for one in sets for counter in counters_of(one.get("name") or "", one))
+
+    @cached_property
+    def devices(self) -> list[Device]:
+        return [device for _, devices in self._slices for device in devices]
+
+    @cached_property
+    def _slices(self) -> list[tuple[NodeReach | None, list[Device]]]:
+        return [(one.reach, _devices(one)) for one in self._newest]
+
+    @cached_property
+    def _whole(self) -> PoolOnNode:
+        return self._part(self.devices, self.devices)
+
+    def is_only_for(self, node: str) -> bool:
+        return all(reach.node_name == node for reach in self._reaches)
+
+    def reached(self, node: NodeFacts) -> tuple[bool, ...]:
+        """Whether `node` can use each slice, or each device of a slice whose devices have their own reach."""
+        return tuple([reach.includes(node) for reach in self._reaches])
+
+    def digest(self, read: AttributeNames) -> bytes:
+        """Equal for pools which differ only in name, in reach, and in string attributes outside `read`."""
+        digest = self._digests.get(read)
+        if digest is None:
+            if len(self._digests) >= _KEPT_DIGESTS:
+                self._digests.clear()
+            slices = [
+                (one.reach is None, one.counter_sets, [_as_read(device, read) for device in one.devices])
+                for one in self._newest
+            ]
+            content = msgspec.json.encode((self.id[0], self.complete, slices))
+            digest = self._digests[read] = hashlib.sha256(content).digest()
+        return digest
 
     def on(self, node: NodeFacts) -> PoolOnNode | None:
         """What `node` can use; None if no slice reaches it."""
@@ -65,6 +107,17 @@ class Pool:
         known = all(counter in self.counters for device in listed for counter, _ in device.counters)
         waits = any(device.manifest.get("bindingConditions") for device in listed)
         return PoolOnNode(self, usable, unique and known, waits)
+
+
+def _as_read(device: dict[str, Any], read: AttributeNames) -> dict[str, Any]:
+    """Values of other types than string stay, since an invalid one makes every selector fail."""
+    if read is None:
+        return device
+    attributes = {
+        name: "unread" if name not in read and typed and type(typed.get("string")) is str else typed
+        for name, typed in (device.get("attributes") or {}).items()
+    }
+    return {**device, "attributes": attributes}
 
 
 def _devices(facts: ResourceSliceFacts) -> list[Device]:
@@ -111,15 +164,15 @@ class Pools:
             pool = self._made[pool_id] = Pool(pool_id, self._by_pool[pool_id].values())
         return pool
 
-    def on(self, node: NodeFacts) -> list[PoolOnNode]:
-        """The pools that reach `node`, by driver and name. Those with binding conditions come last."""
-        near = {*self._by_node.get(node.name, {}).values(), *self._by_node.get(None, {}).values()}
-        found = [part for pool_id in near if (part := self.get(pool_id).on(node)) is not None]
-        return sorted(found, key=lambda part: (part.has_binding_conditions, part.pool.id))
+    def near(self, node: str) -> list[Pool]:
+        """The pools that may reach `node`, by driver and name."""
+        ids = {*self._by_node.get(node, {}).values(), *self._by_node.get(None, {}).values()}
+        return list(map(self.get, sorted(ids)))
 
-    def is_local(self, device: Device, node: str) -> bool:
-        """Whether only `node` can use the pool of `device`, with its names and counters."""
-        return all(one.reach.node_name == node for one in self.get(device.id.pool_id).devices)
+    def on(self, node: NodeFacts) -> list[PoolOnNode]:
+        """The pools that reach `node`, in order. Those with binding conditions come last."""
+        found = [part for pool in self.near(node.name) if (part := pool.on(node)) is not None]
+        return sorted(found, key=lambda part: part.has_binding_conditions)
 
     def copy(self) -> "Pools":
         copied = Pools()

@@ -42,9 +42,14 @@ class ResourceSliceFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=T
     counter_sets: tuple[dict[str, Any], ...] = ()
 
     @property
+    def reaches(self) -> list[NodeReach]:
+        """Its own reach, or that of each device."""
+        return [self.reach] if self.reach else list(map(reach_of, self.devices))
+
+    @property
     def node_names(self) -> set[str | None]:
         """The nodes which it names, and None if it reaches nodes in another way."""
-        return {reach.node_name for reach in ([self.reach] if self.reach else map(reach_of, self.devices))}
+        return {reach.node_name for reach in self.reaches}
 
 
 class DeviceTaintRuleFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
@@ -53,9 +58,10 @@ class DeviceTaintRuleFacts(msgspec.Struct, frozen=True, kw_only=True, array_like
     taint: Taint
     selector: tuple[str | None, str | None, str | None] | None
 
-    def selects(self, device: DeviceId) -> bool:
+    def applies_to(self, named: PoolId | DeviceId) -> bool:
+        """Whether it selects a device, or may select some in a pool."""
         return self.selector is not None and all(
-            wanted in (None, actual) for wanted, actual in zip(self.selector, device, strict=True)
+            wanted in (None, actual) for wanted, actual in zip(self.selector, named, strict=False)
         )
 
 

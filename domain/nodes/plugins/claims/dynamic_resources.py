@@ -5,8 +5,8 @@ Source: kube-scheduler 1.37, DynamicResources.
 """
 
 from collections import ChainMap
-from collections.abc import Iterable, Sequence
-from typing import NamedTuple, Self
+from collections.abc import Hashable, Iterable, Sequence
+from typing import NamedTuple, Self, TypeAlias
 
 import msgspec
 from msgspec.structs import replace
@@ -15,6 +15,8 @@ from ganger.domain.devices.allocations import Allocation, allocation_manifest
 from ganger.domain.devices.allocator import AllocationError, DeviceSearch
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.device_usage import DeviceUsage
+from ganger.domain.devices.equal_nodes import attributes_read, node_key
+from ganger.domain.devices.pools import AttributeNames
 from ganger.domain.devices.resource_claims import ClaimedDevices, ResourceClaimFacts
 from ganger.domain.devices.results import allocation_for
 from ganger.domain.devices.unallocatable import Unallocatable, why_unallocatable
@@ -23,6 +25,7 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.nodes.plugins.claims.claim_plugin import (
+    FITS,
     ClaimCycle,
     ClaimPlugin,
     ClaimScore,
@@ -47,11 +50,13 @@ INVALID_POOLS = "invalid resource pools were encountered"
 MAX_CONSUMERS = 256
 MAX_ALTERNATIVES = 8
 
+_Specs: TypeAlias = tuple[ClaimedDevices, ...]
+
 
 class DeviceDemand(NamedTuple):
     """The claims of a Pod, without their names and consumers."""
 
-    unallocated: tuple[ClaimedDevices, ...]
+    unallocated: _Specs
     allocated: tuple[ResourceClaimFacts, ...]
     extended: tuple[ContainerRequest, ...]
 
@@ -65,6 +70,8 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
         self._changed: dict[str, ResourceClaimFacts] = {}
         self._undo: list[list[ResourceClaimFacts]] = []
         """For each `reserve`, the claims of the Pod as they were before."""
+        self._answers: dict[_Specs, tuple[AttributeNames, dict[Hashable, NodeAnswer]]] = {}
+        """What claims read, and the answers to them by `node_key`. They stay true, so copies share them."""
         self.claims = ChainMap(self._changed, objects.claims)
 
     def copy(self) -> Self:
@@ -72,6 +79,7 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
         copied._usage = self._usage.copy()
         copied._changed.update(self._changed)
         copied._undo = list(self._undo)
+        copied._answers = self._answers
         return copied
 
     def pre_filter(self, pod: Claimant) -> DeviceDemand | None:
@@ -100,6 +108,25 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
         specs = demand.unallocated
         if demand.extended and (extended := extended_devices(demand.extended, node, self._objects)):
             specs += (extended,)
+        answer = self._answer_for_equal_nodes(specs, node) if specs else FITS
+        if answer.reasons or answer.error or not demand.allocated:
+            return answer
+        if not all(claim.is_available_on(node) for claim in demand.allocated):
+            return NodeAnswer((NOT_AVAILABLE,))
+        scores = (_score(claim.spec, {one.request for one in claim.devices}) for claim in demand.allocated)
+        return NodeAnswer(score=answer.score + sum(scores))
+
+    def _answer_for_equal_nodes(self, specs: _Specs, node: NodeFacts) -> NodeAnswer:
+        """The text of an error may be that of another node. `error_text` gives the right one."""
+        if specs not in self._answers:
+            self._answers[specs] = attributes_read(specs, self._objects), {}
+        read, answers = self._answers[specs]
+        key = node_key(node, read, self._objects, self._usage)
+        if key not in answers:
+            answers[key] = self._search(specs, node)
+        return answers[key]
+
+    def _search(self, specs: _Specs, node: NodeFacts) -> NodeAnswer:
         claims = [ResourceClaimFacts(key=str(number), spec=spec) for number, spec in enumerate(specs)]
         search = DeviceSearch(self._objects, self._usage, claims, node)
         try:
@@ -109,10 +136,6 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
         if picks is None:
             return NodeAnswer((INVALID_POOLS if search.invalid_pools else CANNOT_ALLOCATE,))
         score = 0
-        for claim in demand.allocated:
-            if not claim.is_available_on(node):
-                return NodeAnswer((NOT_AVAILABLE,))
-            score += _score(claim.spec, {device.request for device in claim.devices})
         for claim in claims:
             score += _score(claim.spec, {pick.request.name for pick in picks if pick.claim is claim})
         return NodeAnswer(score=score)
@@ -142,7 +165,9 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
             events += self._take(one, one.facts.allocation or allocation_for(one.facts.key, picks, node.name))
         return Reservation(
             events=tuple(events),
-            local=all(self._objects.pools.is_local(pick.device, node.name) for pick in picks),
+            local=all(
+                self._objects.pools.get(pick.device.id.pool_id).is_only_for(node.name) for pick in picks
+            ),
             waits=any(self.claims[one.facts.key].pending_condition for one in used),
         )
 
