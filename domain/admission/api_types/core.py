@@ -1,7 +1,7 @@
 """The structs of the core API: Pod, Node, Namespace. Source: k8s.io/api/core/v1, Kubernetes 1.37."""
 
 from ganger.domain.admission.api_types.go_types import Int32, Int64, Opaque, ResourceList, Strings, Time
-from ganger.domain.admission.api_types.meta import LabelSelector, Object
+from ganger.domain.admission.api_types.meta import LabelSelector, Object, ObjectMeta
 from ganger.domain.admission.api_types.structs import Struct
 
 
@@ -21,10 +21,15 @@ class Toleration(Struct):
     toleration_seconds: Int64 | None = None
 
 
+class ResourceClaim(Struct):
+    name: str | None = None
+    request: str | None = None
+
+
 class ResourceRequirements(Struct):
     limits: ResourceList | None = None
     requests: ResourceList | None = None
-    claims: list[Opaque] | None = None
+    claims: list[ResourceClaim] | None = None
 
 
 class ContainerPort(Struct):
@@ -145,8 +150,144 @@ class TopologySpreadConstraint(Struct):
     match_label_keys: list[str] | None = None
 
 
+class VolumeResourceRequirements(Struct):
+    limits: ResourceList | None = None
+    requests: ResourceList | None = None
+
+
+class PersistentVolumeClaimSpec(Struct):
+    access_modes: list[str] | None = None
+    selector: LabelSelector | None = None
+    resources: VolumeResourceRequirements | None = None
+    volume_name: str | None = None
+    storage_class_name: str | None = None
+    volume_mode: str | None = None
+    data_source: Opaque = None
+    data_source_ref: Opaque = None
+    volume_attributes_class_name: str | None = None
+
+
+class PersistentVolumeClaimTemplate(Struct):
+    metadata: ObjectMeta | None = None
+    spec: PersistentVolumeClaimSpec | None = None
+
+
+class EphemeralVolumeSource(Struct):
+    volume_claim_template: PersistentVolumeClaimTemplate | None = None
+
+
+class PersistentVolumeClaimVolumeSource(Struct):
+    claim_name: str | None = None
+    read_only: bool | None = None
+
+
+class GCEPersistentDiskVolumeSource(Struct):
+    pd_name: str | None = None
+    fs_type: str | None = None
+    partition: Int32 | None = None
+    read_only: bool | None = None
+
+
+class AWSElasticBlockStoreVolumeSource(Struct):
+    volume_id: str | None = None
+    fs_type: str | None = None
+    partition: Int32 | None = None
+    read_only: bool | None = None
+
+
+class ISCSIVolumeSource(Struct):
+    target_portal: str | None = None
+    iqn: str | None = None
+    lun: Int32 | None = None
+    iscsi_interface: str | None = None
+    fs_type: str | None = None
+    read_only: bool | None = None
+    portals: list[str] | None = None
+    chap_auth_discovery: bool | None = None
+    chap_auth_session: bool | None = None
+    secret_ref: Opaque = None
+    initiator_name: str | None = None
+
+
+class RBDVolumeSource(Struct):
+    monitors: list[str] | None = None
+    image: str | None = None
+    fs_type: str | None = None
+    pool: str | None = None
+    user: str | None = None
+    keyring: str | None = None
+    secret_ref: Opaque = None
+    read_only: bool | None = None
+
+
+class CSIVolumeSource(Struct):
+    driver: str | None = None
+    read_only: bool | None = None
+    fs_type: str | None = None
+    volume_attributes: Strings | None = None
+    node_publish_secret_ref: Opaque = None
+
+
+class SharedVolumeSources(Struct):
+    """The sources that both Pods and PersistentVolumes have. Go has no such struct."""
+
+    azure_disk: Opaque = None
+    azure_file: Opaque = None
+    cephfs: Opaque = None
+    cinder: Opaque = None
+    fc: Opaque = None
+    flex_volume: Opaque = None
+    flocker: Opaque = None
+    glusterfs: Opaque = None
+    host_path: Opaque = None
+    nfs: Opaque = None
+    photon_persistent_disk: Opaque = None
+    portworx_volume: Opaque = None
+    quobyte: Opaque = None
+    scale_io: Opaque = None
+    storageos: Opaque = None
+    vsphere_volume: Opaque = None
+    gce_persistent_disk: GCEPersistentDiskVolumeSource | None = None
+    aws_elastic_block_store: AWSElasticBlockStoreVolumeSource | None = None
+    iscsi: ISCSIVolumeSource | None = None
+    rbd: RBDVolumeSource | None = None
+
+
+class VolumeSource(SharedVolumeSources):
+    config_map: Opaque = None
+    downward_api: Opaque = None
+    empty_dir: Opaque = None
+    git_repo: Opaque = None
+    image: Opaque = None
+    projected: Opaque = None
+    secret: Opaque = None
+    persistent_volume_claim: PersistentVolumeClaimVolumeSource | None = None
+    csi: CSIVolumeSource | None = None
+    ephemeral: EphemeralVolumeSource | None = None
+
+
+class Volume(VolumeSource):
+    name: str | None = None
+
+
+class PodResourceClaim(Struct):
+    name: str | None = None
+    resource_claim_name: str | None = None
+    resource_claim_template_name: str | None = None
+
+
+class PodResourceClaimStatus(Struct):
+    name: str | None = None
+    resource_claim_name: str | None = None
+
+
+class PodExtendedResourceClaimStatus(Struct):
+    request_mappings: list[Opaque] | None = None
+    resource_claim_name: str | None = None
+
+
 class PodSpec(Struct):
-    volumes: list[Opaque] | None = None
+    volumes: list[Volume] | None = None
     init_containers: list[Container] | None = None
     containers: list[Container] | None = None
     ephemeral_containers: list[Opaque] | None = None
@@ -184,7 +325,7 @@ class PodSpec(Struct):
     os: Opaque = None
     host_users: bool | None = None
     scheduling_gates: list[PodSchedulingGate] | None = None
-    resource_claims: list[Opaque] | None = None
+    resource_claims: list[PodResourceClaim] | None = None
     resources: ResourceRequirements | None = None
     hostname_override: str | None = None
     scheduling_group: PodSchedulingGroup | None = None
@@ -208,8 +349,8 @@ class PodStatus(Struct):
     qos_class: str | None = None
     ephemeral_container_statuses: list[Opaque] | None = None
     resize: str | None = None
-    resource_claim_statuses: list[Opaque] | None = None
-    extended_resource_claim_status: Opaque = None
+    resource_claim_statuses: list[PodResourceClaimStatus] | None = None
+    extended_resource_claim_status: PodExtendedResourceClaimStatus | None = None
     allocated_resources: ResourceList | None = None
     resources: ResourceRequirements | None = None
 

@@ -37,10 +37,12 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import Kind
 
 _INITIALISMS = {
+    "api": "API",
     "cidr": "CIDR",
     "cidrs": "CIDRs",
     "fqdn": "FQDN",
     "id": "ID",
+    "io": "IO",
     "ip": "IP",
     "ipc": "IPC",
     "ips": "IPs",
@@ -187,6 +189,16 @@ def unknown_fields(struct: Struct) -> list[str]:
     return found
 
 
+def as_go_prints(value: Any) -> Any:
+    """`value` as plain data for an error: the known fields of structs, in order, without empty lists."""
+    if isinstance(value, Struct):
+        given = ((field.alias, getattr(value, field.name)) for field in fields_of(type(value)).values())
+        return {alias: as_go_prints(item) for alias, item in given if item not in (None, [])}
+    if isinstance(value, dict):
+        return {key: as_go_prints(item) for key, item in sorted(value.items())}
+    return [as_go_prints(item) for item in value] if isinstance(value, list) else value
+
+
 M = TypeVar("M", bound=Struct)
 
 
@@ -211,6 +223,8 @@ def _dumped(value: Any) -> Any:
         return value.dump()
     if isinstance(value, list):
         return [_dumped(item) for item in value]
+    if isinstance(value, dict) and isinstance(next(iter(value.values()), None), Struct):
+        return {key: item.dump() for key, item in value.items()}
     return value
 
 
