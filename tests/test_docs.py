@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from ganger.domain.admission.api_types.structs import fields_of
-from ganger.domain.admission.not_modelled import _NOTES
+from ganger.domain.admission.not_modelled import IGNORED_IN_POD_SPEC
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.profile import (
@@ -143,13 +143,9 @@ def test_the_docs_say_of_every_field_what_it_does(kind: str) -> None:
         assert set(_fields(kind)) == set(listed)
 
 
-@pytest.mark.parametrize("kind", list(_NOTES))
-def test_a_field_that_is_warned_about_for_good_is_said_to_be(kind: str) -> None:
-    part = _compatibility()["Pod" if kind == "Pod" else "PodGroup and CompositePodGroup"]
-    rows = re.findall(r"^\| (`.*?) \| warned", part, re.MULTILINE)
-    warned = re.findall(r"`([^`]+)`", " ".join(rows))
-    for path, _ in _NOTES[kind]:
-        assert ".".join(path.split(".")[:2]) in warned
+def test_a_field_that_is_warned_about_for_good_is_said_to_be() -> None:
+    rows = re.findall(r"^\| (`.*?) \| warned", _compatibility()["Pod"], re.MULTILINE)
+    assert re.findall(r"`spec\.([^`]+)`", " ".join(rows)) == list(IGNORED_IN_POD_SPEC)
 
 
 def test_the_docs_name_every_filter_and_score() -> None:

@@ -28,6 +28,9 @@ class Objects:
     def get(self, kind: str, key: str) -> Manifest | None:
         return self.stored.get((kind, key))
 
+    def keys_of(self, kind: str) -> list[str]:
+        return [key for each, key in self.stored if each == kind]
+
     def resource_version(self, kind: str, key: str) -> str | None:
         version = self.versions.get((kind, key))
         return None if version is None else str(version)

@@ -21,6 +21,7 @@ from ganger.worker.object_views import (
     counts_of,
     record_at,
     record_of,
+    records_of,
     visible_of,
 )
 
@@ -107,6 +108,12 @@ class Batch:
         if record is None:
             return None
         return as_stored(record, body_of(record, self._manifest_at))
+
+    def keys_of(self, kind: str) -> list[str]:
+        """The keys of all objects of a kind, with the changes of this batch."""
+        exists = dict.fromkeys(records_of(self._state, kind), True)
+        exists |= {key: made is not None for (each, key), made in self._done.items() if each == kind}
+        return [key for key in exists if exists[key]]
 
     def resource_version(self, kind: str, key: str) -> str | None:
         """The position of the object's last change; None if this batch changed it."""

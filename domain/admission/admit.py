@@ -16,6 +16,7 @@ from ganger.domain.admission.api_types import meta
 from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, Object, ObjectMeta
 from ganger.domain.admission.api_types.structs import Struct, decode, unknown_fields
+from ganger.domain.admission.claims.other_writers import OtherObjects
 from ganger.domain.admission.faults import refusal
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.errors import BadRequest, FieldError
@@ -30,11 +31,8 @@ UNKNOWN_FIELD = "unknown field "
 Change = Literal["created", "configured", "unchanged"]
 
 
-class AdmissionView(Protocol):
+class AdmissionView(OtherObjects, Protocol):
     """The cluster as admission needs it, including earlier objects of the same batch."""
-
-    def get(self, kind: str, key: str) -> Mapping[str, Any] | None:
-        """The object as stored, with its node and deletion."""
 
     def resource_version(self, kind: str, key: str) -> str | None:
         """The current resourceVersion of an object."""
@@ -82,7 +80,7 @@ def update(world: AdmissionView, manifest: Mapping[str, Any], *, namespace: str 
     a resourceVersion, it must be the current one.
     """
     kind, made, key, stored = _existing(world, manifest, namespace)
-    return _update(world, kind, made, key, stored, keep_protection=made.meta.finalizers is None)
+    return _update(world, kind, made, key, stored, applied=False)
 
 
 def apply(
@@ -97,13 +95,13 @@ def apply(
     stored = world.get(kind.name, key)
     if stored is None:
         return _create(world, kind, made, namespace=namespace, now=now, uid=uid)
-    return _update(world, kind, made, key, stored, keep_protection=True)
+    return _update(world, kind, made, key, stored, applied=True)
 
 
 def update_status(world: AdmissionView, manifest: Mapping[str, Any], *, namespace: str | None) -> Admitted:
-    """Replace the observed status of a Node, Pod or PodDisruptionBudget by that of `manifest`.
+    """Replace the observed status of an object by that of `manifest`.
 
-    For any other kind, ganger sets the status, and it remains. Raises the same errors as `update`.
+    For groups, ganger sets the status, and it remains. Raises the same errors as `update`.
     """
     kind, made, key, stored = _existing(world, manifest, namespace)
     rules = RULES[kind.name]
@@ -155,7 +153,7 @@ def _create(
     _settle_deletion(made, None)
     given.generation = 1 if kind is kinds.POD else None
     rules.admit(world.priority_classes(), made)
-    _refuse(kind, given, rules.faults(made))
+    _refuse(kind, given, [*rules.admit_among(world, made), *rules.faults(made)])
     there = world.get(kind.name, key)
     if there is not None:
         terminating = there["metadata"].get("deletionTimestamp") is not None
@@ -175,12 +173,14 @@ def _update(
     key: str,
     stored: Mapping[str, Any],
     *,
-    keep_protection: bool,
+    applied: bool,
 ) -> Admitted:
     rules = RULES[kind.name]
     old = rules.read(stored)
     _check_identity(world, kind, key, made.meta, old.meta)
-    _keep_meta(kind, made.meta, old.meta, keep_protection=keep_protection)
+    _keep_meta(kind, made.meta, old.meta, keep_protection=applied or made.meta.finalizers is None)
+    if applied:
+        rules.keep_on_apply(made, old)
     _keep_status(made, old, observed=rules.observed)
     rules.set_defaults(made)
     rules.keep(world.priority_classes(), made, old)

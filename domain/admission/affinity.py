@@ -6,6 +6,7 @@ from ganger.domain.admission import faults, names
 from ganger.domain.admission.api_types.core import (
     Affinity,
     NodeAffinity,
+    NodeSelector,
     NodeSelectorRequirement,
     NodeSelectorTerm,
     PodAffinity,
@@ -68,6 +69,15 @@ def spread_faults(path: str, constraints: Sequence[TopologySpreadConstraint] | N
     return found
 
 
+def node_selector_faults(path: str, selector: NodeSelector) -> list[FieldError]:
+    """The errors in a node selector that must match."""
+    at = f"{path}.nodeSelectorTerms"
+    if not selector.node_selector_terms:
+        return [faults.required(at, "must have at least one node selector term")]
+    terms = enumerate(selector.node_selector_terms)
+    return [fault for index, term in terms for fault in _term_faults(f"{at}[{index}]", term, required=True)]
+
+
 def _min_domains_faults(path: str, constraint: TopologySpreadConstraint) -> list[FieldError]:
     least = constraint.min_domains
     if least is None:
@@ -85,12 +95,7 @@ def _node_affinity_faults(path: str, affinity: NodeAffinity) -> list[FieldError]
     found: list[FieldError] = []
     required = affinity.required_during_scheduling_ignored_during_execution
     if required is not None:
-        terms = required.node_selector_terms or []
-        at = f"{path}.{REQUIRED}.nodeSelectorTerms"
-        if not terms:
-            found.append(faults.required(at, "must have at least one node selector term"))
-        for index, term in enumerate(terms):
-            found += _term_faults(f"{at}[{index}]", term, required=True)
+        found += node_selector_faults(f"{path}.{REQUIRED}", required)
     preferred = affinity.preferred_during_scheduling_ignored_during_execution
     for index, item in enumerate(preferred or ()):
         at = f"{path}.{PREFERRED}[{index}]"

@@ -12,11 +12,13 @@ from ganger.domain.admission.documents import is_too_deep
 from ganger.domain.admission.faults import REQUIRED
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.errors import BadRequest
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, KINDS, POD_GROUP, Kind, kind_of
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, KINDS, POD_GROUP, VOLUME_KINDS, Kind, kind_of
 from ganger.domain.log.envelope import canonical
 
 _KINDS = {kind.name: kind for kind in KINDS}
-_NOT_READ = re.compile(r".*(\.image|\.limits|\.workloadRef|[cC]ontainers\[\d+\]\.name)")
+_NOT_READ = re.compile(
+    r".*(\.image|\.limits|\.workloadRef|[cC]ontainers\[\d+\]\.name|\.(attributes|volumes|claims|resourceClaims)\[.*)"
+)
 """Fields that admission requires, but reading does not. Dumps that were tidied up can lack them."""
 _REMEMBERED = 16_384
 _SOME_METADATA = {"name": "a", "namespace": "a", "uid": "a"}
@@ -67,7 +69,9 @@ def _check_body(kind: Kind, body: dict[str, Any]) -> None:
     if kind in (POD_GROUP, COMPOSITE_POD_GROUP) and "spec" not in body:
         raise BadRequest("spec: Required value")
     rules = RULES[kind.name]
-    for fault in rules.faults(decode(rules.model, kind, kind.version, manifest)):
+    made = decode(rules.model, kind, kind.version, manifest)
+    # Of volumes, a log can have only some fields, and reading needs none of them.
+    for fault in () if kind in VOLUME_KINDS else rules.faults(made):
         if fault.reason == REQUIRED and not _NOT_READ.fullmatch(fault.field):
             raise BadRequest(str(fault))
     _check_values(manifest)

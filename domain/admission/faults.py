@@ -40,6 +40,10 @@ def duplicate(path: str, value: Any) -> FieldError:
     return FieldError("FieldValueDuplicate", f"Duplicate value: {_shown(value)}", path)
 
 
+def not_found(path: str, value: str, detail: str) -> FieldError:
+    return FieldError("FieldValueNotFound", f"Not found: {_shown(value)}: {detail}", path)
+
+
 def too_many(path: str, count: int, limit: int) -> FieldError:
     items = "item" if limit == 1 else "items"
     return FieldError("FieldValueTooMany", f"Too many: {count}: must have at most {limit} {items}", path)
@@ -49,7 +53,7 @@ def too_long(path: str, limit: int) -> FieldError:
     return FieldError("FieldValueTooLong", f"Too long: may not be more than {limit} bytes", path)
 
 
-def not_supported(path: str, value: str, supported: Iterable[str]) -> FieldError:
+def not_supported(path: str, value: Any, supported: Iterable[str]) -> FieldError:
     values = ", ".join(f'"{name}"' for name in supported)
     return FieldError(
         "FieldValueNotSupported", f"Unsupported value: {_shown(value)}: supported values: {values}", path

@@ -165,7 +165,7 @@ def constraints_faults(path: str, constraints: Constraints | None) -> list[Field
 
 
 def claims_faults(path: str, claims: Sequence[PodGroupResourceClaim] | None) -> list[FieldError]:
-    """The errors in resource claims, which ganger stores but does not use."""
+    """The errors in the resource claims of a group."""
     if len(claims or ()) > _MAX_CLAIMS:
         return [faults.too_many(path, len(claims or ()), _MAX_CLAIMS)]
     found = repeated_items(path, claims or ())

@@ -14,6 +14,7 @@ from ganger.domain.admission.api_types.core import (
     PodStatus,
     ResourceRequirements,
 )
+from ganger.domain.admission.claims.of_pods import pod_claim_faults, pod_volume_faults, used_claim_faults
 from ganger.domain.admission.taints import toleration_faults
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import POD
@@ -100,7 +101,7 @@ def _default_pod_requests(spec: PodSpec) -> None:
 
 
 def _spec_faults(spec: PodSpec) -> list[FieldError]:
-    found = _containers_faults(spec)
+    found = [*pod_volume_faults(spec), *pod_claim_faults(spec), *_containers_faults(spec)]
     if spec.resources is not None:
         found += resources.pod_level_faults("spec.resources", spec.resources)
     if spec.restart_policy not in _RESTART_POLICIES:
@@ -142,6 +143,8 @@ def _containers_faults(spec: PodSpec) -> list[FieldError]:
     host_ports: set[tuple[str, str, int]] = set()
     for path, container in containers_with_paths(spec):
         found += _container_faults(path, container, taken)
+        if container.resources is not None and container.resources.claims:
+            found += used_claim_faults(f"{path}.resources.claims", container.resources.claims, spec)
         for index, port in enumerate(container.ports or ()):
             found += _port_faults(f"{path}.ports[{index}]", port, host_network=bool(spec.host_network))
             if port.host_port and path.startswith("spec.containers"):

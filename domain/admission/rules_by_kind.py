@@ -7,11 +7,23 @@ import msgspec
 
 from ganger.domain.admission import budgets, groups, nodes, pod_updates, pods, priority, workloads
 from ganger.domain.admission import priority_classes as classes
+from ganger.domain.admission.api_types import resource, storage
 from ganger.domain.admission.api_types.core import Namespace, Node, Pod
 from ganger.domain.admission.api_types.meta import Object, meta_faults, meta_update_faults
 from ganger.domain.admission.api_types.policy import PodDisruptionBudget
 from ganger.domain.admission.api_types.scheduling import CompositePodGroup, PodGroup, PriorityClass, Workload
-from ganger.domain.admission.api_types.structs import Struct
+from ganger.domain.admission.claims import (
+    csi,
+    device_claims,
+    device_classes,
+    device_taints,
+    slices,
+    storage_classes,
+    volume_claims,
+    volumes,
+)
+from ganger.domain.admission.claims.checks import Faults
+from ganger.domain.admission.claims.other_writers import OtherObjects, keep_of_controllers
 from ganger.domain.admission.priority import Classes
 from ganger.domain.errors import FieldError
 from ganger.domain.kube import kinds
@@ -35,6 +47,8 @@ class Rules(msgspec.Struct, Generic[M], frozen=True):
     """How objects of one kind are admitted.
 
     `admit` is admission on creation. `keep` lets an update keep the fields that admission has set.
+    `admit_among` is admission on creation that reads other objects. `keep_on_apply` keeps what controllers
+    wrote when a file is applied again; a patch can still remove that.
     `observed`: manifests may set the status, which is observed in a cluster.
     """
 
@@ -44,6 +58,8 @@ class Rules(msgspec.Struct, Generic[M], frozen=True):
     set_defaults: Callable[[M], None] = _no_defaults
     admit: Callable[[Classes, M], None] = _nothing_to_admit
     keep: Callable[[Classes, M, M], None] = _nothing_to_keep
+    admit_among: Callable[[OtherObjects, M], Faults] = lambda others, made: ()
+    keep_on_apply: Callable[[M, M], None] = lambda made, old: None
     observed: bool = False
 
     def read(self, stored: Mapping[str, Any]) -> M:
@@ -87,23 +103,26 @@ def _keep_class(known: Classes, priority_class: PriorityClass, old: PriorityClas
     _admit_class(known, priority_class)
 
 
-class _Status(Struct):
-    """A status with any fields."""
-
-
-class _Unchecked(Object):
-    """An object of which only the metadata is checked."""
-
-    status: _Status | None = None
-
-
-def _metadata_rules(kind: kinds.Kind) -> Rules[_Unchecked]:
-    return Rules(
-        model=_Unchecked,
-        faults=lambda made: meta_faults(kind, made.meta),
-        update_faults=lambda made, old: meta_update_faults(made.meta, old.meta),
-        observed=True,
+def _rules_of(
+    kind: kinds.Kind,
+    model: type[M],
+    content: Callable[[M], Faults],
+    change: Callable[[M, M], Faults] = lambda made, old: (),
+    **more: Any,
+) -> dict[str, Rules[M]]:
+    """The rules of a kind whose `content` is checked at each write, and at an update its `change`, too."""
+    rules = Rules(
+        model=model,
+        faults=lambda made: [*meta_faults(kind, made.meta), *content(made)],
+        update_faults=lambda made, old: [
+            *meta_update_faults(made.meta, old.meta),
+            *content(made),
+            *change(made, old),
+        ],
+        observed=hasattr(model, "status"),
+        **more,
     )
+    return {kind.name: rules}
 
 
 RULES: Mapping[str, Rules[Any]] = {
@@ -159,5 +178,62 @@ RULES: Mapping[str, Rules[Any]] = {
         update_faults=budgets.budget_update_faults,
         observed=True,
     ),
-    **{kind.name: _metadata_rules(kind) for kind in (*kinds.VOLUME_KINDS, *kinds.DEVICE_KINDS)},
+    **_rules_of(
+        kinds.PERSISTENT_VOLUME,
+        storage.PersistentVolume,
+        volumes.volume_faults,
+        volumes.change_faults,
+        set_defaults=volumes.set_defaults,
+        keep_on_apply=volumes.keep_binding,
+    ),
+    **_rules_of(
+        kinds.PERSISTENT_VOLUME_CLAIM,
+        storage.PersistentVolumeClaim,
+        volume_claims.claim_faults,
+        volume_claims.change_faults,
+        set_defaults=volume_claims.set_defaults,
+        admit_among=volume_claims.set_default_class,
+        keep_on_apply=volume_claims.keep_binding,
+    ),
+    **_rules_of(
+        kinds.STORAGE_CLASS,
+        storage.StorageClass,
+        storage_classes.storage_class_faults,
+        storage_classes.change_faults,
+        set_defaults=storage_classes.set_defaults,
+    ),
+    **_rules_of(kinds.CSI_NODE, storage.CSINode, csi.csi_node_faults, csi.csi_node_change_faults),
+    **_rules_of(
+        kinds.CSI_DRIVER,
+        storage.CSIDriver,
+        csi.driver_faults,
+        csi.driver_change_faults,
+        set_defaults=csi.set_driver_defaults,
+    ),
+    **_rules_of(
+        kinds.CSI_STORAGE_CAPACITY,
+        storage.CSIStorageCapacity,
+        csi.capacity_faults,
+        csi.capacity_change_faults,
+    ),
+    **_rules_of(kinds.DEVICE_CLASS, resource.DeviceClass, device_classes.device_class_faults),
+    **_rules_of(kinds.RESOURCE_SLICE, resource.ResourceSlice, slices.slice_faults, slices.change_faults),
+    **_rules_of(kinds.DEVICE_TAINT_RULE, resource.DeviceTaintRule, device_taints.rule_faults),
+    **_rules_of(
+        kinds.RESOURCE_CLAIM,
+        resource.ResourceClaim,
+        device_claims.claim_faults,
+        device_claims.change_faults,
+        set_defaults=device_claims.set_defaults,
+        admit_among=device_claims.admin_access_faults,
+        keep_on_apply=keep_of_controllers,
+    ),
+    **_rules_of(
+        kinds.RESOURCE_CLAIM_TEMPLATE,
+        resource.ResourceClaimTemplate,
+        device_claims.template_faults,
+        device_claims.change_faults,
+        set_defaults=device_claims.set_defaults,
+        admit_among=device_claims.admin_access_faults,
+    ),
 }

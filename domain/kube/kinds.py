@@ -127,6 +127,8 @@ VOLUME_KINDS = (
     PERSISTENT_VOLUME_CLAIM,
 )
 DEVICE_KINDS = (DEVICE_CLASS, RESOURCE_SLICE, DEVICE_TAINT_RULE, RESOURCE_CLAIM_TEMPLATE, RESOURCE_CLAIM)
+CLAIM_KINDS = (*VOLUME_KINDS, *DEVICE_KINDS)
+"""The kinds that matter only to Pods with volumes or devices."""
 
 EVENT = Kind(name="Event", versions=("v1",), plural="events", short=("ev",))
 """Kubernetes Events, which can only be read."""
@@ -142,8 +144,7 @@ KINDS = (
     WORKLOAD,
     PRIORITY_CLASS,
     POD_DISRUPTION_BUDGET,
-    *VOLUME_KINDS,
-    *DEVICE_KINDS,
+    *CLAIM_KINDS,
 )
 
 _BY_NAME = {

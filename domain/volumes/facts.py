@@ -10,13 +10,13 @@ import msgspec
 
 from ganger.domain.kube.node_selectors import LabelSelector, Requirement, Term, label_selector_of, term_of
 from ganger.domain.kube.quantities import whole
+from ganger.domain.kube.storage_classes import CLASS_ANNOTATION
 
 BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
 BOUND_BY_CONTROLLER = "pv.kubernetes.io/bound-by-controller"
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
 NO_PROVISIONER = "kubernetes.io/no-provisioner"
 
-_BETA_CLASS = "volume.beta.kubernetes.io/storage-class"
 _LARGEST = 2**63 - 1
 
 Json: TypeAlias = Mapping[str, Any]
@@ -211,7 +211,7 @@ def _size(quantity: str | int | None) -> int:
 def _class_name(manifest: Json) -> str:
     """The old annotation comes before the field, as in Kubernetes."""
     field = _part(manifest, "spec").get("storageClassName") or ""
-    return str(_part(manifest, "metadata", "annotations").get(_BETA_CLASS, field))
+    return str(_part(manifest, "metadata", "annotations").get(CLASS_ANNOTATION, field))
 
 
 def _topology_term(term: Json) -> Term:

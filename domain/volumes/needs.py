@@ -47,7 +47,7 @@ def volume_needs(spec: Json) -> VolumeNeeds | None:
 def _claim_use(volume: Json) -> ClaimUse | None:
     if claim := volume.get("persistentVolumeClaim"):
         return ClaimUse(claim.get("claimName") or "")
-    return ClaimUse(volume.get("name") or "", ephemeral=True) if volume.get("ephemeral") else None
+    return ClaimUse(volume.get("name") or "", ephemeral=True) if "ephemeral" in volume else None
 
 
 def _disks(volume: Json) -> Iterator[InlineDisk]:

@@ -11,7 +11,8 @@ import pytest
 import zstandard
 from sqlalchemy import select
 
-from ganger.domain.kube.kinds import KINDS, POD
+from claim_kinds import example
+from ganger.domain.kube.kinds import CLAIM_KINDS, KINDS, POD
 from ganger.domain.log.events import Keep, NotUnderstood
 from ganger.live.foreign.registry import ADAPTERS
 from ganger.live.kept_objects import whole
@@ -41,6 +42,7 @@ RARE_KINDS: list[dict[str, Any]] = [
         "metadata": {"name": "a", "namespace": "a"},
         "spec": {},
     },
+    *(example(kind.name) for kind in CLAIM_KINDS),
 ]
 
 

@@ -1,0 +1,1 @@
+"""Defaults and validation of volumes, devices, and the claims for them."""

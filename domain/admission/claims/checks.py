@@ -1,0 +1,61 @@
+"""Checks of single fields and of lists, which many kinds share."""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
+from typing import TypeAlias, TypeVar
+
+from ganger.domain.admission import faults, names
+from ganger.domain.admission.api_types.structs import Struct, as_go_prints, json_name
+from ganger.domain.errors import FieldError
+
+Faults: TypeAlias = Iterable[FieldError]
+NameForm: TypeAlias = Callable[[str], Iterable[str]]
+"""One of the checks in `names`."""
+
+_Item = TypeVar("_Item")
+_LONGEST_DRIVER = 63
+
+
+def items_at(path: str, items: Sequence[_Item] | None) -> Iterator[tuple[str, _Item]]:
+    """Each item of the list at `path`, with its own path."""
+    return ((f"{path}[{index}]", item) for index, item in enumerate(items or ()))
+
+
+def optional_name(path: str, name: str | None, form: NameForm) -> Faults:
+    return () if name is None else [faults.invalid(path, name, text) for text in form(name)]
+
+
+def required_name(path: str, name: str | None, form: NameForm) -> Faults:
+    return optional_name(path, name, form) if name else [faults.required(path)]
+
+
+def required_fields(path: str, struct: Struct, *fields: str) -> Faults:
+    return [faults.required(f"{path}.{json_name(field)}") for field in fields if not getattr(struct, field)]
+
+
+def driver_name(path: str, name: str | None) -> Faults:
+    """The name of a driver of volumes or devices, which may have capitals."""
+    if len(name or "") > _LONGEST_DRIVER:
+        yield faults.too_long(path, _LONGEST_DRIVER)
+    yield from required_name(path, name, lambda text: names.subdomain(text.lower()))
+
+
+def one_of(path: str, value: str | None, supported: Sequence[str]) -> Faults:
+    return () if value is None or value in supported else [faults.not_supported(path, value, supported)]
+
+
+def at_most(path: str, items: Sized | None, limit: int) -> Faults:
+    return [faults.too_many(path, len(items), limit)] if items and len(items) > limit else ()
+
+
+def unique(path: str, keys: Sequence[str | None] | None, field: str = "") -> Faults:
+    """The errors for items of the list at `path` with the key of an earlier one. `field` ends their paths."""
+    seen: set[str | None] = set()
+    for at, key in items_at(path, keys):
+        if key and key in seen:
+            yield faults.duplicate(at + field, key)
+        seen.add(key)
+
+
+def unchanged(path: str, new: object, old: object) -> Faults:
+    if (shown := as_go_prints(new)) != as_go_prints(old):
+        yield faults.invalid(path, shown, faults.MUST_BE_IMMUTABLE)

@@ -1,0 +1,183 @@
+"""Validates ResourceSlices.
+
+Source: Kubernetes 1.37, pkg/apis/resource/validation.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+
+from ganger.domain.admission import faults, names
+from ganger.domain.admission.affinity import node_selector_faults
+from ganger.domain.admission.api_types.resource import (
+    CapacityRequestPolicy,
+    Counter,
+    Device,
+    DeviceAttribute,
+    ResourcePool,
+    ResourceSlice,
+    ResourceSliceSpec,
+)
+from ganger.domain.admission.api_types.structs import as_go_prints, json_name
+from ganger.domain.admission.claims.checks import (
+    Faults,
+    at_most,
+    driver_name,
+    items_at,
+    optional_name,
+    required_fields,
+    required_name,
+    unchanged,
+    unique,
+)
+from ganger.domain.admission.claims.device_names import attribute_name, pool_name
+from ganger.domain.admission.claims.device_taints import device_taint_faults
+from ganger.domain.kube.quantities import parse_quantity
+
+_MOST_DEVICES = 128
+_MOST_PROPERTIES = 32
+_MOST_TAINTS = 16
+_MOST_CONDITIONS = 4
+_LONGEST_VALUE = 64
+_NODE_FIELDS = ("node_name", "node_selector", "all_nodes")
+_NODES_OF_DEVICE = (
+    "exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required "
+    "when `perDeviceNodeSelection` is set to true in the ResourceSlice spec"
+)
+
+_NUMBER = "(0|[1-9][0-9]*)"
+_PRERELEASE = f"({_NUMBER}|[0-9]*[A-Za-z-][0-9A-Za-z-]*)"
+_SEMVER = (
+    rf"{_NUMBER}(\.{_NUMBER}){{2}}(-{_PRERELEASE}(\.{_PRERELEASE})*)?(\+[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?"
+)
+
+
+def slice_faults(made: ResourceSlice) -> Faults:
+    spec = made.spec or ResourceSliceSpec()
+    yield from driver_name("spec.driver", spec.driver)
+    yield from _pool_faults(spec.pool or ResourcePool())
+    yield from _node_faults("spec", spec, (*_NODE_FIELDS, "per_device_node_selection"))
+    yield from at_most("spec.devices", spec.devices, _MOST_DEVICES)
+    for at, device in items_at("spec.devices", spec.devices):
+        yield from _device_faults(at, device)
+        if spec.per_device_node_selection:
+            yield from _node_faults(at, device, _NODE_FIELDS)
+        elif any(getattr(device, field) is not None for field in _NODE_FIELDS):
+            text = "can only be set if `perDeviceNodeSelection` is set to true in the ResourceSlice spec"
+            yield faults.invalid(at, None, f"`nodeName`, `nodeSelector` and `allNodes` {text}")
+    yield from unique("spec.devices", [device.name for device in spec.devices or ()])
+    for at, shared in items_at("spec.sharedCounters", spec.shared_counters):
+        yield from required_name(f"{at}.name", shared.name, names.label)
+        yield from _counter_faults(f"{at}.counters", shared.counters)
+    yield from unique("spec.sharedCounters", [shared.name for shared in spec.shared_counters or ()])
+
+
+def change_faults(made: ResourceSlice, old: ResourceSlice) -> Faults:
+    spec, before = made.spec or ResourceSliceSpec(), old.spec or ResourceSliceSpec()
+    yield from unchanged("spec.pool.name", spec.pool and spec.pool.name, before.pool and before.pool.name)
+    yield from unchanged("spec.driver", spec.driver, before.driver)
+    yield from unchanged("spec.nodeName", spec.node_name, before.node_name)
+
+
+def _pool_faults(pool: ResourcePool) -> Faults:
+    yield from pool_name("spec.pool.name", pool.name)
+    if (count := pool.resource_slice_count or 0) <= 0:
+        yield faults.invalid("spec.pool.resourceSliceCount", count, "must be greater than zero")
+    if (pool.generation or 0) < 0:
+        yield faults.invalid("spec.pool.generation", pool.generation, "must be greater than or equal to zero")
+
+
+def _node_faults(path: str, owner: ResourceSliceSpec | Device, fields: Sequence[str]) -> Faults:
+    """Exactly one of `fields` says which nodes reach the devices."""
+    yield from optional_name(f"{path}.nodeName", owner.node_name, names.subdomain)
+    if owner.node_selector is not None:
+        yield from node_selector_faults(f"{path}.nodeSelector", owner.node_selector)
+        if len(terms := owner.node_selector.node_selector_terms or []) > 1:
+            at = f"{path}.nodeSelector.nodeSelectorTerms"
+            yield faults.invalid(at, as_go_prints(terms), "must have exactly one node selector term")
+    given = [field for field in fields if getattr(owner, field)]
+    if len(given) == 1:
+        return
+    rule = _NODES_OF_DEVICE if isinstance(owner, Device) else f"exactly one of {_quoted(fields)} is required"
+    if given:
+        tail = "" if isinstance(owner, Device) else ", but multiple fields are set"
+        yield faults.invalid(path, f"{{{_quoted(given)}}}", rule + tail)
+    else:
+        yield faults.required(path, rule)
+
+
+def _quoted(fields: Sequence[str]) -> str:
+    return ", ".join(f"`{json_name(field)}`" for field in fields)
+
+
+def _device_faults(path: str, device: Device) -> Faults:
+    yield from required_name(f"{path}.name", device.name, names.label)
+    yield from _property_faults(path, device)
+    yield from at_most(f"{path}.taints", device.taints, _MOST_TAINTS)
+    for at, taint in items_at(f"{path}.taints", device.taints):
+        yield from device_taint_faults(at, taint)
+    for at, consumed in items_at(f"{path}.consumesCounters", device.consumes_counters):
+        yield from required_name(f"{at}.counterSet", consumed.counter_set, names.label)
+        yield from _counter_faults(f"{at}.counters", consumed.counters)
+    yield from unique(
+        f"{path}.consumesCounters", [each.counter_set for each in device.consumes_counters or ()]
+    )
+    yield from at_most(f"{path}.bindingConditions", device.binding_conditions, _MOST_CONDITIONS)
+    yield from at_most(
+        f"{path}.bindingFailureConditions", device.binding_failure_conditions, _MOST_CONDITIONS
+    )
+
+
+def _property_faults(path: str, device: Device) -> Faults:
+    attributes, capacities = device.attributes or {}, device.capacity or {}
+    if (count := len(attributes) + len(capacities)) > _MOST_PROPERTIES:
+        text = f"the total number of attributes and capacities must not exceed {_MOST_PROPERTIES}"
+        yield faults.invalid(path, count, text)
+    for name, attribute in attributes.items():
+        at = f"{path}.attributes[{name}]"
+        yield from attribute_name(at, name)
+        yield from _attribute_faults(at, attribute)
+    for name, capacity in capacities.items():
+        at = f"{path}.capacity[{name}]"
+        yield from attribute_name(at, name)
+        yield from required_fields(at, capacity, "value")
+        if capacity.request_policy is not None and device.allow_multiple_allocations:
+            yield from _policy_faults(f"{at}.requestPolicy", capacity.request_policy)
+        elif capacity.request_policy is not None:
+            yield faults.forbidden(f"{at}.requestPolicy", "allowMultipleAllocations must be true")
+
+
+def _attribute_faults(path: str, attribute: DeviceAttribute) -> Faults:
+    given = attribute.dump(unknown=False)
+    for field, value in given.items():
+        if isinstance(value, str) and len(value.encode()) > _LONGEST_VALUE:
+            yield faults.too_long(f"{path}.{field}", _LONGEST_VALUE)
+        elif field == "version" and not re.fullmatch(_SEMVER, value):
+            yield faults.invalid(
+                f"{path}.version", value, "must be a string compatible with semver.org spec 2.0.0"
+            )
+    if not given:
+        yield faults.required(path, "exactly one value must be specified")
+    elif len(given) > 1:
+        yield faults.invalid(path, given, "exactly one value must be specified")
+
+
+def _policy_faults(path: str, policy: CapacityRequestPolicy) -> Faults:
+    values, span = policy.valid_values, policy.valid_range
+    if values and span is not None:
+        text = 'cannot specify "validValues" and "validRange" at the same time'
+        yield faults.forbidden(path, f"exactly one policy can be specified, {text}")
+    elif policy.default is None and (values or span is not None):
+        field = "validValues" if values else "validRange"
+        yield faults.required(f"{path}.default", f"required when {field} is defined")
+    elif span is not None and span.min is None:
+        yield faults.required(f"{path}.validRange.min", "required when validRange is defined")
+    elif span is not None and span.step is not None and parse_quantity(span.step) <= 0:
+        yield faults.invalid(f"{path}.validRange.step", span.step, "must be greater than zero")
+
+
+def _counter_faults(path: str, counters: Mapping[str, Counter] | None) -> Faults:
+    if not counters:
+        yield faults.required(path)
+    for name, counter in (counters or {}).items():
+        yield from required_fields(f"{path}[{name}]", counter, "value")
+        yield from optional_name(f"{path}[{name}]", name, names.label)

@@ -1,0 +1,111 @@
+"""PersistentVolumeClaims: defaults and validation.
+
+Source: Kubernetes 1.37, pkg/apis/core/validation and the admission plugin DefaultStorageClass.
+"""
+
+from collections.abc import Sequence
+from typing import Any
+
+from ganger.domain.admission import faults, names
+from ganger.domain.admission.api_types.core import PersistentVolumeClaimSpec
+from ganger.domain.admission.api_types.meta import selector_faults
+from ganger.domain.admission.api_types.storage import PersistentVolumeClaim, PersistentVolumeClaimStatus
+from ganger.domain.admission.api_types.structs import as_go_prints
+from ganger.domain.admission.claims.checks import Faults, one_of, optional_name
+from ganger.domain.admission.claims.other_writers import OtherObjects, keep_of_controllers
+from ganger.domain.kube.kinds import STORAGE_CLASS
+from ganger.domain.kube.quantities import parse_quantity
+from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, is_default_class
+
+VOLUME_MODES = ("Block", "Filesystem")
+
+_ACCESS_MODES = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
+_FIXED = (
+    "spec is immutable after creation except resources.requests and volumeAttributesClassName "
+    "for bound claims"
+)
+
+
+def set_defaults(claim: PersistentVolumeClaim) -> None:
+    if _spec(claim).volume_mode is None:
+        _spec(claim).volume_mode = "Filesystem"
+    claim.status = claim.status or PersistentVolumeClaimStatus()
+    claim.status.phase = claim.status.phase or "Pending"
+
+
+def set_default_class(others: OtherObjects, claim: PersistentVolumeClaim) -> Faults:
+    """Give a claim without a class the newest default class; of equally old ones, the first by name."""
+    if _spec(claim).storage_class_name is None and CLASS_ANNOTATION not in (claim.meta.annotations or {}):
+        classes = (others.get(STORAGE_CLASS.name, key) for key in sorted(others.keys_of(STORAGE_CLASS.name)))
+        defaults = [each["metadata"] for each in classes if each is not None and is_default_class(each)]
+        if defaults:
+            newest = max(defaults, key=lambda metadata: metadata.get("creationTimestamp", ""))
+            _spec(claim).storage_class_name = newest["name"]
+    return ()
+
+
+def keep_binding(claim: PersistentVolumeClaim, old: PersistentVolumeClaim) -> None:
+    """Keep the volume and the class that `old` got."""
+    keep_of_controllers(claim, old)
+    spec, before = _spec(claim), _spec(old)
+    spec.volume_name = spec.volume_name or before.volume_name
+    if spec.storage_class_name is None:
+        spec.storage_class_name = before.storage_class_name
+
+
+def claim_faults(claim: PersistentVolumeClaim) -> Faults:
+    return claim_spec_faults("spec", _spec(claim))
+
+
+def claim_spec_faults(path: str, spec: PersistentVolumeClaimSpec) -> Faults:
+    """The errors in the spec of a claim, or of the template of an ephemeral volume."""
+    if not spec.access_modes:
+        yield faults.required(f"{path}.accessModes", "at least 1 access mode is required")
+    yield from selector_faults(f"{path}.selector", spec.selector)
+    yield from access_mode_faults(f"{path}.accessModes", spec.access_modes or ())
+    if (size := _request(spec)) is None:
+        yield faults.required(f"{path}.resources[storage]")
+    elif parse_quantity(size) <= 0:
+        yield faults.invalid(f"{path}.resources[storage]", size, "must be greater than zero")
+    yield from optional_name(f"{path}.storageClassName", spec.storage_class_name or None, names.subdomain)
+    yield from one_of(f"{path}.volumeMode", spec.volume_mode, VOLUME_MODES)
+
+
+def access_mode_faults(path: str, modes: Sequence[str]) -> Faults:
+    for mode in modes:
+        yield from one_of(path, mode, _ACCESS_MODES)
+    if "ReadWriteOncePod" in modes and len(set(modes).intersection(_ACCESS_MODES)) > 1:
+        yield faults.forbidden(path, "may not use ReadWriteOncePod with other access modes")
+
+
+def change_faults(claim: PersistentVolumeClaim, old: PersistentVolumeClaim) -> Faults:
+    """A claim can get a volume and a class once. A bound one can ask for another size."""
+    if _fixed(_spec(claim), old) != _fixed(_spec(old), old):
+        yield faults.forbidden("spec", _FIXED)
+    size, before = (parse_quantity(_request(_spec(each)) or 0) for each in (claim, old))
+    capacity = (old.status.capacity if old.status else None) or {}
+    if size < before and size <= parse_quantity(capacity.get("storage", 0)):
+        yield faults.forbidden(
+            "spec.resources.requests.storage", "field can not be less than status.capacity"
+        )
+
+
+def _fixed(spec: PersistentVolumeClaimSpec, old: PersistentVolumeClaim) -> dict[str, Any]:
+    """The part of `spec` that no update of `old` may change."""
+    bound = old.status is not None and old.status.phase == "Bound"
+    free = {
+        "volumeName": not _spec(old).volume_name,
+        "storageClassName": _spec(old).storage_class_name is None,
+        "resources": bound,
+        "volumeAttributesClassName": bound,
+    }
+    return {field: value for field, value in as_go_prints(spec).items() if not free.get(field)}
+
+
+def _request(spec: PersistentVolumeClaimSpec) -> str | None:
+    return None if spec.resources is None else (spec.resources.requests or {}).get("storage")
+
+
+def _spec(claim: PersistentVolumeClaim) -> PersistentVolumeClaimSpec:
+    claim.spec = claim.spec or PersistentVolumeClaimSpec()
+    return claim.spec

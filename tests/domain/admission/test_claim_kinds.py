@@ -1,0 +1,90 @@
+"""Admission of volumes, devices, and the claims for them."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from claim_kinds import example, examples
+from ganger.domain.errors import Invalid
+from worlds import Manifest, Objects
+
+ROWS = yaml.safe_load(Path(__file__).with_name("claim_faults.yaml").read_text())
+CLAIM = "PersistentVolumeClaim"
+
+
+@pytest.mark.parametrize("row", ROWS, ids=lambda row: f"{row['kind']} {row['faults'][0].partition(':')[0]}")
+def test_faults(row: dict[str, Any]) -> None:
+    world = Objects(example(row["kind"])) if "update" in row else Objects()
+    with pytest.raises(Invalid) as refused:
+        world.apply(example(row["kind"], row.get("update") or row["create"]))
+    assert list(map(str, refused.value.causes)) == row["faults"]
+
+
+@pytest.mark.parametrize("manifest", examples(), ids=lambda manifest: manifest["kind"])
+def test_a_second_apply_changes_nothing_and_has_no_warning(manifest: Manifest) -> None:
+    again = Objects(*examples()).apply(manifest)
+    assert (again.change, again.warnings) == ("unchanged", ())
+
+
+def test_a_request_is_for_one_device_by_default() -> None:
+    (request,) = Objects().create(example("ResourceClaim")).object["spec"]["devices"]["requests"]
+    assert request["exactly"] == {
+        "deviceClassName": "gpu",
+        "allocationMode": "ExactCount",
+        "count": 1,
+        "tolerations": [{"key": "acme", "operator": "Equal"}],
+    }
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        pytest.param({}, "b", id="the newest, then the first by name"),
+        pytest.param({"spec.storageClassName": ""}, "", id="no class on purpose"),
+        pytest.param(
+            {"metadata.annotations": {"volume.beta.kubernetes.io/storage-class": "a"}},
+            None,
+            id="the old annotation",
+        ),
+    ],
+)
+def test_the_default_class(changes: Manifest, expected: str | None) -> None:
+    world = Objects(example("StorageClass", {"metadata.annotations": None}))
+    for name, year in (("a", 2001), ("c", 2002), ("b", 2002)):
+        created = f"{year}-01-01T00:00:00Z"
+        world.create(example("StorageClass", {"metadata.name": name, "metadata.creationTimestamp": created}))
+    assert world.create(example(CLAIM, changes)).object["spec"].get("storageClassName") == expected
+
+
+def test_a_label_of_the_namespace_allows_admin_access() -> None:
+    metadata = {"name": "default", "labels": {"resource.kubernetes.io/admin-access": "true"}}
+    world = Objects({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+    claim = example("ResourceClaim", {"spec.devices.requests.0.exactly.adminAccess": True})
+    assert world.create(claim).change == "created"
+
+
+@pytest.mark.parametrize(
+    ("kind", "written"),
+    [
+        ("PersistentVolume", {"spec.claimRef": {"namespace": "a", "name": "b"}}),
+        (CLAIM, {"metadata.annotations": {"volume.kubernetes.io/selected-node": "n"}}),
+        ("ResourceClaim", {"metadata.finalizers": ["resource.kubernetes.io/delete-protection"]}),
+    ],
+)
+def test_apply_keeps_what_controllers_wrote_and_an_update_removes_it(kind: str, written: Manifest) -> None:
+    world = Objects(example(kind, written))
+    assert world.apply(example(kind)).change == "unchanged"
+    assert world.update(example(kind)).change == "configured"
+
+
+def test_a_bound_claim_can_grow_and_keeps_its_volume() -> None:
+    status = {"phase": "Bound", "capacity": {"storage": "10Gi"}}
+    world = Objects(example(CLAIM), example(CLAIM, {"spec.volumeName": "v", "status": status}))
+    grown = world.apply(example(CLAIM, {"spec.resources.requests.storage": "1Ti"}))
+    assert grown.object["spec"]["volumeName"] == "v"
+    with pytest.raises(Invalid, match="can not be less than status"):
+        world.apply(example(CLAIM))
+    with pytest.raises(Invalid, match="spec is immutable"):
+        world.apply(example(CLAIM, {"spec.volumeName": "other"}))
