@@ -103,7 +103,7 @@ def create_app(
     for module in (health, discovery):
         app.include_router(module.router)
     for router in (*objects.routers(), *kube_events.routers()):  # last, since they are many
-        app.include_router(router)
+        app.router.routes += router.routes  # `include_router` would build each route a second time
     app.include_router(docs_page)
     for router in (sign_in.router, *pages.ROUTERS):
         app.include_router(router)

@@ -10,11 +10,15 @@ from typing import Final, TypeAlias
 
 from ganger.domain.kube.kinds import (
     COMPOSITE_POD_GROUP,
+    CSI_NODE,
+    DEVICE_TAINT_RULE,
     NAMESPACE,
     NODE,
+    PERSISTENT_VOLUME_CLAIM,
     POD,
     POD_DISRUPTION_BUDGET,
     POD_GROUP,
+    RESOURCE_CLAIM,
     Kind,
 )
 
@@ -84,6 +88,10 @@ _KINDS: Final[Mapping[Kind, Rules]] = {
         "status": MergeRule(within={"conditions": _CONDITIONS, "resourceClaimStatuses": MergeRule("name")}),
     },
     COMPOSITE_POD_GROUP: {"status": MergeRule(within={"conditions": _CONDITIONS})},
+    PERSISTENT_VOLUME_CLAIM: {"status": MergeRule(within={"conditions": _CONDITIONS})},
+    CSI_NODE: {"spec": MergeRule(within={"drivers": MergeRule("name")})},
+    RESOURCE_CLAIM: {"status": MergeRule(within={"reservedFor": MergeRule("uid")})},
+    DEVICE_TAINT_RULE: {"status": MergeRule(within={"conditions": _CONDITIONS})},
     POD_DISRUPTION_BUDGET: {
         "spec": MergeRule(within={"selector": MergeRule(replaced=True)}),
         "status": MergeRule(within={"conditions": _CONDITIONS}),

@@ -4,17 +4,29 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ganger.domain.kube.kinds import (
+    DEVICE_TAINT_RULE,
     EVENT,
     EVENT_OF_GROUP,
     KINDS,
     NAMESPACE,
     NODE,
+    PERSISTENT_VOLUME,
+    PERSISTENT_VOLUME_CLAIM,
     POD,
     POD_DISRUPTION_BUDGET,
+    RESOURCE_CLAIM,
     Kind,
 )
 
-_WITH_STATUS = (NODE, POD, POD_DISRUPTION_BUDGET)
+_WITH_STATUS = (
+    NODE,
+    POD,
+    POD_DISRUPTION_BUDGET,
+    PERSISTENT_VOLUME,
+    PERSISTENT_VOLUME_CLAIM,
+    RESOURCE_CLAIM,
+    DEVICE_TAINT_RULE,
+)
 _ALL_VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
 _READING = ("get", "list")
 

@@ -28,6 +28,7 @@ _FIELDS = {
         "status.nominatedNodeName",
     ),
     "Node": ("metadata.name", "spec.unschedulable"),
+    "ResourceSlice.resource.k8s.io": ("metadata.name", "spec.driver", "spec.nodeName", "spec.pool.name"),
     "Event": (
         *_COMMON_FIELDS,
         *(f"involvedObject.{field}" for field in _REFERENCE),
