@@ -16,11 +16,20 @@ from ganger.api.auth.rights import PathRight, Right
 from ganger.api.auth.rules import QUESTIONS_BY_POST, READER_PATHS
 from ganger.api.errors import ServiceUnavailable
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.kinds import NAMESPACE, NODE, PRIORITY_CLASS
+from ganger.domain.kube.kinds import (
+    DEVICE_CLASS,
+    NAMESPACE,
+    NODE,
+    PRIORITY_CLASS,
+    RESOURCE_SLICE,
+    STORAGE_CLASS,
+)
 from ganger.worker.clocks import wall_us
 
 _ALL: Final = "*"
-_SHARED: Final = (NODE.plural, PRIORITY_CLASS.plural)
+_SHARED: Final = tuple(
+    kind.plural for kind in (NODE, PRIORITY_CLASS, STORAGE_CLASS, DEVICE_CLASS, RESOURCE_SLICE)
+)
 """What readers of any namespace may read."""
 
 _Name = Annotated[str, Meta(pattern=r"^[^\x00-\x1f]+\Z")]

@@ -28,8 +28,10 @@ from ganger.domain.kube.wording import HIDDEN
 _ANSWER: Final = "ganger.filtered_answer"
 """The key in a request's scope for its _FilteredAnswer, if it has one."""
 
-_UNFILTERED = re.compile(r"/(?:docs|openapi\.json|openapi/.*|(?:api/v1|apis/[^/]+/[^/]+)/[^/]+)")
-"""Descriptions of the API, and Kubernetes' lists of the whole cluster, which need a right for all of it."""
+_UNFILTERED = re.compile(
+    r"/(?:docs|openapi\.json|openapi/.*|api/v1/persistentvolumes/.*|(?:api/v1|apis/[^/]+/[^/]+)/[^/]+)"
+)
+"""Descriptions of the API, and the volumes and lists that need a right for the whole cluster."""
 
 _JSON_IN: Final = {
     "application/json": re.compile(r".+"),

@@ -8,13 +8,14 @@ from typing import Final, Self
 
 import msgspec
 
-from ganger.domain.kube.kinds import NAMESPACE
+from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME
 from ganger.store.log import EventLog
 
 WORD: Final = re.compile(r"\w(?:[\w.-]*\w)?", re.ASCII)
 """A name, a uid, or the value of a label."""
 
 _NOTHING: Final = msgspec.Raw(b"")
+_VOLUME: Final = f"{PERSISTENT_VOLUME.name}/"
 _NAME: Final = re.compile(r'"name":"([^"]+)"')
 
 
@@ -78,9 +79,13 @@ class NameIndex:
 
     def _add(self, line: bytes) -> None:
         event = _decode(line)
-        home = None
+        home = _claiming_namespace(event)
         for subject in (*event.subjects, *(f"Pod/{key}" for key in event.payload.victims)):
             namespace, key = namespace_of(subject), subject.split("/")[1:]
+            if subject.startswith(_VOLUME):
+                if event.payload.object is None:
+                    continue
+                namespace = home
             self._words[namespace].update(key)
             if namespace is not None:
                 home = namespace
@@ -92,6 +97,14 @@ class NameIndex:
             self._words[home].update(_words_in(manifest.status))
         else:  # without the status, in which a scheduler can name objects of other namespaces
             self._names.update(_NAME.findall(str(manifest.metadata, "utf-8")))
+
+
+def _claiming_namespace(event: _NamingLine) -> str | None:
+    """The namespace in the `claimRef` of a PersistentVolume. Its name and handle often tell of the claim."""
+    volume = event.payload.object
+    if volume is None or not volume.spec or not event.subjects[0].startswith(_VOLUME):
+        return None
+    return msgspec.json.decode(volume.spec).get("claimRef", {}).get("namespace") or None
 
 
 def _words_in(raw: msgspec.Raw) -> Iterator[str]:

@@ -14,7 +14,7 @@ from typing import Any, Final
 import msgspec
 
 from ganger.api.tenants.texts import TextFilter
-from ganger.domain.kube.kinds import NAMESPACE
+from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME
 from ganger.domain.kube.wording import HIDDEN
 
 _ABOUT_OTHERS: Final = ("apiVersion", "by", "preemptor")
@@ -88,6 +88,8 @@ def _is_hidden(fields: Mapping[str, Any], texts: TextFilter) -> bool:
     namespace = fields.get("namespace")
     if fields.get("kind") == NAMESPACE.name:
         namespace = fields.get("metadata", fields).get("name") or fields.get("key")
+    if fields.get("kind") == PERSISTENT_VOLUME.name:
+        namespace = fields.get("spec", {}).get("claimRef", {}).get("namespace")
     if namespace and isinstance(namespace, str):
         return not texts.sees(namespace)
     named = (each for name, each in fields.items() if isinstance(each, str) and name not in _ABOUT_OTHERS)

@@ -16,7 +16,9 @@ HIDDEN_KEY: Final = f"{HIDDEN}/{HIDDEN}"
 
 _NAMESPACE = r"[a-z0-9][a-z0-9-]*"
 _KIND = r"[A-Z][A-Za-z]*"
-_KIND_IN_TEXT = r"(?i:\b[a-z]*(?:pod|group|gang|job|task|workload|namespace|serviceaccount)s?)"
+_KIND_IN_TEXT = (
+    r"(?i:\b[a-z]*(?:pod|group|gang|job|task|workload|namespace|serviceaccount|resourceclaim|volumeclaim)s?)"
+)
 
 _SUBJECT = re.compile(rf"{_KIND}/{_NAMESPACE}(?:/\S+)?")
 _KEY = re.compile(rf"({_NAMESPACE})/[^\s/]+")
