@@ -17,7 +17,13 @@ import msgspec
 
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import BadRequest, GangerError
-from ganger.domain.kube.kinds import KINDS, PRIORITY_CLASS
+from ganger.domain.kube.kinds import (
+    KINDS,
+    PERSISTENT_VOLUME,
+    PERSISTENT_VOLUME_CLAIM,
+    PRIORITY_CLASS,
+    STORAGE_CLASS,
+)
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.live.audit_logs import AuditLog, is_audit_log, opened_audit_log
 from ganger.live.observer import Change, Observation, is_read
@@ -29,7 +35,12 @@ from ganger.store.files.compression import open_archive, read_lines, read_whole
 MOST_BLANK_LINES: Final = 1000
 """Lines at the beginning of a stream that may be blank."""
 
-_EXPORTED: Final = {kind.resource: kind for kind in KINDS} | {"priorityClasses": PRIORITY_CLASS}
+_EXPORTED: Final = {kind.resource: kind for kind in KINDS} | {
+    "priorityClasses": PRIORITY_CLASS,
+    "pvcs": PERSISTENT_VOLUME_CLAIM,
+    "pvs": PERSISTENT_VOLUME,
+    "storageClasses": STORAGE_CLASS,
+}
 """Kinds by the names of their lists in an export of kube-scheduler-simulator."""
 
 

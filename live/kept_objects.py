@@ -10,6 +10,11 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
+from ganger.domain.devices.claim_entries import ENTRY_ANNOTATION
+from ganger.domain.devices.resource_claims import EXTENDED_RESOURCE_ANNOTATION
+from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
+from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE
+
 Quantity: TypeAlias = str | int | float
 Source: TypeAlias = msgspec.Raw | bytes | dict[str, Any]
 """An object as JSON, or as plain data."""
@@ -22,9 +27,16 @@ COUNTED_ANNOTATIONS: Final = frozenset(
         "leaderworkerset.sigs.k8s.io/size",
         "pod-group-name",
         "scheduling.k8s.io/group-name",
+        BIND_COMPLETED,
+        BOUND_BY_CONTROLLER,
+        CLASS_ANNOTATION,
+        *DEFAULT_CLASS_ANNOTATIONS,
+        ENTRY_ANNOTATION,
+        EXTENDED_RESOURCE_ANNOTATION,
+        SELECTED_NODE,
     }
 )
-"""The annotations that say to which group a Pod belongs, or how large that is."""
+"""The annotations that say to which group a Pod belongs, how large that is, or how a claim is bound."""
 
 
 class Kept(msgspec.Struct, rename="camel", omit_defaults=True, kw_only=True, gc=False):
@@ -121,12 +133,35 @@ class KeptEphemeral(Kept):
     """That a claim is made for a volume. What it says is not kept."""
 
 
-class KeptVolume(Kept):
-    """A volume, if a claim is behind it; of others only the name is kept."""
+class KeptDisk(Kept):
+    """The fields that tell a disk from others, for all kinds of disk that a Pod can name without a claim."""
 
+    image: str | None = None
+    iqn: str | None = None
+    monitors: list[str] | None = None
+    pd_name: str | None = None
+    pool: str | None = None
+    read_only: bool | None = None
+    volume_id: str | None = msgspec.field(default=None, name="volumeID")
+
+
+class KeptVolume(Kept):
+    """A volume, if a claim or a disk is behind it; of others only the name is kept."""
+
+    aws_elastic_block_store: KeptDisk | None = None
     ephemeral: KeptEphemeral | None = None
+    gce_persistent_disk: KeptDisk | None = None
+    iscsi: KeptDisk | None = None
     name: str | None = None
     persistent_volume_claim: KeptClaimSource | None = None
+    rbd: KeptDisk | None = None
+
+
+class KeptClaimStatus(Kept):
+    """A ResourceClaim that was made for a Pod."""
+
+    name: str | None = None
+    resource_claim_name: str | None = None
 
 
 class KeptSchedulingGroup(Kept):
@@ -162,17 +197,18 @@ class KeptPodSpec(Kept):
 
     def __post_init__(self) -> None:
         if self.volumes is not None:
-            claimed = [each for each in self.volumes if each.ephemeral or each.persistent_volume_claim]
-            self.volumes = claimed or None
+            self.volumes = [each for each in self.volumes if each != KeptVolume(name=each.name)] or None
 
 
 class KeptPodStatus(Kept):
     """A Pod's status, as far as it says where the Pod stands."""
 
     conditions: list[KeptCondition] | None = None
+    extended_resource_claim_status: KeptClaimStatus | None = None
     nominated_node_name: str | None = None
     phase: str | None = None
     reason: str | None = None
+    resource_claim_statuses: list[KeptClaimStatus] | None = None
     start_time: str | None = None
 
 

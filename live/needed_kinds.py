@@ -3,12 +3,21 @@
 from collections.abc import Iterable
 from typing import Final
 
-from ganger.domain.kube.kinds import KINDS, NAMESPACE, NODE, POD, POD_DISRUPTION_BUDGET, PRIORITY_CLASS, Kind
+from ganger.domain.kube.kinds import (
+    KINDS,
+    NAMESPACE,
+    NODE,
+    POD,
+    POD_DISRUPTION_BUDGET,
+    PRIORITY_CLASS,
+    VOLUME_KINDS,
+    Kind,
+)
 from ganger.live.foreign.registry import ADAPTERS, adapter_for
 from ganger.live.observer import is_read, turn_of
 
-EVERYWHERE: Final = (NODE, NAMESPACE, PRIORITY_CLASS, POD_DISRUPTION_BUDGET, POD)
-"""The needed kinds that every cluster serves. Groups are behind feature gates, or come with other systems."""
+EVERYWHERE: Final = (NODE, NAMESPACE, PRIORITY_CLASS, POD_DISRUPTION_BUDGET, *VOLUME_KINDS, POD)
+"""The needed kinds that every cluster serves. Groups and devices depend on its version and its add-ons."""
 
 GROUPS: Final = frozenset(kind.group for kind in KINDS) | {
     group for adapter in ADAPTERS for group, _ in adapter.kinds

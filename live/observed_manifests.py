@@ -6,7 +6,8 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind
+from ganger.domain.devices.device_objects import DeviceObjects
+from ganger.domain.kube.kinds import CLAIM_KINDS, COMPOSITE_POD_GROUP, POD_GROUP, VOLUME_KINDS, Kind
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.stored_manifests import (
     SYSTEM,
@@ -16,6 +17,8 @@ from ganger.domain.state.stored_manifests import (
     read_node,
     read_priority_class,
 )
+from ganger.domain.volumes.objects import VolumeObjects
+from ganger.live.kept_fields import kept_fields, upgrade_to_v1
 from ganger.live.kept_objects import KeptCondition, KeptMetadata, Source, whole
 
 GROUP_KINDS: Final = (POD_GROUP, COMPOSITE_POD_GROUP)
@@ -47,12 +50,16 @@ _CHECKS: Final[Mapping[str, Callable[[str, msgspec.Raw], object]]] = {
     "PodDisruptionBudget": read_budget,
     "Namespace": lambda _, body: read_namespace(body),
 }
-"""How the fold reads an object of each kind."""
+"""How the fold reads an object of each other kind than CLAIM_KINDS."""
 
 
 def check_readable(kind: Kind, key: str, body: msgspec.Raw) -> None:
     """Read an object as the fold will. Raises what that raises if it cannot."""
-    _CHECKS[kind.name](key, body)
+    if kind in CLAIM_KINDS:
+        objects = VolumeObjects() if kind in VOLUME_KINDS else DeviceObjects()
+        objects.put(kind.name, key, msgspec.json.decode(body))
+    else:
+        _CHECKS[kind.name](key, body)
 
 
 def read_as(source: Source, form: type[Any]) -> Any:
@@ -65,9 +72,12 @@ def read_as(source: Source, form: type[Any]) -> Any:
 def manifest_of(kind: Kind, metadata: KeptMetadata, body: dict[str, Any]) -> msgspec.Raw:
     """An object of a kind without fields of its own here: none of these kinds has a Pod template."""
     own = {"apiVersion": kind.api_version, "kind": kind.name, "metadata": msgspec.to_builtins(metadata)}
+    if kind in CLAIM_KINDS:
+        upgrade_to_v1(kind, body)
+        return msgspec.Raw(canonical(kept_fields(kind, body) | own))
     kept = {field: body[field] for field in _KEPT_FIELDS if field in body} | own
-    if kind in GROUP_KINDS:
-        kept.pop("status", None)
+    if kind in GROUP_KINDS and (claims := kept.pop("status", {}).get("resourceClaimStatuses")):
+        kept["status"] = {"resourceClaimStatuses": claims}
     return msgspec.Raw(canonical(kept))
 
 

@@ -37,6 +37,7 @@ from ganger.live.foreign.adapter import Adapter, ForeignGang
 from ganger.live.foreign.groups import MadeGroup, groups_of
 from ganger.live.foreign.registry import ADAPTERS, adapter_for, said_in
 from ganger.live.journal import Journal
+from ganger.live.kept_fields import upgrade_to_v1
 from ganger.live.kept_objects import (
     KeptCondition,
     KeptEvent,
@@ -272,6 +273,8 @@ class Observer:
             digest = digest_of(canonical((pod.metadata, pod.spec.scheduling_group)) + template)
         else:
             digest = digest_of(canonical({**written, "spec": {**written.get("spec", {}), "nodeName": ""}}))
+        if any(made := (pod.status.resource_claim_statuses, pod.status.extended_resource_claim_status)):
+            digest = digest_of(digest + canonical(made))
         if known is not None and known.body == digest and known.node in (None, pod.spec.node_name):
             return None, digest
         body = checked_manifest(pod, template)
@@ -340,7 +343,9 @@ class Observer:
         if kind is PRIORITY_CLASS and key in SYSTEM_CLASSES:
             return key
         if self._keeps_all:
-            body = with_all(body, as_written(seen.object))
+            written = as_written(seen.object)
+            upgrade_to_v1(kind, written)
+            body = with_all(body, written)
         if kind in GROUP_KINDS and self._members.system_of(key) != KUBERNETES:
             yield from self._make_way(key)
         yield from self._record_object(kind, key, metadata.uid, body)

@@ -7,7 +7,7 @@ kind: ClusterRole
 metadata:
   name: ganger-reader
 rules:
-  - apiGroups: ["", policy, scheduling.k8s.io]
+  - apiGroups: ["", policy, resource.k8s.io, scheduling.k8s.io, storage.k8s.io]
     resources: ["*/history", "*/map", "*/whatif", "*/why"]
     verbs: [get]
   - apiGroups: [""]
@@ -15,6 +15,15 @@ rules:
     verbs: [get, list, watch]
   - apiGroups: [events.k8s.io]
     resources: [events]
+    verbs: [get, list, watch]
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims, persistentvolumes]
+    verbs: [get, list, watch]
+  - apiGroups: [storage.k8s.io]
+    resources: [csidrivers, csinodes, csistoragecapacities, storageclasses]
+    verbs: [get, list, watch]
+  - apiGroups: [resource.k8s.io]
+    resources: [deviceclasses, devicetaintrules, resourceclaims, resourceclaimtemplates, resourceslices]
     verbs: [get, list, watch]
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]

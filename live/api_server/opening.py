@@ -7,7 +7,7 @@ from http import HTTPStatus
 from pathlib import Path
 from typing import Final
 
-from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.kinds import CLAIM_KINDS, Kind
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.discovery import served_kinds
 from ganger.live.api_server.errors import RequestRefused
@@ -21,6 +21,8 @@ from ganger.live.needed_kinds import GROUPS, needed_kinds
 
 SOURCE: Final = "api"
 """The kind of source in ClusterObserved."""
+
+_OF_CLAIMS: Final = frozenset(kind.resource for kind in CLAIM_KINDS)
 
 
 def find_access(
@@ -85,7 +87,7 @@ def _begun(
         try:
             page = _allowed(client, Collection(kind))
         except RequestRefused as error:
-            if adapter_for(kind.group, kind.name) is None:
+            if adapter_for(kind.group, kind.name) is None and kind.resource not in _OF_CLAIMS:
                 raise
             lacks.append(f"{kind.resource} could not be read: {error}")  # a webhook of theirs may be down
             continue
@@ -93,16 +95,18 @@ def _begun(
             forbidden.append(kind)
         else:
             begun.append((Collection(kind), page))
+    read_in: dict[Kind, str | None] = {}
     for kind in forbidden:
         # A server that has just started may forbid what it allows a moment later: so they are asked again.
         for place in (None, namespace) if kind.namespaced else (None,):
             page = _allowed(client, Collection(kind, place))
             if page is not None:
                 begun.append((Collection(kind, place), page))
-                lacks += [] if place is None else [_lack(kind, place)]
+                read_in |= {} if place is None else {kind: place}
                 break
         else:
-            lacks.append(_lack(kind, None))
+            read_in[kind] = None
+    lacks += _lacks(read_in)
     if not begun:
         text = f"{client.who} lets this user read nothing: {lacks[0]}"
         raise RequestRefused(text, code=HTTPStatus.FORBIDDEN)
@@ -117,6 +121,13 @@ def _allowed(client: ApiClient, collection: Collection) -> Page | None:
         if error.code != HTTPStatus.FORBIDDEN:
             raise
         return None
+
+
+def _lacks(read_in: Mapping[Kind, str | None]) -> Iterator[str]:
+    """A sentence for each kind that was read in one namespace or in none. Volumes and devices share one."""
+    yield from (_lack(kind, place) for kind, place in read_in.items() if kind.resource not in _OF_CLAIMS)
+    if resources := ", ".join(kind.resource for kind in read_in if kind.resource in _OF_CLAIMS):
+        yield f"not all volumes and devices could be read. Missing in a ClusterRole: `list` on {resources}"
 
 
 def _lack(kind: Kind, namespace: str | None) -> str:

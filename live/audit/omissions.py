@@ -99,7 +99,9 @@ class Omissions:
             yield f"{so_many(self._cut, 'line')} of this log {number_of(self._cut, 'was', 'were')} cut"
 
 
-_PLURALS: Final = {(kind.group, kind.plural): kind.name + kind.plural[len(kind.name) :] for kind in KINDS}
+_PLURALS: Final = {
+    (kind.group, kind.plural): kind.name[:-1] + kind.plural[len(kind.name) - 1 :] for kind in KINDS
+}
 
 
 def _called(resource: _Resource) -> str:

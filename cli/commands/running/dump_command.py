@@ -36,5 +36,5 @@ def _kinds(context: str | None, kubeconfig: Path | None) -> Sequence[Kind]:
         return kinds_to_read(find_access(context, kubeconfig))
     except (NoKubeconfig, Unreachable) as error:
         note(str(error))
-        note("The command has the kinds that every cluster serves, without PodGroups and gangs of others.")
+        note("The command has the kinds that every cluster serves: no PodGroups, other gangs or devices.")
         return EVERYWHERE
