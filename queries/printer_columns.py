@@ -8,6 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from ganger.domain.kube.ages import age
 from ganger.domain.kube.resources import CPU, MEMORY, PODS, amounts_of, quantity_of
+from ganger.queries import claim_words
 from ganger.queries.status_words import (
     Shown,
     conditions,
@@ -74,6 +75,15 @@ def _field(*path: str, otherwise: str = "") -> Cell:
     return cell
 
 
+def _length_of(field: str) -> Cell:
+    """The cell with the length of a list in the spec."""
+    return lambda shown, _: str(len(shown.get("spec", {}).get(field) or ()))
+
+
+def _taint_age(rule: Shown, facts: Facts) -> str:
+    return age(rule["spec"]["taint"].get("timeAdded") or rule["metadata"].get("creationTimestamp"), facts.now)
+
+
 def _group_fact(fact: Callable[[GroupFacts], object]) -> Cell:
     def cell(shown: Shown, facts: Facts) -> str:
         known = facts.groups.get(key_of(shown))
@@ -128,6 +138,12 @@ _QUEUED = (
     _PRIORITY,
     _column("Parent", _field("spec", "parentCompositePodGroupName"), wide=True),
 )
+_CLASSES = (
+    _column("StorageClass", lambda shown, _: claim_words.class_of(shown)),
+    _column("VolumeAttributesClass", _field("spec", "volumeAttributesClassName", otherwise="<unset>")),
+)
+_VOLUME_PHASE = _column("Status", lambda shown, _: claim_words.volume_phase(shown))
+_VOLUME_MODE = _column("VolumeMode", _field("spec", "volumeMode", otherwise="<unset>"), wide=True)
 _COLUMNS: Final[Mapping[str, Sequence[tuple[Header, Cell]]]] = {
     "Pod": (
         _NAME,
@@ -158,7 +174,7 @@ _COLUMNS: Final[Mapping[str, Sequence[tuple[Header, Cell]]]] = {
     ),
     "Workload": (
         _NAME,
-        _column("Templates", lambda shown, _: str(len(shown["spec"].get("podGroupTemplates") or ()))),
+        _column("Templates", _length_of("podGroupTemplates")),
         _AGE,
     ),
     "PriorityClass": (
@@ -176,6 +192,75 @@ _COLUMNS: Final[Mapping[str, Sequence[tuple[Header, Cell]]]] = {
         _AGE,
     ),
     "Namespace": (_NAME, _column("Status", _field("status", "phase", otherwise="Active")), _AGE),
+    "PersistentVolume": (
+        _NAME,
+        _column("Capacity", _field("spec", "capacity", "storage")),
+        _column("Access Modes", lambda shown, _: claim_words.access_modes(shown.get("spec", {}))),
+        _column("Reclaim Policy", _field("spec", "persistentVolumeReclaimPolicy")),
+        _VOLUME_PHASE,
+        _column("Claim", lambda shown, _: claim_words.claim_of(shown)),
+        *_CLASSES,
+        _column("Reason", _field("status", "reason")),
+        _AGE,
+        _VOLUME_MODE,
+    ),
+    "PersistentVolumeClaim": (
+        _NAME,
+        _VOLUME_PHASE,
+        _column("Volume", _field("spec", "volumeName")),
+        _column("Capacity", _field("status", "capacity", "storage")),
+        _column("Access Modes", lambda shown, _: claim_words.access_modes(shown.get("status", {}))),
+        *_CLASSES,
+        _AGE,
+        _VOLUME_MODE,
+    ),
+    "StorageClass": (
+        _column("Name", lambda shown, _: claim_words.class_name(shown)),
+        _column("Provisioner", _field("provisioner")),
+        _column("ReclaimPolicy", _field("reclaimPolicy", otherwise="Delete")),
+        _column("VolumeBindingMode", _field("volumeBindingMode", otherwise="Immediate")),
+        _column("AllowVolumeExpansion", _field("allowVolumeExpansion", otherwise="false")),
+        _AGE,
+    ),
+    "CSIDriver": (
+        _NAME,
+        _column("AttachRequired", _field("spec", "attachRequired", otherwise="true")),
+        _column("PodInfoOnMount", _field("spec", "podInfoOnMount", otherwise="false")),
+        _column("StorageCapacity", _field("spec", "storageCapacity", otherwise="false")),
+        _column("TokenRequests", lambda shown, _: claim_words.token_audiences(shown)),
+        _column("RequiresRepublish", _field("spec", "requiresRepublish", otherwise="false")),
+        _column("Modes", lambda shown, _: ",".join(shown.get("spec", {}).get("volumeLifecycleModes", ()))),
+        _AGE,
+    ),
+    "CSINode": (_NAME, _column("Drivers", _length_of("drivers")), _AGE),
+    "CSIStorageCapacity": (
+        _NAME,
+        _column("Created At", _field("metadata", "creationTimestamp")),
+        _column("StorageClass", _field("storageClassName"), wide=True),
+        _column("Capacity", _field("capacity"), wide=True),
+    ),
+    "DeviceClass": (_NAME, _AGE),
+    "ResourceSlice": (
+        _NAME,
+        _column("Node", _field("spec", "nodeName")),
+        _column("Driver", _field("spec", "driver")),
+        _column("Pool", _field("spec", "pool", "name")),
+        _AGE,
+        _column("Devices", _length_of("devices"), wide=True),
+    ),
+    "DeviceTaintRule": (
+        _NAME,
+        *(_column(name, _field("spec", "taint", name.lower())) for name in ("Key", "Value", "Effect")),
+        _column("TimeAdded", _taint_age),
+        _AGE,
+    ),
+    "ResourceClaimTemplate": (_NAME, _AGE),
+    "ResourceClaim": (
+        _NAME,
+        _column("State", lambda shown, _: claim_words.claim_state(shown)),
+        _AGE,
+        _column("Devices", lambda shown, _: claim_words.allocated_devices(shown), wide=True),
+    ),
     "Event": (
         _column("Last Seen", lambda shown, facts: last_seen(shown, facts.now)),
         _column("Type", _field("type")),

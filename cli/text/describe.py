@@ -8,6 +8,7 @@ from ganger.cli.source.objects import Shown, labels_of
 from ganger.domain.kube.ages import age
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.resources import effective_requests, quantity_of
+from ganger.queries.claim_words import claims_of
 from ganger.queries.dumping import dump
 from ganger.queries.history import Entry
 from ganger.queries.printer_columns import allocatable_of
@@ -41,6 +42,8 @@ class Related(NamedTuple):
 def describe_lines(kind: Kind, shown: Shown, facts: Facts, related: Related) -> list[str]:
     """`shown` as lines, with the `facts` about it and what is `related`."""
     own = _FACTS.get(kind.name, _no_facts)(shown, facts)
+    if claims := "\n".join(claims_of(shown)):
+        own.append(("Claims", claims))
     lines = _facts([*_identity(shown, facts), *own])
     if kind.name not in _FACTS:
         lines += _manifest(shown)
@@ -178,8 +181,8 @@ def _conditions(shown: Shown, facts: Facts) -> list[tuple[str, ...]]:
     found = (shown.get("status") or {}).get("conditions") or ()
     rows = [
         (
-            each["type"],
-            each["status"],
+            each.get("type") or "",
+            each.get("status") or "",
             age(each.get("lastTransitionTime"), facts.now),
             each.get("reason") or "",
             each.get("message") or "",
