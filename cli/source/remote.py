@@ -8,7 +8,7 @@ from ganger.cli.settings import DEFAULT_NAMESPACE
 from ganger.cli.source.client import Client, ObjectList, path_of
 from ganger.cli.source.objects import RequestResult, Shown
 from ganger.cli.targets import NamedObject, parse_named
-from ganger.domain.kube.kinds import EVENT, Kind, kind_of
+from ganger.domain.kube.kinds import CLAIM_KINDS, EVENT, Kind, kind_of
 from ganger.domain.kube.quantities import milli, whole
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import parse_rfc3339
@@ -98,6 +98,10 @@ class RemoteObjects:
         name = str(metadata.get("name") or "")
         path = path_of(kind, place, name, manifest["apiVersion"])
         before = self._find(path) if name else None
+        if before is not None and kind in CLAIM_KINDS:
+            from ganger.domain.admission.admit import as_applied  # slow, seldom needed
+
+            manifest = as_applied(manifest, before)
         after = self._client.request(
             "POST" if before is None else "PUT",
             all_of_them if before is None else path,

@@ -98,6 +98,14 @@ def apply(
     return _update(world, kind, made, key, stored, applied=True)
 
 
+def as_applied(manifest: Mapping[str, Any], stored: Mapping[str, Any]) -> dict[str, Any]:
+    """`manifest` with what controllers wrote into `stored`, so that `update` keeps that as `apply` does."""
+    kind = kind_of(manifest)
+    made, rules = _decoded(kind, manifest), RULES[kind.name]
+    rules.keep_on_apply(made, rules.read(stored))
+    return dict(made.dump())
+
+
 def update_status(world: AdmissionView, manifest: Mapping[str, Any], *, namespace: str | None) -> Admitted:
     """Replace the observed status of an object by that of `manifest`.
 
