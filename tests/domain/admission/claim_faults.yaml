@@ -147,8 +147,8 @@
 - kind: ResourceSlice
   create: {spec.nodeName: null, spec.perDeviceNodeSelection: true, spec.devices: [{name: a}, {name: b, nodeName: a, allNodes: true}]}
   faults:
-  - 'spec.devices[0]: Required value: exactly one of `nodeName`, `nodeSelector`, `allNodes` is required'
-  - 'spec.devices[1]: Invalid value: "{`nodeName`, `allNodes`}": exactly one of `nodeName`, `nodeSelector`, `allNodes` is required, but multiple fields are set'
+  - 'spec.devices[0]: Required value: exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required when `perDeviceNodeSelection` is set to true in the ResourceSlice spec'
+  - 'spec.devices[1]: Invalid value: "{`nodeName`, `allNodes`}": exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required when `perDeviceNodeSelection` is set to true in the ResourceSlice spec'
 
 - kind: ResourceSlice
   create: {spec.nodeName: null, spec.nodeSelector: {nodeSelectorTerms: [{}, {}]}}
