@@ -37,7 +37,10 @@ class NodeAnswers:
         self._distinct: dict[NodeAnswer, int] = {}
         self._codes = np.full(len(columns), _UNKNOWN, dtype=np.intp)
         """For each node, the number of its answer in `_distinct`."""
-        for nodes, answer in cycle.in_bulk(demand, columns):
+        self.ask_in_bulk()
+
+    def ask_in_bulk(self) -> None:
+        for nodes, answer in self._cycle.in_bulk(self._demand, self._columns):
             self._codes[nodes] = self._code(answer)
 
     def forget(self, nodes: int | Mask) -> None:
@@ -213,3 +216,5 @@ class ClaimUsage:
                 nodes = reservation.changed(self._columns)
                 for answers in self._answers[plugin].values():
                     answers.forget(nodes)
+                    if np.count_nonzero(nodes) > 1:
+                        answers.ask_in_bulk()

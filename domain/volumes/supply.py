@@ -12,7 +12,7 @@ from ganger.domain.kube.node_selectors import Term
 from ganger.domain.volumes.facts import CapacityFacts, VolumeClaimFacts, VolumeFacts, VolumeRequest
 from ganger.domain.volumes.matching import available_volumes, volume_set_aside
 from ganger.domain.volumes.objects import VolumeObjects
-from ganger.domain.volumes.topology import ReachIndex, reaches
+from ganger.domain.volumes.topology import ReachIndex, keys_in, reaches
 
 
 class DelayedClaim(NamedTuple):
@@ -61,6 +61,17 @@ def supply(
             return UnservedClaim(number, source)
         sources.append(source)
     return sources
+
+
+def labels_read(objects: VolumeObjects, claim: DelayedClaim) -> set[str]:
+    """The keys of all labels of a node on which `supply` can depend for `claim`."""
+    storage_class = objects.classes[claim.request.storage_class]
+    return (
+        keys_in(None if claim.volume is None else objects.volumes[claim.volume].affinity)
+        | keys_in(storage_class.allowed_topologies)
+        | objects.remembered("PersistentVolume", _volumes_for, claim.request).keys
+        | objects.remembered("CSIStorageCapacity", _capacities_of, storage_class.name).keys
+    )
 
 
 def delayed_claim(objects: VolumeObjects, claim: VolumeClaimFacts) -> DelayedClaim:

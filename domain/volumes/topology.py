@@ -30,6 +30,10 @@ def reaches(terms: Reach, labels: Mapping[str, str]) -> bool:
     )
 
 
+def keys_in(terms: Reach) -> set[str]:
+    return {required.key for term in terms or () for required in term.labels}
+
+
 def zones_of(volume: VolumeFacts) -> Iterator[Requirement]:
     """The zone and region labels of `volume`. `a__b` means both; a label with an empty part is ignored."""
     for key in _CURRENT_KEYS:
@@ -45,7 +49,7 @@ def in_zones(zones: Iterable[Requirement], labels: Mapping[str, str]) -> bool:
     return all(labels.get(zone.key, labels.get(_CURRENT_KEYS[zone.key])) in zone.values for zone in zones)
 
 
-def narrowest(term: Term) -> Requirement | None:
+def _narrowest(term: Term) -> Requirement | None:
     """The `In` requirement of `term` which probably allows the fewest nodes; None if it has none."""
     listed = (each for each in term.labels if each.operator == "In")
     return min(listed, key=lambda each: (each.key != HOSTNAME, each.key in _CURRENT_KEYS), default=None)
@@ -62,10 +66,12 @@ class ReachIndex(Generic[T]):
         for terms, item in items:
             grouped.setdefault(terms, []).append(item)
         self._groups = list(grouped.items())
+        self.keys = {key for terms in grouped for key in keys_in(terms)}
+        """The labels that `groups_on` reads."""
         self._by_label: dict[str, dict[str, list[int]]] = {}
         self._unfiled: list[int] = []
         for number, terms in enumerate(grouped):
-            for required in [None] if terms is None else map(narrowest, terms):
+            for required in [None] if terms is None else map(_narrowest, terms):
                 self._file(number, required)
 
     def _file(self, number: int, required: Requirement | None) -> None:

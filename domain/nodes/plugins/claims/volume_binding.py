@@ -11,7 +11,6 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.log.events import VolumeChosen
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
 from ganger.domain.nodes.plugins.claims.claim_plugin import (
-    FITS,
     ClaimCycle,
     ClaimPlugin,
     ClaimScore,
@@ -20,7 +19,7 @@ from ganger.domain.nodes.plugins.claims.claim_plugin import (
     Reservation,
 )
 from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
-from ganger.domain.nodes.plugins.claims.volume_reach import reaching_all, reaching_any
+from ganger.domain.nodes.plugins.claims.volume_reach import alike_nodes, reaching_all, reaching_any
 from ganger.domain.nodes.plugins.claims.volume_users import existing_claim
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.volumes.matching import volume_set_aside
@@ -32,6 +31,7 @@ from ganger.domain.volumes.supply import (
     VolumeLack,
     capacity_score,
     delayed_claim,
+    labels_read,
     serving_order,
     supply,
 )
@@ -137,11 +137,14 @@ class _BindingCycle(ClaimCycle[VolumeDemand]):
         return NodeAnswer(reasons, score=capacity_score(demand.delayed, found))
 
     def in_bulk(self, demand: VolumeDemand, columns: NodeColumns) -> Iterator[tuple[Mask, NodeAnswer]]:
-        """Members with a local disk each have different demands, which would all be put to every node."""
-        if not demand.delayed and not demand.volume_missing:
-            reached = reaching_all(demand.affinities, columns)
-            yield reached, FITS
-            yield ~reached, NodeAnswer((OUT_OF_REACH,))
+        """Nodes get one answer if they reach the same bound volumes and agree in the labels that matter."""
+        marks = [reaching_all(demand.affinities, columns)]
+        marks += [
+            columns.mask([one.selected_node]) for one in demand.delayed if one.selected_node is not None
+        ]
+        keys = {key for claim in demand.delayed for key in labels_read(self._objects, claim)}
+        for nodes in alike_nodes(columns, sorted(keys), marks):
+            yield nodes, self.filter(demand, columns.facts[int(nodes.argmax())])
 
     def reserve(self, pod: Claimant, node: NodeFacts) -> Reservation:
         delayed = self._delayed(self._claims(pod))
