@@ -1,0 +1,153 @@
+"""`why` names the claim, the volume and the place that keep a Pod off nodes."""
+
+import pytest
+
+from books import MemoryCluster
+from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.volumes.facts import SELECTED_NODE
+from ganger.domain.volumes.topology import ZONE
+from ganger.testing.manifests import Manifest, group, pod, priority_class, within
+from volumes import (
+    DRIVER,
+    claim,
+    disk,
+    gang,
+    host,
+    limit,
+    local_class,
+    storage,
+    storage_class,
+    user,
+    volume,
+    with_metadata,
+)
+
+ONE_POD = ["ReadWriteOncePod"]
+ISCSI = [{"name": "d", "iscsi": {"iqn": "iqn.2001-04.com.example:d", "targetPortal": "10.0.0.1", "lun": 0}}]
+P = user("p", "x")
+
+CASES: dict[str, list[Manifest]] = {
+    "x does not exist in namespace default": [P],
+    "x is not bound: its StorageClass fast does not exist": [claim("x", "fast"), P],
+    "its volume v does not exist": [claim("x", volumeName="v"), P],
+    "its volume v is too small": [claim("x", volumeName="v"), volume("v", size=1), P],
+    "broken.io (StorageClass s) has made no volume": [
+        storage_class("s", "broken.io", delayed=False),
+        claim("x", "s"),
+        P,
+    ],
+    "(PersistentVolumeClaim x, volume pv-x) is in zone a, where no node has 4 nvidia.com/gpu free": [
+        *disk("x", "a"),
+        *gang("x", "x", gpu=4),
+    ],
+    "is on node a1, where there is room for only 1 such Pod": [*disk("x", "a1"), *gang("x", "x", gpu=2)],
+    "is in zone c, and the cluster has no such node": [
+        with_metadata(volume("v"), labels={ZONE: "c"}),
+        claim("x"),
+        P,
+    ],
+    "is in zone c, but c1 is cordoned": [host("c1", unschedulable=True), *disk("x", "c"), P],
+    "no node reaches all its volumes": [*disk("x", "a"), *disk("y", "b"), user("p", "x", "y")],
+    "can get a volume of StorageClass s only in zones c, d": [
+        storage_class("s", zones="cd"),
+        claim("x", "s"),
+        P,
+    ],
+    "allows only node gone": [
+        storage_class("s"),
+        with_metadata(claim("x", "s"), annotations={SELECTED_NODE: "gone"}),
+        P,
+    ],
+    "no volume matches (v has another volumeMode)": [
+        local_class(),
+        volume("v", "local", volumeMode="Block"),
+        claim("x", "local"),
+        P,
+    ],
+    "y matches only 1 free volume (v)": [
+        local_class(),
+        volume("v", "local"),
+        claim("x", "local"),
+        claim("y", "local"),
+        *gang("x", "y"),
+    ],
+    "all 2 members with it must fit on the node of the first one": [
+        storage_class("s"),
+        claim("x", "s"),
+        *gang("x", "x", cpu="5"),
+    ],
+    "requests 10 GiB, but StorageClass s has room for 5 GiB on a1": [
+        storage_class("s"),
+        storage("CSIDriver", DRIVER, spec={"storageCapacity": True}),
+        storage(
+            "CSIStorageCapacity",
+            "c",
+            storageClassName="s",
+            nodeTopology={},
+            capacity="1Ti",
+            maximumVolumeSize="5Gi",
+        ),
+        claim("x", "s"),
+        P,
+    ],
+    "x is ReadWriteOncePod, and Pod default/old on b1 uses it": [
+        *disk("x", accessModes=ONE_POD),
+        user("old", "x", node="b1"),
+        P,
+    ],
+    "x is ReadWriteOncePod, but 2 members use it": [*disk("x", accessModes=ONE_POD), *gang("x", "x")],
+    "cannot share a node with Pod default/old": [
+        pod("old", node="b1", volumes=ISCSI),
+        pod("p", gpu=4, volumes=ISCSI),
+    ],
+    f"a1 can attach 1 volume of {DRIVER} and has 1, it needs 1 more": [
+        limit("a1", 1),
+        *disk("x", "a"),
+        *disk("y"),
+        user("old", "y", node="a1"),
+        P,
+    ],
+    f"needs the CSI driver {DRIVER}, which a1 lacks": [
+        storage("CSIDriver", DRIVER, spec={"preventPodSchedulingIfMissing": True}),
+        *disk("x"),
+        P,
+    ],
+    "volume pv-y) is in zone b": [
+        *disk("x", "a"),
+        *disk("y", "b"),
+        group("g", 2, **within(ZONE)),
+        *gang("x", "y")[1:],
+    ],
+}
+
+
+@pytest.mark.parametrize("expected", CASES)
+def test_the_cause_names_what_is_in_the_way(expected: str) -> None:
+    cluster = MemoryCluster(host("a1", gpu=2), host("b1", gpu=8), *CASES[expected]).settle()
+    cause = cluster.why("PodGroup/default/g" if cluster.state.groups else "Pod/default/p").cause
+    assert cause is not None
+    assert expected in cause.text
+    assert cause.kind is (CauseKind.TOPOLOGY if cause.topology_key else CauseKind.VOLUMES)
+
+
+def test_a_disk_is_not_the_cause_if_no_node_has_room() -> None:
+    cluster = MemoryCluster(host("a1"), host("b1"), *disk("x", "a"), user("p", "x", cpu="9")).settle()
+    cause = cluster.why("Pod/default/p").cause
+    assert cause is not None
+    assert cause.kind is CauseKind.RESOURCES
+
+
+def test_a_gang_waits_until_the_lower_user_of_its_claim_ends() -> None:
+    cluster = MemoryCluster(
+        host("a1"),
+        priority_class("high", 9),
+        *disk("x", accessModes=ONE_POD),
+        user("low", "x", node="a1"),
+        group("g", 1, priorityClassName="high"),
+        user("p", "x", group="g", priorityClassName="high"),
+    ).settle()
+    cause = cluster.why("PodGroup/default/g").cause
+    assert cause is not None
+    assert "Kubernetes does not evict a Pod to free such a claim for a group" in cause.text
+    cluster.delete("Pod", "default/low")
+    assert cluster.settle().state.pods["default/p"].node == "a1"

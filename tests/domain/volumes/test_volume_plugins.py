@@ -1,0 +1,175 @@
+"""The rules of the plugins about volumes that no recorded scenario shows."""
+
+import numpy as np
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from books import MemoryCluster
+from ganger.domain.kube.node_facts import node_facts
+from ganger.domain.kube.node_selectors import Requirement, Term
+from ganger.domain.nodes.node_columns import NodeColumns
+from ganger.domain.nodes.plugins.claims.volume_reach import reaching_any
+from ganger.domain.scheduling.nominated_nodes import usage_for
+from ganger.domain.volumes.facts import claim_facts
+from ganger.domain.volumes.supply import DelayedClaim, VolumeSource, capacity_score
+from ganger.domain.volumes.topology import HOSTNAME, REGION, ZONE, Reach, ReachIndex, reaches
+from ganger.testing.manifests import Manifest, node, pod, priority_class
+from volumes import (
+    DRIVER,
+    claim,
+    disk,
+    gang,
+    host,
+    limit,
+    local_class,
+    storage_class,
+    user,
+    volume,
+    with_metadata,
+)
+
+OLD_ZONE = "failure-domain.beta.kubernetes.io/zone"
+
+requirements = st.builds(
+    Requirement,
+    st.sampled_from([ZONE, HOSTNAME]),
+    st.sampled_from(["In", "NotIn", "Exists", "DoesNotExist"]),
+    st.lists(st.sampled_from(["a", "b", "a1", "b1"]), max_size=2).map(tuple),
+)
+terms = st.builds(Term, st.lists(requirements, max_size=2).map(tuple), st.just(()) | st.tuples(requirements))
+
+
+def nodes_of(*manifests: Manifest) -> dict[str, str | None]:
+    return {each.name: each.node for each in MemoryCluster(*manifests).settle().state.pods.values()}
+
+
+@given(st.lists(st.none() | st.lists(terms, max_size=2).map(tuple), max_size=4))
+def test_the_fast_ways_agree_with_a_look_at_each_affinity(affinities: list[Reach]) -> None:
+    columns = NodeColumns(map(node_facts, [host("a1"), host("a2"), host("b1"), node("bare")]))
+    index = ReachIndex((affinity, number) for number, affinity in enumerate(affinities))
+    for facts, reached in zip(columns.facts, reaching_any(affinities, columns), strict=True):
+        expected = [number for number, each in enumerate(affinities) if reaches(each, facts.labels)]
+        assert sorted(number for found in index.groups_on(facts.labels) for number in found) == expected
+        assert reached == bool(expected)
+
+
+places = st.sampled_from(["", "a", "b", "a1", "b2"])
+
+
+@given(
+    free=st.lists(places, max_size=3),
+    bound=places,
+    of=st.sampled_from(["local", "only-b"]),
+    claims=st.lists(st.sampled_from("xyz"), min_size=2, max_size=3),
+)
+def test_kept_and_bulk_answers_equal_those_for_one_node(
+    free: list[str], bound: str, of: str, claims: list[str]
+) -> None:
+    cluster = MemoryCluster(*map(host, ["a1", "a2", "b1", "b2", "b3"]), limit("b1", 2), *disk("own", bound))
+    cluster.apply([local_class(), storage_class("only-b", zones="b"), *(claim(name, of) for name in "xyz")])
+    cluster.apply([volume(f"v{number}", of, at=at) for number, at in enumerate(free)])
+    cluster.settle().apply([user(f"p{number}", "own", name) for number, name in enumerate(claims)])
+    usage = usage_for(cluster.state, list(cluster.state.pods.values())).claims
+    assert usage is not None
+    for key in cluster.state.pods:
+        answers = usage.pre_filter(key)
+        assert isinstance(answers, dict)
+        refused = np.any(
+            [each.verdict(np.full(5, fill_value=True)).refused for each in answers.values()], axis=0
+        )
+        assert (~refused).tolist() == [usage.fits(key, row) for row in range(5)]
+        if not refused.all():
+            usage.reserve(key, int(refused.argmin()))
+
+
+@pytest.mark.parametrize(
+    ("of_volume", "of_node", "fits"),
+    [
+        pytest.param({OLD_ZONE: "a"}, {ZONE: "a"}, True, id="old key on the volume"),
+        pytest.param({ZONE: "a"}, {OLD_ZONE: "a"}, False, id="old key on the node"),
+        pytest.param({ZONE: "a"}, {}, True, id="node without zone"),
+        pytest.param({ZONE: "a", REGION: "r"}, {ZONE: "a"}, False, id="node without region"),
+    ],
+)
+def test_zone_labels(of_volume: dict[str, str], of_node: dict[str, str], *, fits: bool) -> None:
+    labelled = with_metadata(volume("v"), labels=of_volume)
+    assert bool(nodes_of(node("n", labels=of_node), labelled, claim("x"), user("p", "x"))["p"]) == fits
+
+
+@pytest.mark.parametrize(
+    ("source", "one", "difference", "fits"),
+    [
+        ("gcePersistentDisk", {"pdName": "d", "readOnly": True}, {}, True),
+        ("gcePersistentDisk", {"pdName": "d", "readOnly": True}, {"readOnly": False}, False),
+        ("awsElasticBlockStore", {"volumeID": "d", "readOnly": True}, {}, False),
+        ("rbd", {"image": "i", "monitors": ["a", "b"]}, {"monitors": ["b", "c"]}, False),
+        ("rbd", {"image": "i", "monitors": ["a"]}, {"pool": "other"}, True),
+    ],
+)
+def test_inline_disks(source: str, one: Manifest, difference: Manifest, *, fits: bool) -> None:
+    old = pod("old", node="n", volumes=[{"name": "d", source: one}])
+    assert (
+        bool(nodes_of(node("n"), old, pod("p", volumes=[{"name": "d", source: one | difference}]))["p"])
+        == fits
+    )
+
+
+@pytest.mark.parametrize(
+    ("classes", "sources", "expected"),
+    [
+        pytest.param("aa", [("v", 20), ("w", 80)], 80, id="volumes add up"),
+        pytest.param("aa", [(None, 50), (None, 50)], 60, id="new volumes share a capacity"),
+        pytest.param("ab", [("v", 20), ("w", 40)], 63, id="mean of classes"),
+        pytest.param("ab", [("v", 20), (None, 1000)], 50, id="only existing volumes count"),
+        pytest.param("a", [(None, 0)], 0, id="no capacity"),
+    ],
+)
+def test_score(classes: str, sources: list[tuple[str | None, int]], expected: int) -> None:
+    claims = [DelayedClaim(claim_facts("default/x", claim("x", name)).request) for name in classes]
+    assert capacity_score(claims, [VolumeSource(name, size * 2**30) for name, size in sources]) == expected
+
+
+def test_a_volume_that_a_member_took_is_gone_on_all_nodes() -> None:
+    volumes = [local_class(), volume("v", "local", at="a"), volume("w", "local", at="b")]
+    placed = nodes_of(
+        *map(host, ["a1", "a2", "b1"]),
+        *volumes,
+        claim("x", "local"),
+        claim("y", "local"),
+        *gang("x", "y", cpu="1"),
+    )
+    assert placed == {"g-0": "a1", "g-1": "b1"}
+
+
+def test_members_follow_the_volume_of_their_shared_claim_although_the_class_could_make_one() -> None:
+    placed = nodes_of(
+        host("a1"),
+        host("b1"),
+        storage_class("s"),
+        volume("v", "s", at="a"),
+        claim("x", "s"),
+        *gang("x", "x", cpu="5"),
+    )
+    assert placed == {"g-0": None, "g-1": None}
+
+
+def test_two_volumes_with_one_handle_count_once() -> None:
+    twin = [volume("twin", csi={"driver": DRIVER, "volumeHandle": "pv-x"}), claim("y", volumeName="twin")]
+    assert nodes_of(host("a1"), limit("a1", 1), *disk("x"), *twin, *gang("x", "y"))["g-1"] == "a1"
+
+
+def test_a_single_pod_evicts_the_user_of_its_read_write_once_pod_claim() -> None:
+    pods = [user("low", "x", node="b1"), priority_class("high", 9), user("p", "x", priorityClassName="high")]
+    assert nodes_of(host("a1"), host("b1"), *disk("x", accessModes=["ReadWriteOncePod"]), *pods) == {
+        "p": "b1"
+    }
+
+
+def test_a_volume_that_comes_elsewhere_ends_the_binding() -> None:
+    cluster = MemoryCluster(
+        host("a1"), host("b1"), storage_class("s", "broken.io"), claim("x", "s"), user("p", "x")
+    ).settle()
+    assert cluster.state.pods["default/p"].node == "a1"
+    cluster.apply([volume("v", "s", at="b", claimRef={"namespace": "default", "name": "x"})])
+    assert cluster.settle().state.pods["default/p"].node == "b1"
