@@ -17,13 +17,17 @@ from ganger.domain.log.events import (
     Added,
     Advised,
     BindingFailed,
+    ClaimReserved,
     ClusterObserved,
     Deleted,
+    DevicesAllocated,
+    DevicesDeallocated,
     Event,
     GroupAttempted,
     NotUnderstood,
     NotWatched,
     PodAdded,
+    PodAssumed,
     PodBound,
     PodDeleted,
     PodEvicted,
@@ -33,6 +37,7 @@ from ganger.domain.log.events import (
     SchedulerConfigured,
     Updated,
     VerdictObserved,
+    VolumeChosen,
 )
 from ganger.domain.state.conditions import SCHEDULER_ERROR, pod_messages
 from ganger.domain.state.objects import SchedulingSpec
@@ -148,7 +153,9 @@ def occurrences(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
                 kind = by.subject.partition("/")[0].lower()
                 note = preempted_by(kind, by.uid, _WHOLE_CLUSTER if by.node is None else by.node)
                 yield Occurrence(position, at, pod, PREEMPTED, note, by if by.node is None else None)
-        case PodAdded() | PodUpdated() | PodDeleted() | PodNominated():
+        case PodAdded() | PodUpdated() | PodDeleted() | PodNominated() | PodAssumed():
+            return
+        case VolumeChosen() | DevicesAllocated() | ClaimReserved() | DevicesDeallocated():
             return
         case Added() | Updated() | Deleted() | SchedulerConfigured():
             return
@@ -303,7 +310,9 @@ class OnePod:
             case VerdictObserved(subject=subject):
                 if subject == f"Pod/{self._key}":
                     self._changed(position)
-            case PodPlaced(pod=key):
+            case VolumeChosen() | DevicesAllocated() | ClaimReserved() | DevicesDeallocated():
+                return
+            case PodPlaced(pod=key) | PodAssumed(pod=key):
                 if key == self._key:
                     self._changed(position)
                     self._refused = None
