@@ -20,7 +20,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.worker.batch import Batch
 from ganger.worker.controllers.claims_from_templates import is_done
-from ganger.worker.controllers.controller import Controller, Dependents
+from ganger.worker.controllers.controller import Controller, Dependents, existing
 from ganger.worker.object_views import record_of
 
 _KINDS: Final = {("", "pods"): POD.name, ("scheduling.k8s.io", "podgroups"): POD_GROUP.name}
@@ -34,6 +34,8 @@ class ClaimRelease(Controller):
         self._dependents = Dependents()
         self._unread: set[ClaimOwner] = set()
         """Users of claims that the log of an observed cluster does not have. They may well exist."""
+        self._deferred: dict[str, int] = {}
+        """Claims that wait for the attempt of a preemptor, and since which position."""
 
     @staticmethod
     def is_needed(state: State) -> bool:
@@ -46,6 +48,7 @@ class ClaimRelease(Controller):
         return sorted(state.devices.claims)
 
     def concerned(self, state: State, payload: ev.Payload) -> Iterator[str]:
+        yield from self._deferred
         if isinstance(payload, ev.ResourceClaimAdded | ev.ResourceClaimUpdated | ev.ResourceClaimDeleted):
             yield payload.key
         elif isinstance(payload, ev.ClaimReserved | ev.DevicesDeallocated):
@@ -55,14 +58,15 @@ class ClaimRelease(Controller):
 
     def reconcile(self, state: State, batch: Batch, key: str) -> None:
         self._dependents.forget(key)
-        claim = state.devices.claims.get(key)
+        claim, since = state.devices.claims.get(key), self._deferred.pop(key, state.position)
         if claim is None:
             return
         left = [each for each in claim.reserved_for if self._stays(state, claim, _as_user(each))]
+        if claim.reserved_for and not left and _preemptor_is_first(state, claim, since):
+            self._deferred[key] = since
+            return
         if len(left) < len(claim.reserved_for) or (claim.deleting and not left):
-            stored = batch.get(RESOURCE_CLAIM.name, key)
-            assert stored is not None
-            batch.overwrite(RESOURCE_CLAIM, key, _reserved_for(stored, left))
+            batch.overwrite(RESOURCE_CLAIM, key, _reserved_for(existing(batch, RESOURCE_CLAIM, key), left))
         if claim.owner is not None and not claim.deleting and not self._stays(state, claim, claim.owner):
             batch.delete(RESOURCE_CLAIM, key)
 
@@ -73,6 +77,22 @@ class ClaimRelease(Controller):
         self._dependents.add(claim.key, user.kind, _key_of(claim, user))
         record = _record(state, claim, user)
         return record is not None and not is_done(record)
+
+
+def _preemptor_is_first(state: State, claim: ResourceClaimFacts, since: int) -> bool:
+    """Whether a single Pod that is nominated to a node of `claim` awaits its first attempt after `since`.
+
+    kube-scheduler tries it as soon as its victim is deleted, which is faster than this controller. So it does
+    not get the devices of its victim. A group is tried by the clock, and comes later.
+    """
+    for pod in map(state.pods.__getitem__, state.nominated):
+        entity = state.entity_of(pod) if pod.group is None and state.has_claims([pod]) else None
+        if entity is None or entity.hold is not None or entity.snapshot >= since:
+            continue
+        node = state.nodes.facts(pod.nominated) if pod.nominated in state.node_records else None
+        if node is not None and claim.is_available_on(node) and state.queue.awake(entity):
+            return True
+    return False
 
 
 def _as_user(consumer: ClaimConsumer) -> ClaimOwner:

@@ -14,7 +14,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.worker.batch import Batch
-from ganger.worker.controllers.controller import Controller, Dependents, derived_uid
+from ganger.worker.controllers.controller import Controller, Dependents, derived_uid, existing
 from ganger.worker.object_views import record_of
 
 
@@ -94,10 +94,10 @@ def _make(batch: Batch, owner: Pod | Group, entry: ClaimEntry, template: Mapping
     while True:
         uid = next(uids)
         name = generated_name(f"{owner.name}-{entry.name}-", uid)
-        existing = batch.get(RESOURCE_CLAIM.name, f"{owner.namespace}/{name}")
-        if existing is None:
+        found = batch.get(RESOURCE_CLAIM.name, f"{owner.namespace}/{name}")
+        if found is None:
             batch.create(_claim(owner, entry, template, name=name, uid=uid), namespace=owner.namespace)
-        if existing is None or existing["metadata"]["uid"] == uid:
+        if found is None or found["metadata"]["uid"] == uid:
             return name
 
 
@@ -122,8 +122,7 @@ def _claim(
 
 def _write_names(batch: Batch, owner: Pod | Group, made: Mapping[str, str | None]) -> None:
     kind = _kind_of(owner)
-    stored = batch.get(kind.name, owner.key)
-    assert stored is not None
+    stored = existing(batch, kind, owner.key)
     names = [
         {"name": entry} | ({"resourceClaimName": claim} if claim else {}) for entry, claim in made.items()
     ]
