@@ -12,6 +12,7 @@ import msgspec
 from ganger.domain.devices.claim_entries import ENTRY_ANNOTATION
 from ganger.domain.devices.resource_claims import EXTENDED_RESOURCE_ANNOTATION
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, RESOURCE_CLAIM
+from ganger.domain.log.events import ResourceClaimAdded
 from ganger.domain.volumes.facts import BIND_COMPLETED, SELECTED_NODE
 from ganger.worker.cluster import Cluster
 
@@ -24,14 +25,19 @@ class ExpectedAllocation(msgspec.Struct, frozen=True, rename="camel", forbid_unk
 
 
 def check_claims(cluster: Cluster, expected: Mapping[str, Any]) -> Iterator[str]:
-    """A claim that is expected as None must be neither allocated nor reserved."""
+    """A claim that is expected as None must be neither allocated nor reserved. It may be deleted by now."""
     claims = {name: claim for claim in cluster.shown_all(RESOURCE_CLAIM) for name in _names(claim)}
     for name, wanted in msgspec.convert(expected, dict[str, ExpectedAllocation | None]).items():
         if name in claims:
             differences = _differences(claims[name].get("status") or {}, wanted)
             yield from (f"expected ResourceClaim {name} {difference}" for difference in differences)
-        else:
+        elif wanted is not None or name not in _names_in_log(cluster):
             yield f"expected ResourceClaim {name}, it does not exist"
+
+
+def _names_in_log(cluster: Cluster) -> Iterator[str]:
+    for added in list(cluster.log.of_type(ResourceClaimAdded.__name__)):
+        yield from _names(cluster.manifest_at(added.position))
 
 
 def _names(claim: Mapping[str, Any]) -> list[str]:

@@ -7,6 +7,8 @@ import pytest
 import yaml
 
 from build import composite, group, node, pod
+from claim_users import GPU_NODE, TEMPLATE, delayed_class, disk_claim, disk_user, gpu_user
+from devices import claim
 from ganger.replay.scenarios import BadScenario, find_scenarios, read_scenario, run_scenario
 from ganger.store.engine import Store
 from ganger.testing.manifests import priority_class
@@ -435,3 +437,63 @@ def test_scenarios_are_found_in_folders_and_by_name(tmp_path: Path) -> None:
     assert (one.name, one.features, one.steps) == ("a scenario", ("gang",), (("settle", {}),))
     with pytest.raises(BadScenario, match="no such file or directory"):
         list(find_scenarios([tmp_path / "nowhere"]))
+
+
+# Volumes and devices
+
+WITH_CLAIMS = apply(
+    *GPU_NODE,
+    TEMPLATE,
+    claim("idle"),
+    gpu_user("p"),
+    delayed_class("disk"),
+    delayed_class("broken"),
+    disk_claim("made", "disk"),
+    disk_user("runs", "made"),
+    disk_claim("never", "broken"),
+    disk_user("waits", "never"),
+    disk_user("lost", "none"),
+)
+D0 = "r0=gpu.example.com/n1/d0"
+NO_CLAIM = '0/1 nodes are available: persistentvolumeclaim "none" not found.'
+
+
+def lost(text: str, **more: bool) -> list[dict[str, Any]]:
+    return [{"kind": "Pod", "name": "lost", "contains": text, **more}]
+
+
+@pytest.mark.parametrize(
+    ("key", "true", "false"),
+    [
+        ("claims", {"idle": None}, {"p/gpu": None}),
+        ("claims", {"default/idle": None}, {"typo": None}),
+        ("claims", {"p/gpu": {}}, {"idle": {}}),
+        ("claims", {"p/gpu": {"devices": [D0]}}, {"p/gpu": {"devices": [D0.replace("d0", "d1")]}}),
+        ("claims", {"p/gpu": {"devices": [D0]}}, {"p/gpu": {"devices": [f"{D0} admin"]}}),
+        ("claims", {"p/gpu": {"devices": [D0]}}, {"p/gpu": {"devices": [D0 + " {memory: 1Gi}"]}}),
+        ("claims", {"p/gpu": {"reservedFor": ["pods/p"]}}, {"p/gpu": {"reservedFor": ["podgroups/p"]}}),
+        ("volumes", {"made": "pvc-made"}, {"made": "other"}),
+        ("volumes", {"made": True}, {"never": True}),
+        ("volumes", {"never": None}, {"made": None}),
+        ("volumes", {"never": None}, {"typo": None}),
+        ("selectedNode", {"never": "n1"}, {"never": "n2"}),
+        ("selectedNode", {"never": "n1"}, {"made": "n1"}),
+        ("binding", {"waits": "n1"}, {"waits": "n2"}),
+        ("binding", {"waits": "n1"}, {"runs": "n1"}),
+        ("binding", {"waits": "n1"}, {"lost": "n1"}),
+        ("scheduled", ["runs"], ["waits"]),
+        ("nodes", {"runs": "n1"}, {"waits": "n1"}),
+        ("explain", lost(f"{NO_CLAIM} not found"), lost(f"{NO_CLAIM.replace('none', 'x')} not found")),
+        ("explain", lost(NO_CLAIM), lost(NO_CLAIM, whole=True)),
+    ],
+)
+def test_an_expectation_about_claims_can_fail(
+    store: Store, tmp_path: Path, key: str, true: object, false: object
+) -> None:
+    (fault,) = faults(store, tmp_path, WITH_CLAIMS, {"expect": {key: true}}, {"expect": {key: false}})
+    assert fault.startswith("step 3 (expect): expected ")
+
+
+def test_an_unknown_field_of_a_claim_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(BadScenario, match="unknown field `device`"):
+        read_scenario(write(tmp_path, {"expect": {"claims": {"c": {"device": []}}}}))
