@@ -141,7 +141,8 @@ class Worker:
 
     def _observe(self, state: State, events: Sequence[Event]) -> None:
         self._kubelet.observe(state, events)
-        self._controllers.observe(state, events)
+        if not self.cluster.is_observed:
+            self._controllers.observe(state, events)
 
     def _let_nodes_act(self) -> bool:
         cluster = self.cluster

@@ -16,6 +16,7 @@ from ganger.domain.scheduling.pod_rules import pod_rules_apply, shape_now
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.domain.state.unread_claims import judged_claimant
 
 
 def usage_for(state: State, own: Sequence[Pod]) -> NodeUsage:
@@ -23,7 +24,9 @@ def usage_for(state: State, own: Sequence[Pod]) -> NodeUsage:
     usage = state.nodes.for_cycle(state.profile_for(own))
     if state.has_claims(own):
         cycles = {plugin.name: plugin.begin(state.claims.cluster) for plugin in claim_plugins(usage.profile)}
-        usage.claims = ClaimUsage(usage.columns, cycles, cache(lambda key: state.claimant(state.pods[key])))
+        usage.claims = ClaimUsage(
+            usage.columns, cycles, cache(lambda key: judged_claimant(state, state.pods[key]))
+        )
     return usage
 
 

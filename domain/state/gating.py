@@ -31,7 +31,7 @@ def hold_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Po
         return _BELOW_MINIMUM if root.kind == POD_GROUP else _without_quorum(root)
     if waiting.terminating == len(waiting.pending):
         return _terminating(oldest)
-    held = state.claims.held
+    held = _held_for_claims(state)
     return next((held[key] for key in waiting.pending if key in held), None) if held else None
 
 
@@ -55,7 +55,12 @@ def hold_of_pod(state: State, pod: Pod) -> Hold | None:
         return _gates(pod)
     if pod.deletion is not None:
         return _terminating(pod)
-    return state.claims.held.get(pod.key)
+    return _held_for_claims(state).get(pod.key)
+
+
+def _held_for_claims(state: State) -> dict[str, Hold]:
+    """In an observed cluster a missing claim may only be unread. There the cycle judges it."""
+    return state.claims.held if state.observed is None else {}
 
 
 def _gates(pod: Pod) -> Hold:

@@ -9,6 +9,7 @@ from ganger.domain.nodes.plugins.claims.claim_plugin import PodRefused
 from ganger.domain.nodes.plugins.registry import claim_plugins
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.domain.state.unread_claims import judged_claimant
 
 BIND_TIMEOUT_US: Final = 600 * SECOND
 
@@ -24,7 +25,7 @@ def not_ready(state: State, pod: Pod) -> NotReady | None:
     """Why the assumed `pod` cannot be bound now; None if it can."""
     if pod.node not in state.node_records:
         return NotReady(None, f'node "{pod.node}" not found')
-    claimant, node = state.claimant(pod), state.nodes.facts(pod.node)
+    claimant, node = judged_claimant(state, pod), state.nodes.facts(pod.node)
     for plugin in claim_plugins(state.profile_for([pod])):
         running = f'running PreBind plugin "{plugin.name}"'
         try:

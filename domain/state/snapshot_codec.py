@@ -77,7 +77,9 @@ def _image_of(state: State) -> _EncodedState:
         nodes=[(record, state.nodes.facts(name)) for name, record in state.node_records.items()],
         priority_classes=state.priority_classes,
         kept={
-            kind: list(objects.values()) for kind, objects in sorted(state.other_objects.items()) if objects
+            kind: list(objects.values())
+            for kind, objects in sorted(state.other_objects.items())
+            if objects or state.claim_objects(kind) is not None  # see `unread_claims.never_read`
         },
         budgets=[state.budgets[key] for key in sorted(state.budgets)],
         namespaces=dict(sorted(state.nodes.pods_on_nodes.namespaces.items())),

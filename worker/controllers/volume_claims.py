@@ -83,7 +83,9 @@ class VolumeClaimController(Controller):
             self._deleting[key] = None
         needed = not claim.deleting or bool(state.claims.cluster.users.get(key))
         manifest = protected(existing(batch, PERSISTENT_VOLUME_CLAIM, key), PROTECTION, needed=needed)
-        if needed:
+        # In an observed cluster, a claim is not Lost because its volume was not read.
+        is_unread = state.observed is not None and claim.is_bound and state.volumes.volume_of(claim) is None
+        if needed and not is_unread:
             manifest = self._synced(state.volumes, batch, claim, manifest)
         batch.overwrite(PERSISTENT_VOLUME_CLAIM, key, manifest)
 

@@ -41,6 +41,16 @@ class Claimant(NamedTuple):
     extended: tuple[ContainerRequest, ...] = ()
     group: "Claimant | None" = None
 
+    def claim_names(self) -> dict[str, str | None]:
+        """The ResourceClaim of each entry; None if it needs none. One which is not made yet is left out."""
+        names: dict[str, str | None] = {}
+        for entry in self.entries:
+            owner = self.group if self.group is not None and entry in self.group.entries else self
+            made = dict((*owner.generated, *self.generated))
+            if entry.claim or entry.name in made:
+                names[entry.name] = entry.claim or made.get(entry.name)
+        return names
+
 
 class ClaimCluster(NamedTuple):
     """The objects of a State. No plugin changes them.

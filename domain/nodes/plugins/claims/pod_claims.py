@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from ganger.domain.devices.claim_entries import ClaimEntry
 from ganger.domain.devices.resource_claims import ClaimConsumer, ResourceClaimFacts
 from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
 from ganger.domain.nodes.plugins.claims.claim_plugin import PodRefused
@@ -32,10 +31,12 @@ class UsedClaim(NamedTuple):
 def used_claims(pod: Claimant, claims: Mapping[str, ResourceClaimFacts]) -> list[UsedClaim]:
     """The claims of `pod` in its order, each once. Raises PodRefused if one of them cannot be used."""
     found: dict[str, UsedClaim] = {}
+    names = pod.claim_names()
     for entry in pod.entries:
         kind, user = (POD_GROUP, pod.group) if pod.group and entry in pod.group.entries else (POD, pod)
-        name = _claim_name(entry, pod, user)
-        if name is None:
+        if entry.name not in names:
+            raise PodRefused(f'pod "{pod.key}": ResourceClaim not created yet')
+        if (name := names[entry.name]) is None:
             continue
         key = f"{pod.key.partition('/')[0]}/{name}"
         claim = claims.get(key)
@@ -49,13 +50,3 @@ def used_claims(pod: Claimant, claims: Mapping[str, ResourceClaimFacts]) -> list
             kind, user = POD, pod
         found.setdefault(key, UsedClaim(claim, kind, user))
     return list(found.values())
-
-
-def _claim_name(entry: ClaimEntry, pod: Claimant, user: Claimant) -> str | None:
-    """None if the entry needs no claim."""
-    if entry.claim:
-        return entry.claim
-    generated = dict((*user.generated, *pod.generated))
-    if entry.name not in generated:
-        raise PodRefused(f'pod "{pod.key}": ResourceClaim not created yet')
-    return generated[entry.name]

@@ -1,0 +1,97 @@
+"""Which kinds must be read to judge the volumes and devices of a Pod in an observed cluster.
+
+A dump does not say what it leaves out. So an object that the State lacks may well exist. Then the cycle
+leaves out the volumes or the devices of the Pod. A refusal is still true, but room for it proves nothing.
+"""
+
+from collections.abc import Iterator
+
+from ganger.domain.kube.kinds import (
+    DEVICE_CLASS,
+    PERSISTENT_VOLUME,
+    PERSISTENT_VOLUME_CLAIM,
+    RESOURCE_CLAIM,
+    RESOURCE_CLAIM_TEMPLATE,
+    RESOURCE_SLICE,
+    STORAGE_CLASS,
+    Kind,
+)
+from ganger.domain.nodes.plugins.claims.claimant import Claimant
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.domain.volumes.facts import VolumeClaimFacts
+
+
+def judged_claimant(state: State, pod: Pod) -> Claimant:
+    """What `pod` claims, without what cannot be judged. A Pod that is bound keeps all."""
+    claimant = state.claimant(pod)
+    if state.observed is None or (pod.node is not None and pod.assumed is None):
+        return claimant
+    if any(unread_for_volumes(state, pod)):
+        claimant = claimant._replace(volumes=None)
+    if any(unread_for_devices(state, pod)):
+        claimant = claimant._replace(entries=(), generated=(), extended=(), group=None)
+    return claimant
+
+
+def unread_for_volumes(state: State, pod: Pod) -> Iterator[Kind]:
+    """The kinds that are missing to judge the volumes of `pod`. They can repeat."""
+    for key in () if pod.spec.volumes is None else pod.spec.volumes.claim_keys(pod.key):
+        if (claim := state.volumes.claims.get(key)) is not None:
+            yield from _unread_for_claim(state, pod, claim)
+        elif _may_be_unread(state, pod, PERSISTENT_VOLUME_CLAIM, key):
+            yield PERSISTENT_VOLUME_CLAIM
+            yield from never_read(state, PERSISTENT_VOLUME, STORAGE_CLASS)
+
+
+def _unread_for_claim(state: State, pod: Pod, claim: VolumeClaimFacts) -> Iterator[Kind]:
+    if claim.is_bound:
+        if claim.phase != "Lost" and state.volumes.volume_of(claim) is None:
+            yield PERSISTENT_VOLUME
+    elif (storage_class := state.volumes.class_of(claim)) is None:
+        name = claim.request.storage_class
+        if name and _may_be_unread(state, pod, STORAGE_CLASS, name):
+            yield STORAGE_CLASS
+    elif storage_class.waits_for_consumer and not storage_class.provisions:
+        yield from never_read(state, PERSISTENT_VOLUME)
+
+
+def unread_for_devices(state: State, pod: Pod) -> Iterator[Kind]:
+    """The kinds that are missing to judge the devices of `pod`. They can repeat."""
+    claimant = state.claimant(pod)
+    made = claimant.claim_names()
+    for entry in claimant.entries:
+        if name := made.get(entry.name):
+            if _may_be_unread(state, pod, RESOURCE_CLAIM, f"{pod.namespace}/{name}"):
+                yield RESOURCE_CLAIM
+        elif entry.name not in made and _may_be_unread(
+            state, pod, RESOURCE_CLAIM_TEMPLATE, f"{pod.namespace}/{entry.template}"
+        ):
+            yield from never_read(state, RESOURCE_CLAIM)
+            yield RESOURCE_CLAIM_TEMPLATE
+    if claimant.entries or claimant.extended:
+        yield from never_read(state, RESOURCE_SLICE, DEVICE_CLASS)
+
+
+def never_read(state: State, *kinds: Kind) -> list[Kind]:
+    """Those of `kinds` of which the State has never had an object."""
+    return [kind for kind in kinds if kind.name not in state.other_objects]
+
+
+def _may_be_unread(state: State, pod: Pod, kind: Kind, key: str) -> bool:
+    """Whether the State lacks an object that `pod` needs, and nothing shows that the cluster lacks it too.
+
+    Another object of its kind and namespace shows that those were read. It must be older than the Pod, since
+    a newer one may have been added in a fork.
+    """
+    if never_read(state, kind):
+        return True
+    objects = state.other_objects[kind.name]
+    namespace, _, name = key.rpartition("/")
+    is_reported = pod.condition is not None and f'"{name}" not found' in pod.condition.message
+    if key in objects or not objects or is_reported:
+        return False
+    return not any(
+        each.created_us < pod.created_us and each.key.rpartition("/")[0] == namespace
+        for each in objects.values()
+    )
