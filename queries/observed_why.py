@@ -27,6 +27,7 @@ from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
+from ganger.domain.state.unread_claims import unread_for_devices
 from ganger.live.advising.not_judged import (
     QUOTA,
     UNREAD_GROUP,
@@ -41,7 +42,8 @@ from ganger.live.advising.scheduler_verdicts import (
     refusal_of,
     system_of,
 )
-from ganger.live.advising.unjudged_reasons import kind_of_reason, unjudged_reasons
+from ganger.live.advising.unjudged_reasons import kind_of_reason, unjudged_reasons_for, unread_behind
+from ganger.live.advising.unread_kinds import how_to_read, unread_kinds
 from ganger.live.advising.unread_objects import unread_nodes, was_read
 from ganger.live.foreign.adapter import Adapter
 from ganger.live.foreign.registry import ADAPTERS
@@ -140,6 +142,13 @@ class _Question:
         told = replace(told, scheduler=self._said(), attempts=self._attempts())
         if holder is not None:
             return self._not_admitted(told, holder)
+        if (gate := self._claim_gate()) is not None:
+            return replace(
+                self._with_finding(told, gate.text, agrees=None),
+                verdict=VerdictKind.GATED,
+                summary=gate.text,
+                hold=gate,
+            )
         single = self.system is not None and not self.system.schedules
         asked = SecondOpinion(self.cluster, self.record.subject, self.now, single=single)
         opinion = asked.on(self.state)
@@ -214,6 +223,14 @@ class _Question:
             name=pod.spec.scheduler, reason=GATED, message=told.summary, since=rfc3339(pod.created_us)
         )
         return replace(told, scheduler=said, finding=told.note, agrees=True)
+
+    def _claim_gate(self) -> Gate | None:
+        """Why its scheduler holds it without a message: a ResourceClaim is missing, and not only unread."""
+        for pod in self.pods if self.refusal is None and self.entity and self.entity.hold is None else ():
+            hold = self.state.claims.held.get(pod.key)
+            if hold is not None and not any(unread_for_devices(self.state, pod)):
+                return Gate(plugin=hold.plugin, text=hold.text)
+        return None
 
     def _incomplete(self, told: Explanation, refused_then: bool | None) -> Explanation:
         """What lacks members or its group, or has gates that users have set."""
@@ -320,7 +337,10 @@ class _Question:
         not_judged = tuple(
             not_judged_for(self.cluster, self.state, self.pods, self.group, refused_then=refused_then)
         )
-        reasons = unjudged_reasons(messages_about(self.cluster, self.state, self.record))
+        messages = messages_about(self.cluster, self.state, self.record)
+        reasons = unjudged_reasons_for(self.state, self.pods, messages)
+        unread = [*unread_kinds(self.state, self.pods), *unread_behind(self.state, ", ".join(reasons))]
+        to_read = f". {how_to_read(unread)}" if unread else ""
         if reasons:
             kind, said = kind_of_reason(reasons[0]), ", ".join(reasons)
             cause = Cause(
@@ -329,13 +349,13 @@ class _Question:
                 text=f"probably {in_words(kind.value)}: {said}",
                 pods=tuple(pod.name for pod in self.pods),
             )
-            text = f"{finding} by what ganger judges, but its scheduler says: {said}"
+            text = f"{finding} by what ganger judges, but its scheduler says: {said}{to_read}"
             not_judged = tuple(dict.fromkeys((kind.value, *not_judged)))
             return replace(
                 self._cannot_tell(told, text, not_judged, agrees=refused_then or None), cause=cause
             )
         if not_judged:
-            text = f"{finding} by what ganger judges, but {may_decide(not_judged)}"
+            text = f"{finding} by what ganger judges, but {may_decide(not_judged)}{to_read}"
             return self._cannot_tell(told, text, not_judged, agrees=refused_then or None)
         if refused_then:
             finding = f"{FITS_NOW}: {finding}; {self._scheduler} has not tried it since"

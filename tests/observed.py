@@ -37,6 +37,18 @@ def added(*objects: dict[str, Any]) -> list[Change]:
     return [{"type": "ADDED", "object": each} for each in objects]
 
 
+def refused(manifest: dict[str, Any], message: str) -> dict[str, Any]:
+    """A Pod of which the scheduler says `message`."""
+    condition = {
+        "type": "PodScheduled",
+        "status": "False",
+        "reason": "Unschedulable",
+        "message": message,
+        "lastTransitionTime": "2026-01-01T00:00:00Z",
+    }
+    return {**manifest, "status": {"phase": "Pending", "conditions": [condition]}}
+
+
 def as_listed(changes: Iterable[Change]) -> dict[str, Any]:
     """What `kubectl get` would print after `changes`: objects by kind and name."""
     there: dict[tuple[str, ...], dict[str, Any]] = {}

@@ -3,14 +3,16 @@
 Each has a name, which `why -o json` prints in `notJudged`.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
-from typing import Any, Final
+from collections.abc import Iterator, Sequence
+from typing import Final
 
 from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.kube.kinds import VOLUME_KINDS
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.live.advising.scheduler_verdicts import is_admitted, system_of
+from ganger.live.advising.unread_kinds import unread_kinds
 from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.live.foreign.adapter import Adapter
 from ganger.live.foreign.registry import adapter_with_scheduler
@@ -40,7 +42,9 @@ def not_judged_for(
     """
     if refused_then is False and lacks_other_namespaces(state):
         yield UNREAD_PODS
-    yield from _needs_beyond(cluster, pods)
+    yield from dict.fromkeys(
+        VOLUMES if kind in VOLUME_KINDS else RESOURCE_CLAIMS for kind in unread_kinds(state, pods)
+    )
     has_queues = any(
         each is not None and each.has_queues for each in _schedulers(cluster, pods, group).values()
     )
@@ -60,15 +64,6 @@ def _schedulers(cluster: Cluster, pods: Sequence[Pod], group: Group | None) -> d
     own = system if system is not None and system.schedules else None
     names = sorted({pod.spec.scheduler for pod in pods} - {DEFAULT_SCHEDULER})
     return {name: own or adapter_with_scheduler(name) for name in names}
-
-
-def _needs_beyond(cluster: Cluster, pods: Iterable[Pod]) -> Iterator[str]:
-    """What `pods` need and ganger does not know."""
-    manifests = cluster.manifests_at({pod.manifest for pod in pods}).values()
-    specs: list[dict[str, Any]] = [manifest.get("spec") or {} for manifest in manifests]
-    for need in (VOLUMES, RESOURCE_CLAIMS):
-        if any(spec.get(need) for spec in specs):
-            yield need
 
 
 def may_decide(not_judged: Sequence[str]) -> str:

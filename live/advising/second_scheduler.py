@@ -21,7 +21,7 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.live.advising.not_judged import UNREAD_PODS, not_judged_for, unknown_plugins
-from ganger.live.advising.unjudged_reasons import kind_of_reason, unjudged_reasons
+from ganger.live.advising.unjudged_reasons import kind_of_reason, unjudged_reasons_for
 from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.worker.cluster import Cluster
 
@@ -109,7 +109,8 @@ class SecondScheduler:
         if advice is None or advice.agreement == ev.AGREES:
             return advice
         pods = list(state.pending_of(entity))
-        reasons = unjudged_reasons(pod.condition.message for pod in pods if pod.condition is not None)
+        messages = (pod.condition.message for pod in pods if pod.condition is not None)
+        reasons = unjudged_reasons_for(state, pods, messages)
         named = (kind_of_reason(reason).value for reason in reasons)
         group = None if entity.is_pod else state.group_of(entity.name)
         others = not_judged_for(self._cluster, state, pods, group, refused_then=False)

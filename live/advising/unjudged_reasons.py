@@ -1,11 +1,30 @@
 """Reasons in the messages of kube-scheduler that are about things ganger does not judge."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.kube.kinds import (
+    CSI_DRIVER,
+    CSI_NODE,
+    CSI_STORAGE_CAPACITY,
+    DEVICE_KINDS,
+    VOLUME_KINDS,
+    Kind,
+)
 from ganger.domain.kube.resources import PODS, shortage
 from ganger.domain.nodes.plugins import inter_pod_affinity, node_ports, pod_topology_spread
+from ganger.domain.nodes.plugins.claims import (
+    dynamic_resources,
+    node_volume_limits,
+    volume_binding,
+    volume_restrictions,
+    volume_zone,
+)
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.domain.state.unread_claims import never_read
+from ganger.live.advising.unread_kinds import needs_devices, unread_kinds
 
 _BEFORE_REASONS = "nodes are available: "
 
@@ -30,9 +49,55 @@ _JUDGED = (
 """How the reasons begin that ganger judges, too, or that name no cause: those of older schedulers, rejections
 of a whole gang, and what preemption found."""
 
+_OF_VOLUMES = (
+    volume_binding.UNBOUND_IMMEDIATE,
+    volume_binding.OUT_OF_REACH,
+    volume_binding.NO_VOLUME,
+    volume_binding.NO_STORAGE,
+    volume_restrictions.CLAIM_IN_USE,
+    volume_zone.OTHER_ZONE,
+    "node(s) had volume node affinity conflict",
+    'persistentvolumeclaim "',
+)
+"""The limit of a node is not among them: it also counts VolumeAttachments, which ganger does not read."""
+
+_OF_DEVICES = (
+    dynamic_resources.CANNOT_ALLOCATE,
+    dynamic_resources.NOT_AVAILABLE,
+    dynamic_resources.INVALID_POOLS,
+)
+
+_KINDS_BEHIND = {
+    node_volume_limits.TOO_MANY: (CSI_NODE,),
+    volume_binding.NO_STORAGE: (CSI_DRIVER, CSI_STORAGE_CAPACITY),
+    "CSI driver is not installed": (CSI_DRIVER, CSI_NODE),
+}
+"""Many clusters have no object of these kinds. Only the reason of a scheduler shows that they are missing."""
+
+
+def unjudged_reasons_for(state: State, pods: Sequence[Pod], messages: Iterable[str]) -> tuple[str, ...]:
+    """Like `unjudged_reasons`, without those about volumes and devices of `pods` that were read."""
+    unread, judged = set(unread_kinds(state, pods)), list[str]()
+    if unread.isdisjoint(VOLUME_KINDS) and any(pod.spec.volumes is not None for pod in pods):
+        judged += _OF_VOLUMES
+    if unread.isdisjoint(DEVICE_KINDS) and any(needs_devices(state, pod) for pod in pods):
+        judged += _OF_DEVICES
+    return tuple(
+        reason
+        for reason in unjudged_reasons(messages)
+        if unread_behind(state, reason) or not any(text in reason for text in judged)
+    )
+
+
+def unread_behind(state: State, reason: str) -> list[Kind]:
+    """The kinds that the cluster has, as `reason` shows, and that were not read."""
+    return [
+        kind for text, kinds in _KINDS_BEHIND.items() if text in reason for kind in never_read(state, *kinds)
+    ]
+
 
 def unjudged_reasons(messages: Iterable[str]) -> tuple[str, ...]:
-    """The reasons in `messages` that ganger does not judge, with their counts, each once.
+    """The reasons in `messages` that Nodes and Pods do not explain, with their counts, each once.
 
     Example: `2 node(s) didn't match PersistentVolume's node affinity`.
     """

@@ -17,7 +17,7 @@ from ganger.live.advising.adviser import finding_digest
 from ganger.live.advising.logged_advice import advice_in
 from ganger.live.advising.scheduler_verdicts import messages_about, refusal_of
 from ganger.live.advising.second_scheduler import ATTEMPT_TOLD_WITHIN_US, SecondScheduler
-from ganger.live.advising.unjudged_reasons import unjudged_reasons
+from ganger.live.advising.unjudged_reasons import unjudged_reasons_for
 from ganger.live.advising.unread_objects import is_list
 from ganger.queries.disagreements.plain_manifests import Manifest
 from ganger.queries.disagreements.smallest_example import smallest_example
@@ -147,7 +147,8 @@ def _refusal(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str]
     if refusal is None:
         return None
     later = state if advice.listed else _state_at_time(cluster, advice.at + ATTEMPT_TOLD_WITHIN_US)
-    if unjudged_reasons(messages_about(cluster, later, record)):
+    pods = [state.pods[place.pod] for place in advice.places]
+    if unjudged_reasons_for(state, pods, messages_about(cluster, later, record)):
         return None
     soon = state if advice.listed else _state_at_time(cluster, advice.at + SECOND)
     if SecondOpinion(cluster, advice.entity, advice.at).refused(soon, refusal, listed=advice.listed):

@@ -1,7 +1,6 @@
 """Why gangs wait on nodes as they are: cordoned, silent, partly used, or out of reach of their volumes."""
 
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -10,22 +9,10 @@ from ganger.domain.explaining.explanation import CauseKind
 from ganger.domain.kube.kinds import kind_named
 from ganger.live.advising.unjudged_reasons import kind_of_reason, unjudged_reasons
 from ganger.queries.why import until, why
-from observed import added, observed
+from observed import added, observed, refused
 
 UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}
 ELSEWHERE = "2 node(s) didn't match PersistentVolume's node affinity"
-
-
-def refused(manifest: dict[str, Any], message: str) -> dict[str, Any]:
-    """A Pod of which the scheduler says `message`."""
-    condition = {
-        "type": "PodScheduled",
-        "status": "False",
-        "reason": "Unschedulable",
-        "message": message,
-        "lastTransitionTime": "2026-01-01T00:00:00Z",
-    }
-    return {**manifest, "status": {"phase": "Pending", "conditions": [condition]}}
 
 
 def test_nearly_suitable_nodes_are_named_and_the_smallest_change_comes_first(tmp_path: Path) -> None:
@@ -73,7 +60,9 @@ def test_a_reason_that_ganger_does_not_judge_is_the_likely_cause(asked: str, tmp
     with observed(tmp_path, objects) as cluster:
         told = why(cluster, kind_named(kind), f"default/{name}")
     assert told.finding == (
-        f"cannot tell: 1 Pod fits on a by what ganger judges, but its scheduler says: {ELSEWHERE}"
+        f"cannot tell: 1 Pod fits on a by what ganger judges, but its scheduler says: {ELSEWHERE}. "
+        "Save what was not read with `kubectl get persistentvolumeclaims,persistentvolumes,storageclasses"
+        " -A -o yaml` and give that file, too"
     )
     assert told.cause is not None
     assert (told.cause.kind, told.cause.text) == (CauseKind.VOLUMES, f"probably its volumes: {ELSEWHERE}")

@@ -1,0 +1,44 @@
+"""The kinds about volumes and devices that were not read, and how to get them."""
+
+from collections.abc import Iterable, Sequence
+
+from ganger.domain.kube.kinds import RESOURCE_CLAIM, Kind
+from ganger.domain.state.objects import Pod, PodStage
+from ganger.domain.state.state import State
+from ganger.domain.state.unread_claims import never_read, unread_for_devices, unread_for_volumes
+
+
+def unread_kinds(state: State, pods: Sequence[Pod]) -> list[Kind]:
+    """The kinds that are missing to be sure that `pods` of an observed cluster fit, each once."""
+    found = [kind for pod in pods for kind in unread_for_volumes(state, pod)]
+    found += [kind for pod in pods for kind in unread_for_devices(state, pod)]
+    if (
+        RESOURCE_CLAIM not in found
+        and any(needs_devices(state, pod) for pod in pods)
+        and _has_unread_allocations(state)
+    ):
+        found.append(RESOURCE_CLAIM)
+    return list(dict.fromkeys(found))
+
+
+def how_to_read(kinds: Iterable[Kind]) -> str:
+    """A sentence with the command that saves `kinds`."""
+    plurals = ",".join(dict.fromkeys(kind.plural for kind in kinds))
+    return f"Save what was not read with `kubectl get {plurals} -A -o yaml` and give that file, too"
+
+
+def needs_devices(state: State, pod: Pod) -> bool:
+    return bool(pod.spec.entries or state.served_by_devices(pod.spec))
+
+
+def _has_unread_allocations(state: State) -> bool:
+    """Whether Pods on nodes have claims that were not read, so that their devices seem to be free."""
+    no_claims = never_read(state, RESOURCE_CLAIM)
+    for pod in state.pods.values():
+        if needs_devices(state, pod) and state.stage_of(pod) is PodStage.BOUND:
+            names = state.claimant(pod).claim_names().values()
+            if no_claims or any(
+                name and f"{pod.namespace}/{name}" not in state.devices.claims for name in names
+            ):
+                return True
+    return False
