@@ -40,7 +40,11 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
+from ganger.live.advising.unread_kinds import unread_kinds
 from ganger.replay.forks import Fork
+
+CANNOT_TELL = "CannotTell"
+"""The verdict for Pods that got nodes in a fork although their volumes or devices were not read."""
 
 
 class WhatIfPart(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -69,7 +73,7 @@ class EntityOutcome(WhatIfPart, frozen=True, kw_only=True):
 
     `pods` counts those that have not ended, `bound` those on nodes. `started` is when the first of its Pods
     got a node in the fork, after it had waited for `waited_us`. `nodes` are those of its Pods, also of Pods
-    that have ended.
+    that have ended. `unread` are the kinds that are missing for another verdict than CANNOT_TELL.
     """
 
     verdict: str
@@ -80,6 +84,7 @@ class EntityOutcome(WhatIfPart, frozen=True, kw_only=True):
     nodes: dict[str, str]
     evicted: tuple[Victim, ...]
     orphaned: tuple[Orphan, ...] = ()
+    unread: tuple[str, ...] = ()
 
 
 class OutcomeTracker:
@@ -118,8 +123,9 @@ class OutcomeTracker:
         bound = {pod.key: pod.node for pod in pods if pod.node is not None and pod.assumed is None}
         started, began = self._started.get(entity), self._began.get(entity)
         left = [Orphan(pod=key, node=self._left[key], ended=None) for key in bound if key in self._left]
+        unread = self.unread_for(entity)
         return EntityOutcome(
-            verdict=str(verdict),
+            verdict=CANNOT_TELL if unread else str(verdict),
             pods=len(pods),
             bound=len(bound),
             started=None if started is None else rfc3339_micro(started),
@@ -127,7 +133,16 @@ class OutcomeTracker:
             nodes=dict(sorted((self._nodes.get(entity, {}) | bound).items())),
             evicted=tuple(self._evicted.get(entity, ())),
             orphaned=(*self._orphaned.get(entity, ()), *left),
+            unread=unread,
         )
+
+    def unread_for(self, entity: str) -> tuple[str, ...]:
+        """The kinds that were not read, and that may refuse the Pods of `entity` which the fork has bound."""
+        state = self._fork.state
+        if state.observed is None:
+            return ()
+        placed = [state.pods[key] for key in self._nodes.get(entity, ()) if key in state.pods]
+        return tuple(kind.name for kind in unread_kinds(state, placed))
 
     def _observe(self, state: State, events: Iterable[Event]) -> None:
         for event in events:

@@ -52,6 +52,13 @@ class StillWaiting(WhatIfPart, frozen=True, kw_only=True):
     because: str | None
 
 
+class UnjudgedStart(WhatIfPart, frozen=True, kw_only=True):
+    """A group or single Pod that has room with the change. Objects of the `unread` kinds may refuse it."""
+
+    entity: str
+    unread: tuple[str, ...]
+
+
 class MovedPod(WhatIfPart, frozen=True, kw_only=True):
     """A Pod on another node than in the log; None for no node."""
 
@@ -94,6 +101,7 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     taint_evictions: tuple[TaintEviction, ...] = ()
     held: tuple[HeldOutcome, ...] = ()
     still_waiting: tuple[StillWaiting, ...] = ()
+    not_judged: tuple[UnjudgedStart, ...] = ()
 
     @property
     def same(self) -> bool:
@@ -161,7 +169,14 @@ def whatif(
         taint_evictions=evictions,
         held=tuple(held_outcomes(without, changed)),
         still_waiting=tuple(_still_waiting(changed, {each.entity for each in found})),
+        not_judged=tuple(_unjudged_starts(courses[1])),
     )
+
+
+def _unjudged_starts(changed: OutcomeTracker) -> Iterator[UnjudgedStart]:
+    for entity in sorted(changed.concerned()):
+        if unread := changed.unread_for(entity):
+            yield UnjudgedStart(entity=entity, unread=unread)
 
 
 def _still_waiting(fork: Fork, affected: Collection[str]) -> Iterator[StillWaiting]:

@@ -7,9 +7,11 @@ from rich.text import Text
 from ganger.cli.console import STYLES
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, listed
 from ganger.domain.kube.ages import duration
+from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, in_seconds, parse_rfc3339
 from ganger.domain.kube.wording import number_of
 from ganger.domain.state.objects import COMPOSITE
+from ganger.live.advising.unread_kinds import how_to_read
 from ganger.replay.gangs_below_minimum import BelowMinimum
 from ganger.replay.held_gangs import HeldOutcome
 from ganger.replay.outcomes import EntityOutcome
@@ -34,6 +36,7 @@ def render_whatif(found: WhatIf) -> Text:
         *map(_below_minimum, found.below_minimum),
         *map(_taint_eviction, found.taint_evictions),
         *map(_held, found.held),
+        *_not_judged(found),
     ]
     for warning in warnings:
         page.line(warning)
@@ -46,6 +49,13 @@ def render_whatif(found: WhatIf) -> Text:
         for each in found.still_waiting:
             page.line(f"  {each.entity}: {each.because or each.verdict}")
     return page.text()
+
+
+def _not_judged(found: WhatIf) -> Iterator[str]:
+    if found.not_judged:
+        entities = listed(each.entity for each in found.not_judged)
+        kinds = (kind_named(name) for each in found.not_judged for name in each.unread)
+        yield f"Cannot tell whether {entities} would get volumes or devices. {how_to_read(kinds)}"
 
 
 def _fork(found: WhatIf) -> str:
@@ -85,7 +95,7 @@ def _course(course: EntityOutcome | None) -> Cell:
 
 
 def _descriptions(course: EntityOutcome) -> Iterator[str]:
-    yield f"{course.verdict}{_waited(course.waited_us)}"
+    yield "cannot tell, may fit" if course.unread else f"{course.verdict}{_waited(course.waited_us)}"
     if course.bound < course.pods:
         yield f"{course.bound}/{course.pods} running"
     if course.nodes:
