@@ -263,6 +263,8 @@ def _entry(
         if payload.key in pods:
             changed = tuple(changed_fields(pods[payload.key], payload.object))
         pods[payload.key] = payload.object
+    elif isinstance(payload, PodPlaced) and payload.pod in pods:
+        pods[payload.pod] = _on_node(pods[payload.pod], payload.node)
     return Entry(
         position=stored.position,
         at=rfc3339_micro(stored.at),
@@ -274,6 +276,12 @@ def _entry(
         subjects=envelope.subjects,
         payload=envelope.payload,
     )
+
+
+def _on_node(manifest: msgspec.Raw, node: str) -> msgspec.Raw:
+    pod = msgspec.json.decode(manifest)
+    pod["spec"]["nodeName"] = node
+    return msgspec.Raw(msgspec.json.encode(pod))
 
 
 def attempt_in(event: Event) -> GroupAttempted:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from advising import bound
 from cli_world import Ganger
 from ganger.domain.errors import Forbidden
 from ganger.store.engine import open_store
@@ -50,3 +51,14 @@ def test_it_can_be_replayed_exported_and_imported(ganger: Ganger, recorded: Even
         assert ganger(*line.split()).code == 0, line
     assert EventLog(recorded.store, "copy").head() == recorded.head()
     assert "is a record" in ganger.error("--cluster", "copy", "delete", "pod", "p")
+
+
+def test_history_tells_a_binding_once(ganger: Ganger, recorded: EventLog) -> None:
+    writer, placed = writer_of(recorded), bound(listed_pod("default/p"), "n")
+    for version, more in (("8", {}), ("9", {"labels": {"a": "b"}})):
+        metadata = placed["metadata"] | {"resourceVersion": version} | more
+        writer.write([seen({**placed, "metadata": metadata})], {})
+    *_, binding, update = ganger("history", "p").out.splitlines()
+    assert binding.endswith("bound to n")
+    assert "metadata.labels" in update
+    assert "nodeName" not in update
