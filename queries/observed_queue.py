@@ -2,6 +2,7 @@
 
 from itertools import count
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.domain.explaining.members_that_differ import cause_of_difference
@@ -9,6 +10,7 @@ from ganger.domain.explaining.queue_listing import QueuedEntity, QueueListing, l
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
+from ganger.queries.gaps import not_watched_at
 from ganger.queries.held_gangs import HeldGang, held_gangs
 from ganger.queries.if_admitted import planned_pods
 from ganger.worker.cluster import Cluster
@@ -16,7 +18,7 @@ from ganger.worker.cluster import Cluster
 
 def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
     """The queue of `state` at `now` (microseconds). Held gangs are the last of the gated ones."""
-    listing = list_queue(state, now)
+    listing = replace(list_queue(state, now), not_watched=not_watched_at(cluster.log, now) or UNSET)
     listing = replace(listing, waiters=tuple(_as_agreed(state, waiter) for waiter in listing.waiters))
     held = list(held_gangs(cluster, state))
     if not held:

@@ -69,7 +69,7 @@ def find(request: Request, served: Existing, text: SearchText = "", at: At = Non
         return RedirectResponse(Links(request, moment).cluster(clusters[0]))
     if name.isdecimal() and not (results or clusters):
         return RedirectResponse(links.to(at=name))
-    page = PageFrame(request, at, state, now)
+    page = PageFrame(request, served.cluster, at, state, now)
     page.searched_for(name)
     return page.html(
         "find.html",

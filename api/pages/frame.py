@@ -21,6 +21,7 @@ from ganger.api.tenants.answers import page_values
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.state.state import State
+from ganger.queries.gaps import not_watched_at
 from ganger.queries.moments import FORMS, Moment, is_moment, written_in_utc
 from ganger.queries.timeline import DAY
 from ganger.worker.cluster import Cluster
@@ -88,8 +89,9 @@ def page_router() -> APIRouter:
 class PageFrame:
     """The parts that all pages have: the cluster and the moment."""
 
-    def __init__(self, request: Request, at: str | None, state: State, now: int) -> None:
+    def __init__(self, request: Request, cluster: Cluster, at: str | None, state: State, now: int) -> None:
         self._request = request
+        self._record = None if state.observed is None else cluster.log
         self.position = state.position
         self.moment = Moment(state.position, now)
         self.now = Links(request, None)
@@ -108,13 +110,18 @@ class PageFrame:
         """Keep `name` in the search field and in the page's own address."""
         self._values |= {"searched": name, "here": self.now.to("/find", object=name)}
 
+    def repeat(self, **parameters: str) -> None:
+        """Give `parameters` of the request to the templates. To hide a name there would confirm a guess."""
+        self._values |= parameters
+
     def changed(self, query: Mapping[str, object]) -> str:
         """The link to this page with other parameters. The rest of those in `chosen` stay."""
         return self.now.to(self._request.url.path.removeprefix(ROOT), **{**self.chosen, **query})
 
     def html(self, template: str, **values: object) -> Response:
         """The whole page."""
-        return html(template, self._values | page_values(self._request, values))
+        gaps = () if self._record is None else not_watched_at(self._record, self.moment.now)
+        return html(template, self._values | page_values(self._request, {**values, "gaps": gaps}))
 
     async def later_part(self, template: str, find: Callable[[], Mapping[str, object]]) -> str:
         """A part of the page with the values that `find` returns, which may take long.

@@ -92,7 +92,7 @@ def queue(request: Request, served: Existing, at: At = None, after: After = 0) -
     with state_in(served.cluster, at) as (state, now):
         every = queue_of(served.cluster, state, now).waiters
         totals = totals_of(state)
-        page = PageFrame(request, at, state, now)
+        page = PageFrame(request, served.cluster, at, state, now)
         page.follow(WHOLE_CLUSTER)
     waiters = every[after : after + ROWS]
     more = after + ROWS if len(every) > after + ROWS else None
@@ -121,7 +121,7 @@ def decisions(
 ) -> Response:
     """All attempts, newest first."""
     with state_in(served.cluster, at) as (state, now):
-        page = PageFrame(request, at, state, now)
+        page = PageFrame(request, served.cluster, at, state, now)
         page.follow(WHOLE_CLUSTER)
     last = page.position if before is None else min(before - 1, page.position)
     found = list(islice(_decisions(request, served.cluster, last), ROWS + 1))
@@ -138,7 +138,7 @@ def objects(request: Request, served: Existing, kind: str, at: At = None, after:
         )
     with state_for(request, served.cluster, at) as (state, now):
         found = listing(state, wanted, now, after=after, limit=ROWS, sees=sight_of(request))
-        page = PageFrame(request, at, state, now)
+        page = PageFrame(request, served.cluster, at, state, now)
         page.follow(WHOLE_CLUSTER)
     return page.html("objects.html", title=f"{wanted.name}s", kind=wanted, listing=found)
 
@@ -166,7 +166,7 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
         raise bad_value("level", level, f"must be one of {', '.join(map(str, LEVELS[1:]))}")
     cluster, subject = served.cluster, f"{kind.name}/{key}"
     with state_in(served.cluster, at) as (state, now):
-        page = PageFrame(request, at, state, now)
+        page = PageFrame(request, served.cluster, at, state, now)
         page.follow(followed_subjects(state, kind, key))
         members = members_of(state, kind, key, limit=MEMBERS)
         progress = progress_of(state, subject)

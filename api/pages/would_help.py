@@ -38,20 +38,20 @@ def what_if(
     found = kind_in_path(kind, namespaced=True)
     key = found.key_of(namespace, name)
     with state_in(served.cluster, at) as (state, now):
-        page = PageFrame(request, at, state, now)
+        page = PageFrame(request, served.cluster, at, state, now)
+    page.repeat(change=change)
     question = HelpQuestion(found, key, None if at is None else page.moment)
     told = why(served.cluster, found, key, position=None if at is None else page.position, level=0)
 
     def find() -> dict[str, object]:
         tried = served.trials.tried(question, change, partial(has_left, request))
         view = TrialView(tried, Links(request, at))
-        return {"tried": tried, "view": view, "change": change, "is_observed": served.cluster.is_observed}
+        return {"tried": tried, "view": view, "is_observed": served.cluster.is_observed}
 
     answer = page.html(
         "whatif.html",
         title=f"What if: {told.object.title}",
         about=f"{found.name}/{key}",
-        change=change,
         here=page.now.to(f"{path_of(found, key)}/whatif", change=change),
         later=LATER,
     )

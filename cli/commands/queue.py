@@ -46,6 +46,8 @@ def command(settings: Settings, output: str | None, at: str | None, server: str 
     started first.
     """
     line = _line(settings, server=server, at=at, wide=output == "wide")
+    for gap in line.not_watched or ():
+        note(f"This may be out of date: {gap}")
     if output == "json":
         print_json(line)
     elif line.waiters:

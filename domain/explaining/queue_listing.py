@@ -41,11 +41,15 @@ class QueuedEntity(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class QueueListing(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """Everything that waits at `position` and `time`, by queue state, in the order in which it is tried."""
+    """Everything that waits at `position` and `time`, by queue state, in the order in which it is tried.
+
+    `not_watched` has a sentence for each gap of a record that the moment is in.
+    """
 
     position: int
     time: str
     waiters: tuple[QueuedEntity, ...]
+    not_watched: tuple[str, ...] | UnsetType = UNSET
 
 
 def list_queue(state: State, now: int) -> QueueListing:

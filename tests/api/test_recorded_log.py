@@ -1,10 +1,13 @@
-"""A server changes no recorded log."""
+"""A server changes no recorded log, and tells of its gaps."""
 
 from typing import Any
 
 import pytest
 
-from api_world import PODS, Api
+from advising import Advising
+from api_world import BOOK, PODS, Api
+from build import node, pod
+from ganger.domain.log.events import NotWatched
 from ganger.store.log import EventLog
 from ganger.worker.loop import Worker
 from record_writing import NODE, listed_pod, seen, writer_of
@@ -43,3 +46,15 @@ def test_a_worker_that_was_there_first_schedules_nothing(api: Api) -> None:
     log = _record(api)
     worker.settle(api.clock)
     assert log.head().position == 3
+
+
+def test_pages_and_the_queue_tell_of_a_gap(api: Api) -> None:
+    record = Advising(api.served.cluster.log.store, pod("p"))
+    before = record.cluster.position
+    record.see(node("n1"))
+    record.writer.write((), {}, [NotWatched(cause="stopped", kinds=("pods",), since=record.clock.now())])
+    api.served.cluster.refresh()
+    for path in ("/ui", "/ui/pods", "/ui/decisions", "/ui/namespaces/default/pods/p", f"{BOOK}/queue"):
+        for at, times in ((before, 0), (record.cluster.position, 1)):
+            text = api.client.get(path, params={"at": at}).raise_for_status().text
+            assert text.count("the recorder did not run") == times, path
