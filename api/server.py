@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 from types import FrameType
-from typing import Final, cast
+from typing import Final, NamedTuple, cast
 
 import uvicorn
 import uvloop
@@ -37,10 +37,30 @@ GRACE_S: Final = 10
 log = logging.getLogger("ganger.server")
 
 
+class Endpoint(NamedTuple):
+    """Where a server listens, and who may use it."""
+
+    options: ServerOptions
+    listener: socket.socket
+    policy: AccessPolicy
+
+
+@contextmanager
+def open_endpoint(options: ServerOptions, cluster_name: str) -> Iterator[Endpoint]:
+    """Check `options` and take the port, without a store. Raises CannotListen, and as `open_policy`."""
+    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
+    logging.getLogger("alembic").setLevel(logging.WARNING)
+    with (
+        listen(options.host, options.port, partial(check_exposure, options)) as listener,
+        open_policy(options, cluster_name) as policy,
+    ):
+        yield Endpoint(options, listener, policy)
+
+
 def serve(
     store_url: str,
     cluster_name: str,
-    options: ServerOptions,
+    endpoint: Endpoint,
     *,
     worker: bool,
     recorder: RecorderProgress | None = None,
@@ -48,16 +68,11 @@ def serve(
     """Serve until SIGTERM or SIGINT, and return the exit code 0. The metrics include those of `recorder`.
 
     First the whole log of `cluster_name` is checked: raises CorruptLog with the position of the first damaged
-    event, StoreError, CannotListen, and as `open_policy`. With port 0 it uses a free port and logs it.
+    event, and StoreError. It logs its URL.
     """
-    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
-    logging.getLogger("alembic").setLevel(logging.WARNING)
     _allow_connections()
-    with (
-        listen(options.host, options.port, partial(check_exposure, options)) as listener,
-        open_policy(options, cluster_name) as policy,
-        closing(open_store(store_url, create=not options.read_only)) as store,
-    ):
+    options, listener, policy = endpoint
+    with closing(open_store(store_url, create=not options.read_only)) as store:
         clusters = Clusters(store, cluster_name, clock=SystemClock, work=worker and not options.read_only)
         with _stoppable(), closing(clusters):
             if recorder is not None:

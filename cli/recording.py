@@ -11,7 +11,9 @@ from typing import Final
 
 import click
 
+from ganger.api.auth.server_options import ServerOptions
 from ganger.cli.console import note
+from ganger.cli.settings import Settings
 from ganger.cli.stop_signals import Ending
 from ganger.domain.kube.times import rfc3339
 from ganger.live.recording.progress import RecorderProgress
@@ -53,6 +55,19 @@ def monitored(cluster: str, progress: RecorderProgress, host: str, port: int | N
     with listen(host, port) as listener, answering(metrics_app(cluster, progress), listener):
         note(f"metrics at {url_of(listener)}/metrics")
         yield
+
+
+@contextmanager
+def prepared_server(
+    settings: Settings, options: ServerOptions
+) -> Iterator[Callable[[RecorderProgress], int]]:
+    """A function which serves. Wrong `options` are refused at once, before anything is recorded."""
+    from ganger.api.server import open_endpoint, serve
+
+    with open_endpoint(options, settings.cluster) as endpoint:
+        yield lambda progress: serve(
+            settings.store, settings.cluster, endpoint, worker=False, recorder=progress
+        )
 
 
 def serve_until(ending: Ending, serve: Callable[[], object]) -> None:

@@ -46,6 +46,7 @@ def test_from_nothing_to_why(recorder: RecordProcess, ganger: Ganger) -> None:
     assert "Secrets in them stay in the log" in recorder.notes()
     assert recorder.notes().splitlines()[-1].startswith("stopped after ")
     assert "the recorder did not run" in ganger("why", "podgroup/llama", "--level", "0").out
+    assert "the recorder did not run" in ganger("queue").err
     assert "the recorder did not run" in ganger.error("why", "bert", "--at", rfc3339_micro(wall_us()))
 
 
@@ -97,6 +98,9 @@ def test_a_replaced_cluster_ends_it_with_one_line(
     [
         ("--port 1", "--port needs --serve"),
         ("-n a,b", "'a,b' must be a lowercase RFC 1123 label"),
+        ("--serve --host 0.0.0.0", "--auth"),
+        ("--serve --port 0 --auth tokens.yaml", "tokens.yaml"),
+        ("--serve --port 0 --tls-cert /dev/null --tls-key /dev/null", "--tls-cert"),
         ("--kubeconfig none", "none"),
     ],
 )

@@ -86,13 +86,14 @@ def command(
         raise click.UsageError("--metrics-host needs --metrics-port")
     with Ending() as ending, notes_from("ganger.recorder"):
         from ganger.cli.open_cluster import open_for_writing
-        from ganger.cli.recording import monitored, recording, serve_until
+        from ganger.cli.recording import monitored, prepared_server, recording, serve_until
         from ganger.live.api_server.client import ApiClient
         from ganger.live.api_server.opening import find_access
         from ganger.live.recording.recorder import Recorder
         from ganger.replay.retention import retaining
 
         with (
+            prepared_server(settings, serving) if serves else nullcontext() as serve,
             closing(ApiClient(find_access(context, kubeconfig))) as client,
             open_for_writing(Settings(settings.store, settings.cluster)) as cluster,
         ):
@@ -105,19 +106,8 @@ def command(
                 nullcontext() if retain is None else retaining(cluster, retain, note),
                 recording(recorder, ending),
             ):
-                if serves:
-                    from ganger.api.server import serve
-
-                    serve_until(
-                        ending,
-                        lambda: serve(
-                            settings.store,
-                            settings.cluster,
-                            serving,
-                            worker=False,
-                            recorder=recorder.progress,
-                        ),
-                    )
+                if serve is not None:
+                    serve_until(ending, lambda: serve(recorder.progress))
                 else:
                     ending.wait()
 
