@@ -46,8 +46,7 @@ def search(
 
 def _matches(cluster: Cluster, state: State, text: str, sees: Callable[[str], bool]) -> list[FoundObject]:
     kind, part = _kind_and_part(text)
-    named = [each for one in ([kind] if kind else _KINDS) for each in _named(cluster, state, one, part)]
-    named = [each for each in named if sees(each.subject)]
+    named = [each for one in ([kind] if kind else _KINDS) for each in _named(cluster, state, one, part, sees)]
     exact = [each for each in named if _is_called(each.key, part)]
     if exact or kind:
         return exact or named
@@ -68,13 +67,18 @@ def _kind_and_part(text: str) -> tuple[Kind | None, str]:
         return None, rest if is_workload(word) else text
 
 
-def _named(cluster: Cluster, state: State, kind: Kind, part: str) -> Iterator[FoundObject]:
+def _named(
+    cluster: Cluster, state: State, kind: Kind, part: str, sees: Callable[[str], bool]
+) -> Iterator[FoundObject]:
     """The shortest names come first. The State of a window of a log has objects which no event names."""
-    logged = keys_with(cluster.log.store, cluster.log.stream, kind.name, part, limit=CANDIDATES)
-    keys = {*logged, *(key for key in records_of(state, kind.name) if part in key)}
+
+    def matches(key: str) -> bool:
+        return part in (key if "/" in part else key.rpartition("/")[2]) and sees(f"{kind.name}/{key}")
+
+    logged = keys_with(cluster.log.store, cluster.log.stream, kind.name, part, page=CANDIDATES)
+    keys = {*islice(filter(matches, logged), CANDIDATES), *filter(matches, records_of(state, kind.name))}
     for key in sorted(keys, key=lambda key: (len(key), key)):
-        if "/" in part or part in key.rpartition("/")[2]:
-            yield FoundObject(kind, key, "")
+        yield FoundObject(kind, key, "")
 
 
 def _is_called(key: str, name: str) -> bool:

@@ -1,5 +1,6 @@
 """The streams of a store and the objects of a stream, found without reading an event."""
 
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from sqlalchemy import func, select
@@ -31,10 +32,13 @@ def stream_summaries(store: Store) -> list[StreamSummary]:
         return [StreamSummary._make(row) for row in connection.execute(query)]
 
 
-def keys_with(store: Store, stream: str, kind: str, part: str, *, limit: int) -> list[str]:
-    """The keys with `part` in them of all objects of `kind` which events name, the shortest first.
+def keys_with(
+    store: Store, stream: str, kind: str, part: str, *, page: int, newest_first: bool = False
+) -> Iterator[str]:
+    """The keys with `part` in them of all objects of `kind` which events name.
 
-    A key is `namespace/name`, or `name`. The cost depends on the number of objects of this kind.
+    A key is `namespace/name`, or `name`. By default the shortest come first. Each query reads all objects
+    of this kind. So only the first is for `page` keys, and each further one is for eight times as many.
     """
     key = func.substr(objects.c.subject, len(kind) + 2)
     query = (
@@ -42,8 +46,14 @@ def keys_with(store: Store, stream: str, kind: str, part: str, *, limit: int) ->
         .join_from(streams, objects, objects.c.stream_id == streams.c.id)
         .where(streams.c.name == stream, key.contains(part, autoescape=True))
         .where(objects.c.subject > f"{kind}/", objects.c.subject < f"{kind}0")  # `0` follows `/`
-        .order_by(func.length(key), key)
-        .limit(limit)
+        .order_by(objects.c.id.desc() if newest_first else func.length(key), key)
     )
-    with store.reading() as connection:
-        return list(connection.scalars(query))
+    known: set[str] = set()
+    while True:
+        with store.reading() as connection:
+            keys = list(connection.scalars(query.limit(page)))
+        yield from (each for each in keys if each not in known)
+        if len(keys) < page:
+            return
+        known.update(keys)
+        page *= 8
