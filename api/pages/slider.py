@@ -39,6 +39,8 @@ def _values(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None) -
     if not resources and chosen is None:
         return {"chart": None}
     resource = page.chosen.get("resource") or next(iter(resources), CPU)
+    if resource not in (*resources, CPU):
+        resource = ""  # any word of the user: to hide a name in it would confirm a guess
     chart = chart_of(starts, moments, resource, page.moment)
     attempts = [] if gang is None else gang.attempts
     created = possible.begin if gang is None else gang.created  # before that, a gang has no page

@@ -7,6 +7,7 @@ out. A page is sent only if it was made of `page_values`. Any other answer is re
 import re
 from collections.abc import Callable, Mapping
 from functools import partial
+from http import HTTPStatus
 from typing import Any, Final
 from urllib.parse import quote, unquote_plus
 
@@ -64,7 +65,7 @@ def page_values(request: Mapping[str, Any], values: Mapping[str, object]) -> dic
     if answer is None:
         return dict(values)
     answer.is_filtered_page = True
-    texts = answer.texts()
+    texts = answer.texts(is_error=bool(values.get("error")))
     return {name: filtered(value, texts) for name, value in values.items()}
 
 
@@ -86,17 +87,17 @@ class _FilteredAnswer:
         self._access = access_of(scope)
         self._asked = {each.namespace for each in self._access.granted() if isinstance(each, ResourceRight)}
         self._cluster = scope.get(KEY, scope["app"].state.clusters.default)
-        self._request = bytearray(f"{self._cluster} {scope['path']} ".encode() + scope["query_string"] + b" ")
+        self._request = bytearray(f"{scope['path']} ".encode() + scope["query_string"] + b" ")
         self._start: Message = {}
         self._is_stream = False
         self._unsent = b""
 
-    def texts(self) -> TextFilter:
+    def texts(self, *, is_error: bool) -> TextFilter:
         """A filter which knows all names up to now. So make it after the data that it is for."""
         served = self._scope["app"].state.clusters.opened(self._cluster)
         index = NameIndex() if served is None else served.names.caught_up(served.cluster.log)
-        written = set(WORD.findall(unquote_plus(self._request.decode("latin-1"))))
-        return TextFilter(index, partial(self._sees, index), written)
+        written = WORD.findall(unquote_plus(self._request.decode("latin-1"))) if is_error else ()
+        return TextFilter(index, partial(self._sees, index), {self._cluster, *written})
 
     def _sees(self, index: NameIndex, namespace: str) -> bool:
         """The namespace of an allowed request counts, too. Kubernetes is asked only about real namespaces."""
@@ -142,7 +143,12 @@ class _FilteredAnswer:
     def _filter_headers(self) -> None:
         del self._headers["etag"]  # it is a hash of what was not filtered
         self._start["headers"] = [
-            (name, self.texts()(value.decode()).encode() if name in (b"location", b"warning") else value)
+            (
+                name,
+                self.texts(is_error=name == b"warning")(value.decode()).encode()
+                if name in (b"location", b"warning")
+                else value,
+            )
             for name, value in self._start["headers"]
         ]
 
@@ -153,7 +159,7 @@ class _FilteredAnswer:
         media_type = self._headers.get("content-type", "").partition(";")[0]
         if media_type == "text/html" and self.is_filtered_page:
             return in_plain_words(_HIDDEN_LINK.sub(r"<span>\1</span>", body.decode())).encode()
-        texts = self.texts()
+        texts = self.texts(is_error=self._start["status"] >= HTTPStatus.BAD_REQUEST)
         if media_type == "text/plain":
             return texts(body.decode()).encode()
         if media_type in _JSON_IN:

@@ -26,6 +26,7 @@ class _NamingManifest(msgspec.Struct):
 
 
 class _NamingPayload(msgspec.Struct):
+    message: str | None = None
     object: _NamingManifest | None = None
     victims: tuple[str, ...] = ()
 
@@ -52,6 +53,7 @@ class NameIndex:
         self._position = 0
         self._words: defaultdict[str | None, set[str]] = defaultdict(set)
         self._names: set[str] = set()
+        self._said_before_cut: set[str] = set()
 
     def caught_up(self, log: EventLog) -> Self:
         """The index, after it has read the events of `log` which are new."""
@@ -60,6 +62,7 @@ class NameIndex:
             if self._position < begins_after and (beginning := log.beginning()) is not None:
                 for line in beginning.carried:
                     self._add(line)
+                    self._said_before_cut.update(WORD.findall(_decode(line).payload.message or ""))
                 self._position = begins_after
             for event in log.read(self._position):
                 self._add(event.line)
@@ -72,6 +75,10 @@ class NameIndex:
     def is_name(self, word: str) -> bool:
         """Whether a namespace, an object in one, or its owner has this name."""
         return word in self._names
+
+    def may_be_pruned(self, word: str) -> bool:
+        """Whether a message from before the cut of the log has `word`. What it names may be removed."""
+        return word in self._said_before_cut
 
     def namespaces_with(self, word: str) -> list[str | None]:
         """The namespaces which have used `word`. None stands for cluster-wide objects."""

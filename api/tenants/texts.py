@@ -2,7 +2,10 @@
 
 ganger names an object of another namespace as `namespace/name`. That is hidden by its namespace alone, so two
 tenants may use the same names. Other schedulers also write uids, and names without a namespace. These are
-looked up in the index. A word of the user's own request stays, or its echo would tell if others use it.
+looked up in the index.
+
+An error repeats the request. So there the words of the request stay, or their echo would tell if others use
+them. In other answers they are hidden like any word, or a guess would uncover a name.
 """
 
 import re
@@ -46,7 +49,7 @@ def in_plain_words(text: str) -> str:
 
 
 class TextFilter:
-    """Filters the texts of one answer. `written` has the words of the request."""
+    """Filters the texts of one answer. The words in `written` stay."""
 
     def __init__(self, index: NameIndex, sees: Callable[[str], bool], written: Container[str]) -> None:
         self.sees = sees
@@ -95,6 +98,8 @@ class TextFilter:
             return word
         if namespaces := self._index.namespaces_with(word):
             return word if any(each is None or self.sees(each) for each in namespaces) else HIDDEN
+        if self._index.may_be_pruned(word):
+            return HIDDEN
         return HIDDEN if _UID.fullmatch(word) and word != found.string else word
 
     def _may_be_name(self, found: re.Match[str]) -> bool:

@@ -21,6 +21,7 @@ from ganger.api.log_stream import Tail
 from ganger.api.tenants.answers import TenantFilter
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.events import NotUnderstood
+from ganger.replay.retention import prune
 from ganger.store.engine import Store
 from html_pages import Page
 from tokens import bearer, require_tokens, token_of
@@ -208,6 +209,58 @@ def test_a_right_guess_gets_the_answer_of_a_wrong_one(api: Api) -> None:
     ):
         assert answer(url, READER, "zz") == answer(url, READER, "yy"), url
         assert answer(url, ADMIN, "zz") != answer(url, ADMIN, "yy"), url
+
+
+def _named_by_a_scheduler(api: Api) -> Advising:
+    """The message of the reader's Pod names a Pod of the other tenant, which is deleted then."""
+    theirs = pod("zzbig-llama", cpu="6", node="n1", namespace=THEIRS)
+    record = Advising(api.served.cluster.log.store, node("n1"), theirs)
+    record.see(refused(pod("a", cpu="4"), "waits for zzbig-llama"))
+    record.write([{"type": "DELETED", "object": theirs}])
+    record.see(node("n2"))
+    api.served.cluster.refresh()
+    return record
+
+
+def test_a_guess_in_the_request_uncovers_no_name(api: Api) -> None:
+    _named_by_a_scheduler(api)
+    parameters = (
+        f"{route.format(namespace='default', kind='pods', name='a')}?{each['name']}="
+        for route, operations in api.app.openapi()["paths"].items()
+        for each in operations.get("get", {}).get("parameters", ())
+        if route.startswith(BOOK) and each["in"] == "query"
+    )
+    for url in (
+        *parameters,
+        f"{PODS}?labelSelector=a!=",
+        f"{PODS}?watch=true&labelSelector=a!=",
+        f"{PODS}/",
+        f"{BOOK}/log?subject=pod/default/",
+        f"{BOOK}/attempts?entity=pod/default/",
+        f"{BOOK}/timeline?object=pod/default/",
+        "/ui/namespaces/default/pods/a?x=",
+        "/ui/namespaces/default/pods/a/whatif?change=",
+        "/ui/find?object=",
+        "/ui/pods?after=",
+        "/ui?resource=",
+        "/ui?from=",
+    ):
+        right, wrong = (api.client.get(f"{url}{each}big-llama", headers=READER).text for each in ("zz", "yy"))
+        assert right.splitlines() == wrong.replace("yybig", "zzbig").splitlines(), url
+
+
+def test_a_name_stays_hidden_after_its_object_is_pruned(api: Api) -> None:
+    cluster = _named_by_a_scheduler(api).cluster
+    prune(cluster, cluster.position)
+    for url in (PODS, f"{OURS}/pods/a/why", f"{OURS}/pods/a/history", "/ui"):
+        assert "waits for (hidden)" in _checked(api, secrets_of(api), "GET", url).text
+
+
+def test_hidden_objects_do_not_use_up_a_search(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("ganger.queries.search.CANDIDATES", 2)
+    api.served.cluster.apply([pod("etl-nightly"), *(pod(f"etl-{each}", namespace=THEIRS) for each in "abc")])
+    api.served.cluster.delete([(kind_named("pod"), "default/etl-nightly")], grace=0)
+    assert api.client.get("/ui/find?object=etl", headers=READER).url.path.endswith("/etl-nightly")
 
 
 def test_no_names_are_read_for_a_user_who_sees_all(api: Api) -> None:
