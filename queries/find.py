@@ -15,6 +15,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, 
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.queries.deleted import DeletedObject, deleted_like
 from ganger.queries.history import history
 from ganger.worker.cluster import MANIFESTS_AT_A_TIME, Cluster
 from ganger.worker.object_views import all_visible
@@ -97,11 +98,14 @@ class FoundObject(NamedTuple):
 
 
 class _Made(NamedTuple):
-    """A Pod or a group with the part of its manifest that says who made it."""
+    """The part of a manifest that says what made a Pod or a group."""
 
-    record: Pod | Group
     labels: Mapping[str, str]
     owners: Sequence[Mapping[str, Any]]
+
+
+def _made(metadata: Mapping[str, Any]) -> _Made:
+    return _Made(metadata.get("labels") or {}, metadata.get("ownerReferences") or ())
 
 
 def key_of(cluster: Cluster, state: State, kind: Kind, name: str, namespace: str) -> str:
@@ -142,7 +146,8 @@ def made_by(
 
     `workload` is a kind in singular, plural or short. If `namespace` has none, another one will do if no
     third has some, unless `only` is set. Raises NotFound if there are none, with the namespaces that have
-    some, or else with similar names; also if nothing is known of such a kind.
+    some, or else with similar names; also if nothing is known of such a kind. Deleted objects count where
+    no others are left.
     """
     kind = _singular(workload)
     asked = f"{kind}/{name}"
@@ -150,8 +155,12 @@ def made_by(
     near = [each for each in records if each.namespace == namespace]
     found = _belonging(cluster, near, kind, name)
     if not found:
+        if gone := _deleted_of(cluster, state, kind, name, namespace):
+            return gone
         elsewhere = _belonging(cluster, records, kind, name)
         namespaces = sorted({each.namespace for each in elsewhere})
+        if not (only or namespaces) and (gone := _deleted_of(cluster, state, kind, name, None)):
+            return gone
         if only or len(namespaces) != 1:
             if not namespaces and kind not in _known_workloads(cluster, records):
                 kind_named(workload)
@@ -166,7 +175,7 @@ def owned_like(cluster: Cluster, state: State, part: str) -> list[FoundObject]:
     """The gangs and single Pods of the workloads with `part` in their name, which may follow `namespace/`."""
     records: list[Pod | Group] = [*state.composites.values(), *state.groups.values(), *state.pods.values()]
     found: dict[FoundObject, None] = {}
-    for record, labels, owners in _with_makers(cluster, records):
+    for record, (labels, owners) in _with_makers(cluster, records):
         owner = owner_of({"namespace": record.namespace, "labels": labels, "ownerReferences": owners})
         if owner is not None and part in (owner if "/" in part else owner.rpartition("/")[2]):
             found[FoundObject(*_whole(state, record), owner)] = None
@@ -180,12 +189,12 @@ def is_workload(word: str) -> bool:
 
 def _known_workloads(cluster: Cluster, records: Sequence[Pod | Group]) -> set[str]:
     """The kinds of workloads that ganger knows, and those that have made something in this cluster."""
-    owners = {owner["kind"].lower() for each in _with_makers(cluster, records) for owner in each.owners}
+    owners = {owner["kind"].lower() for _, each in _with_makers(cluster, records) for owner in each.owners}
     return {*LABELS, *_SHORT.values(), *owners}
 
 
 def _similar_workloads(cluster: Cluster, records: Sequence[Pod | Group], kind: str, name: str) -> str:
-    known = {maker for each in _with_makers(cluster, records) for maker in _makers(each, kind)}
+    known = {maker for _, each in _with_makers(cluster, records) for maker in _makers(each, kind)}
     similar = get_close_matches(name, sorted(known))
     return f"similar: {', '.join(f'{kind}/{each}' for each in similar)}" if similar else ""
 
@@ -198,11 +207,15 @@ def named_like(
     A group counts before its members, the given namespace before others, and Nodes last; with `only` no other
     namespace counts. Several are found only if they are all that a workload of this name has made: those that
     wait come first. Raises NotFound, which lists the candidates, if there are others, or else similar names.
+    Deleted Pods and groups count if no other object has `text` in its name.
     """
     candidates = list(_candidates(state))
     near = [each for each in candidates if not each.kind.namespaced or each.key.startswith(f"{namespace}/")]
     if found := _named_like(cluster, state, near if only else candidates, text, namespace):
         return found
+    for place in (namespace,) if only else (namespace, None):
+        if found := _deleted_named(cluster, state, text, place):
+            return found
     where = f"in namespace {namespace} " if only else ""
     elsewhere = [each for each in candidates if text in each.key.rpartition("/")[2]]
     hint = f"; elsewhere: {_listed(_without_members(state, elsewhere))}" if elsewhere else ""
@@ -250,8 +263,48 @@ def _named_like(
                 told = f"{text!r} is {members} of PodGroup {group}, which does not exist or was not read"
                 raise NotFound(f"{told}: save the PodGroups, too", name=text)
             if found:
-                raise NotFound(f"{text!r} can be {_listed(found)}: give one of them", name=text)
+                raise _ambiguous(text, found)
     return []
+
+
+def _ambiguous(text: str, found: Sequence[FoundObject]) -> NotFound:
+    return NotFound(f"{text!r} can be {_listed(found)}: give one of them", name=text)
+
+
+def _deleted_of(
+    cluster: Cluster, state: State, kind: str, name: str, namespace: str | None
+) -> list[FoundObject]:
+    """The deleted gangs and single Pods of a workload. Only those which are named after it are found."""
+    gone = deleted_like(cluster, state, name, namespace)
+    return _deleted_gangs(
+        [each for each in gone if name in _makers(_made(each.metadata), kind)], f"{kind}/{name}"
+    )
+
+
+def _deleted_named(cluster: Cluster, state: State, text: str, namespace: str | None) -> list[FoundObject]:
+    """The deleted objects that `text` names: exactly, else as their workload, else as a part."""
+    gone = list(deleted_like(cluster, state, text, namespace))
+    exact = [each for each in gone if each.key.partition("/")[2] == text]
+    if not exact and (made := [each for each in gone if _is_made_by(_made(each.metadata), text)]):
+        return _deleted_gangs(made, text)
+    meant = exact or gone
+    groups = {each.key for each in meant if each.kind is POD_GROUP}
+    found = [FoundObject(each.kind, each.key, "") for each in meant if each.group not in groups]
+    if len(found) > 1:
+        raise _ambiguous(text, found)
+    return found
+
+
+def _deleted_gangs(gone: Sequence[DeletedObject], asked: str) -> list[FoundObject]:
+    """`gone` with groups for members; what never started is first. Raises NotFound for several namespaces."""
+    wholes = (
+        FoundObject(POD_GROUP if each.group else each.kind, each.group or each.key, asked)
+        for each in sorted(gone, key=lambda each: each.started)
+    )
+    found = list(dict.fromkeys(wholes))
+    if len({each.key.partition("/")[0] for each in found}) > 1:
+        raise _ambiguous(asked, found)
+    return found
 
 
 def _missing_group(state: State, found: Sequence[FoundObject]) -> str | None:
@@ -268,9 +321,9 @@ def _made_by_one(
     if len({each.key.partition("/")[0] for each in found}) > 1 or any(each.kind is not POD for each in found):
         return []
     made = list(_with_makers(cluster, [state.pods[each.key] for each in found]))
-    if not all(_is_made_by(each, name) for each in made):
+    if not all(_is_made_by(each, name) for _, each in made):
         return []
-    return [FoundObject(kind, key, name) for kind, key in _as_gangs(state, [each.record for each in made])]
+    return [FoundObject(kind, key, name) for kind, key in _as_gangs(state, [record for record, _ in made])]
 
 
 def _is_made_by(made: _Made, name: str) -> bool:
@@ -320,17 +373,16 @@ def _singular(workload: str) -> str:
 
 def _belonging(cluster: Cluster, records: Sequence[Pod | Group], kind: str, name: str) -> list[Pod | Group]:
     """Those of `records` that a workload has made."""
-    return [each.record for each in _with_makers(cluster, records) if name in _makers(each, kind)]
+    return [record for record, each in _with_makers(cluster, records) if name in _makers(each, kind)]
 
 
-def _with_makers(cluster: Cluster, records: Sequence[Pod | Group]) -> Iterator[_Made]:
+def _with_makers(cluster: Cluster, records: Sequence[Pod | Group]) -> Iterator[tuple[Pod | Group, _Made]]:
     """`records` with what their manifests say of the workload that made them."""
     for start in range(0, len(records), MANIFESTS_AT_A_TIME):
         page = records[start : start + MANIFESTS_AT_A_TIME]
         manifests = cluster.manifests_at({record.manifest for record in page})
         for record in page:
-            metadata = manifests[record.manifest]["metadata"]
-            yield _Made(record, metadata.get("labels") or {}, metadata.get("ownerReferences") or ())
+            yield record, _made(manifests[record.manifest]["metadata"])
 
 
 def _makers(made: _Made, kind: str) -> Iterator[str]:

@@ -21,7 +21,7 @@ from ganger.domain.explaining.explanation import (
 )
 from ganger.domain.explaining.next_try import missing_below, next_step_of
 from ganger.domain.explaining.pods import NODE_IS_GONE
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, WORKLOAD, Kind
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, WORKLOAD, Kind
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Group, Pod
@@ -49,6 +49,7 @@ from ganger.live.foreign.adapter import Adapter
 from ganger.live.foreign.registry import ADAPTERS
 from ganger.live.memberships import also_called
 from ganger.live.verdicts import GATED
+from ganger.queries.deleted import before_deletion
 from ganger.queries.missing_quota import with_missing_quota
 from ganger.queries.observed_preemptions import with_preemption
 from ganger.queries.second_opinion import Opinion, SecondOpinion, entity_of, group_of
@@ -75,6 +76,8 @@ def why_observed(
     kind = _kind_in_log(state, kind, key)
     told = PastCluster(cluster, state, now).why(kind, key)
     record = record_of(state, kind.name, key)
+    if told.before is not None and record is None:
+        return replace(told, before=_last_wait(cluster, kind, key, told.before, level))
     if not isinstance(record, Pod | Group):
         return told
     told = _Question(cluster, state, record, now).answered(told, level, budget)
@@ -84,6 +87,16 @@ def why_observed(
         told = with_wait(cluster, told, wait_in(state, record))
     told = _with_unread_nodes(cluster, state, told)
     return replace(told, note="; ".join((told.note, *_namesakes(state, record))))
+
+
+def _last_wait(cluster: Cluster, kind: Kind, key: str, last: Explanation, level: int) -> Explanation:
+    """Why an object waited when its deletion began. If it did not wait then, its `last` explanation."""
+    if kind not in (POD, POD_GROUP, COMPOSITE_POD_GROUP) or (kind is POD and last.bound):
+        return last
+    position = before_deletion(cluster.log, kind, key, last.at.position)
+    now = cluster.event(position + 1).at
+    then = why_observed(cluster, cluster.state_at(position), kind, key, now=now, level=level, budget=None)
+    return last if then.verdict is VerdictKind.SCHEDULED else then
 
 
 def _with_unread_nodes(cluster: Cluster, state: State, told: Explanation) -> Explanation:

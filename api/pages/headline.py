@@ -53,6 +53,8 @@ def headline_of(answer: Explanation, phases: Counter[str] | None = None) -> Head
     """
     if answer.object.kind == "Node":
         return Headline("plain", "", answer.summary or answer.note)
+    if (before := answer.before) is not None and before.verdict is VerdictKind.UNSCHEDULABLE:
+        return Headline("bad", "Could not start", f"{headline_of(before).text}; {answer.note}")
     if phases and phases.keys() <= set(TERMINAL_PHASES):
         return _ended(phases)
     tone, lead = _LEADS[answer.verdict]
