@@ -6,10 +6,10 @@ from typing import TypeAlias, assert_never
 
 from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError, compilation_failed
 from ganger.domain.devices.cel.library.durations import parse_duration
-from ganger.domain.devices.cel.library.registry import OVERLOADS
+from ganger.domain.devices.cel.library.formatting import count_clauses
+from ganger.domain.devices.cel.library.registry import OVERLOADS, dispatch
 from ganger.domain.devices.cel.regex_syntax import parse_regex
 from ganger.domain.devices.cel.static_types import (
-    ANY,
     BOOL,
     DYN,
     FAULTY,
@@ -30,7 +30,7 @@ _DEVICE = CelType("kubernetes.DRADevice")
 _DEVICE_FIELDS = {
     "driver": STRING,
     "allowMultipleAllocations": BOOL,
-    "attributes": named_type("map:string:map:string:any"),
+    "attributes": named_type("map:string:map:string:dyn"),
     "capacity": named_type("map:string:map:string:quantity"),
 }
 _TYPES = "bool int uint double string bytes null_type list:dyn map:dyn:dyn optional:dyn type:dyn".split()
@@ -44,8 +44,26 @@ def check(text: str, tree: Expr) -> None:
     result = checker.type_of(tree, _GLOBALS)
     if faults := checker.faults or checker.literal_faults:
         raise compilation_failed(text, *faults)
-    if result not in (BOOL, ANY, DYN, UNSET):
+    if result not in (BOOL, DYN, UNSET):
         raise SelectorCompileError(f"must evaluate to bool or the unknown type, not {result}")
+    try:
+        for node in tree.walk():
+            if node.kind is ExprKind.CALL:
+                _instantiate(node)
+    except SelectorRuntimeError as error:
+        raise SelectorCompileError(f"program instantiation failed: {error}") from None
+
+
+def _instantiate(call: Expr) -> None:
+    """Kubernetes converts literals and reads patterns before the first run, so their errors come early."""
+    match call.name, [operand.value for operand in call.operands]:
+        case "matches" | ".find" | ".findAll", [_, str(pattern), *_]:
+            parse_regex(pattern)
+        case "bool" | "int" | "uint" | "double" | "string", [literal] if literal is not None:
+            convert, _ = dispatch(call.name, type(literal))
+            convert(literal)
+        case _:
+            return
 
 
 class _TypeChecker:
@@ -118,7 +136,19 @@ class _TypeChecker:
             return self._undeclared(node)
         if node.name in _LITERAL_READERS and node.operands:
             self._literal_argument(node.name, node.operands[-1])
+        if node.name == ".format" and len(node.operands) == 2:
+            self._format_arguments(node, *node.operands)
         return self._resolve(node, node.name, types)
+
+    def _format_arguments(self, node: Expr, template: Expr, arguments: Expr) -> None:
+        if not isinstance(template.value, str) or arguments.kind is not ExprKind.LIST:
+            return
+        expected, given = count_clauses(template.value), len(arguments.operands)
+        if given < expected:
+            self.literal_faults.append((node.at, f"index {given} out of range"))
+        elif given > expected:
+            message = f"too many arguments supplied to string.format (expected {expected}, got {given})"
+            self.literal_faults.append((node.at, message))
 
     def _literal_argument(self, function: str, argument: Expr) -> None:
         try:

@@ -105,7 +105,9 @@ def _shortcut(node: Expr, operands: Sequence[Closure]) -> Closure | None:
     if node.name == "_==_" and right.kind is ExprKind.LITERAL:
         literal, kind = right.value, type(right.value)
         return lambda run: value == literal if type(value := left(run)) is kind else equals(value, literal)
-    if node.name == "@in" and right.kind is ExprKind.LIST and right.operands and _of_literals(right):
+    if node.name == "@in" and right.kind is ExprKind.LIST and _of_literals(right):
+        if not right.operands:
+            return _constant(False)  # As in Kubernetes, even if the left side fails.
         keys = frozenset(map_key(each.value) for each in right.operands)
         return None if None in keys else lambda run: map_key(left(run)) in keys
     return None

@@ -62,8 +62,16 @@ class _CelParser:
         return self._node(ExprKind.CALL, "_?_:_", [condition, chosen, otherwise], mark)
 
     def expect(self, sign: str) -> None:
-        if not self._accept(sign):
-            raise self._unexpected(sign if sign == END else f"'{sign}'")
+        if self._accept(sign):
+            return
+        found, expected = self._next, sign if sign == END else f"'{sign}'"
+        if found.text == END and sign != ":" and self._nesting == 1:
+            raise self._fault(found.start, f"Syntax error: missing {expected} at '{END}'")
+        if found.text != END and self._unread[-2].text == sign:
+            raise self._fault(
+                found.start, f"Syntax error: extraneous input '{found.text}' expecting {expected}"
+            )
+        raise self._unexpected(expected)
 
     def _binary(self, lowest: int) -> Expr:
         self._nesting += 1

@@ -10,6 +10,7 @@ from functools import lru_cache
 from string import ascii_letters, digits
 from typing import TypeAlias
 
+from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.evaluation import CelRun
 from ganger.domain.devices.cel.regex_syntax import parse_regex
 
@@ -17,6 +18,8 @@ _Threads: TypeAlias = tuple[int, ...]
 
 _WORD = frozenset(ascii_letters + digits + "_")
 _MAX_REMEMBERED_STEPS = 20_000
+_STEPS_OF_A_BAD_PATTERN = 5000
+"""No cache has a pattern that cannot be read, so a loop would read it in each turn."""
 
 
 def matches(run: CelRun, text: str, pattern: str) -> bool:
@@ -90,7 +93,11 @@ _cached_automaton = lru_cache(maxsize=64)(_Automaton)
 
 def _automaton(run: CelRun, pattern: str) -> _Automaton:
     run.spend(len(pattern))
-    automaton = _cached_automaton(pattern)
+    try:
+        automaton = _cached_automaton(pattern)
+    except SelectorRuntimeError:
+        run.spend(_STEPS_OF_A_BAD_PATTERN)
+        raise
     run.spend(automaton.reading_steps)
     return automaton
 

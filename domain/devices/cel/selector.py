@@ -13,6 +13,10 @@ MAX_BYTES = 10 * 1024
 """Source: resource.k8s.io/v1, CELSelectorExpressionMaxLength."""
 
 _COST_EXCEEDED = "operation cancelled: actual cost limit exceeded"
+_NOT_BOOL = {
+    "string": "unsupported native conversion from string to 'bool'",
+    "int": "unsupported type conversion from 'int' to bool",
+}
 _MISSING_KEY_HINT = (
     ". consider using CEL optional chaining (.? followed by orValue()) "
     "or guarding the check with has() for optional fields"
@@ -40,9 +44,9 @@ class DeviceSelector:
                 raise SelectorRuntimeError(f"{error}{_MISSING_KEY_HINT}") from None
             raise
         if not isinstance(result, bool):
-            raise SelectorRuntimeError(
-                f"CEL result of type {type_name(result)} could not be converted to bool"
-            )
+            name = type_name(result)
+            reason = _NOT_BOOL.get(name, f"type conversion error from '{name.split('.')[-1]}' to 'bool'")
+            raise SelectorRuntimeError(f"CEL result of type {name} could not be converted to bool: {reason}")
         return result
 
     def mismatch(self, view: DeviceView) -> SelectorMismatch | None:

@@ -34,12 +34,10 @@ class CelType(Struct, frozen=True):
 
     @property
     def is_dynamic(self) -> bool:
-        return self in (DYN, ANY, UNSET, FAULTY)
+        return self in (DYN, UNSET, FAULTY)
 
 
 BOOL, INT, STRING, DYN, NULL = map(CelType, ("bool", "int", "string", "dyn", "null_type"))
-ANY = CelType("any")
-"""The type of an attribute."""
 UNSET = CelType("unset")
 """The type of the items of an empty list. It becomes the type that it meets."""
 FAULTY = CelType("!error!")

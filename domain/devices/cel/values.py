@@ -29,9 +29,10 @@ class UInt(int):
 
 @dataclass(frozen=True, order=True, slots=True)
 class CelQuantity:
-    """`text` is how it was written; a sum has none."""
+    """`text` is how it was written; a sum has none. `integral` is whether Kubernetes stores an integer."""
 
     nanos: int
+    integral: bool = field(compare=False)
     text: str = field(default="", compare=False)
 
 
@@ -116,9 +117,19 @@ def uint64(number: int) -> UInt:
 @lru_cache(maxsize=1024)
 def quantity(text: str) -> CelQuantity:
     try:
-        return CelQuantity(int(parse_quantity(text) * NANO), text)
+        return CelQuantity(int(parse_quantity(text) * NANO), _is_integral(text), text)
     except ValueError as error:
         raise SelectorRuntimeError(str(error)) from None
+
+
+def _is_integral(text: str) -> bool:
+    """The notation decides: `1.5G` is an integer, `1000m` and `1.5Gi` are not. Source: Quantity.AsInt64."""
+    suffix = text.lstrip("+-.0123456789")
+    whole, _, fraction = text.removesuffix(suffix).lstrip("+-0").partition(".")
+    digits, unit = max(len(whole), 1) + len(fraction), parse_quantity(f"1{suffix}")
+    if suffix.endswith("i"):
+        return not fraction and digits + len(str(unit)) <= 15
+    return digits <= 18 and bool(unit >= 10 ** len(fraction))
 
 
 def equal(a: Value, b: Value) -> bool:

@@ -1,6 +1,7 @@
 """A device as selectors see it. Source: k8s.io/dynamic-resource-allocation, cel."""
 
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Any
 
 from msgspec import Struct
@@ -8,6 +9,7 @@ from msgspec import Struct
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.semver import parse_semver
 from ganger.domain.devices.cel.values import INT_RANGE, ByDomain, Value, quantity
+from ganger.domain.kube.quantities import canonical_quantity
 
 _CLASSES = {"string": str, "int": int, "bool": bool, "version": str}
 
@@ -60,4 +62,13 @@ def _scalar(kind: str, value: Value) -> Value:
 
 
 def _capacity(entry: Mapping[str, Any]) -> Value:
-    return quantity(str(entry.get("value", 0)))
+    return _stored_quantity(str(entry.get("value", 0)))
+
+
+@lru_cache(maxsize=1024)
+def _stored_quantity(text: str) -> Value:
+    """The API server stores the canonical form, and `isInteger` depends on the form."""
+    try:
+        return quantity(canonical_quantity(text))
+    except ValueError as error:
+        raise SelectorRuntimeError(str(error)) from None

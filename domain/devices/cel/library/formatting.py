@@ -16,6 +16,10 @@ def quote(text: str) -> str:
     return f'"{text.translate(_ESCAPES)}"'
 
 
+def count_clauses(template: str) -> int:
+    return sum(clause[0] != "%%" for clause in _CLAUSE.finditer(template))
+
+
 def _format(template: str, arguments: list[Value]) -> str:
     places = iter(range(len(arguments)))
 

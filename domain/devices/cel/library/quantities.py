@@ -15,14 +15,16 @@ from ganger.domain.devices.cel.values import (
 
 
 def _as_integer(amount: CelQuantity) -> int:
-    whole, rest = divmod(amount.nanos, NANO)
-    if rest or whole not in INT_RANGE:
+    whole = amount.nanos // NANO
+    if not amount.integral or whole not in INT_RANGE:
         raise SelectorRuntimeError("cannot convert value to integer")
     return whole
 
 
-def _nanos(amount: CelQuantity | int) -> int:
-    return amount.nanos if isinstance(amount, CelQuantity) else amount * NANO
+def _add(a: CelQuantity, b: CelQuantity | int, sign: int = 1) -> CelQuantity:
+    if isinstance(b, int):
+        b = CelQuantity(b * NANO, integral=True)
+    return CelQuantity(a.nanos + sign * b.nanos, a.integral and b.integral)
 
 
 def _order(a: Value, b: Value) -> int:
@@ -36,8 +38,8 @@ SIGNATURES: Signatures = {
     ".asInteger quantity -> int": _as_integer,
     ".isInteger quantity -> bool": succeeds(_as_integer),
     ".asApproximateFloat quantity -> double": lambda amount: float(f"{amount.nanos}e-9"),
-    ".add quantity quantity|int -> quantity": lambda a, b: CelQuantity(a.nanos + _nanos(b)),
-    ".sub quantity quantity|int -> quantity": lambda a, b: CelQuantity(a.nanos - _nanos(b)),
+    ".add quantity quantity|int -> quantity": _add,
+    ".sub quantity quantity|int -> quantity": lambda a, b: _add(a, b, -1),
     "semver string -> semver": parse_semver,
     "semver string bool -> semver": parse_semver,
     "isSemver string -> bool": succeeds(parse_semver),

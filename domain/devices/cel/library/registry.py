@@ -21,7 +21,7 @@ from ganger.domain.devices.cel.values import TYPE_NAMES
 _MODULES = (access, conversions, durations, formatting, lists, networks, operators, quantities, strings, urls)
 OVERLOADS = overloads_by_name(module.SIGNATURES for module in _MODULES)
 
-_WITHOUT_DETAILS = (".contains", ".startsWith", ".endsWith")
+_WITHOUT_DETAILS = (".contains", ".startsWith", ".endsWith", ".matches", ".find", ".findAll")
 
 
 @lru_cache(maxsize=4096)
@@ -31,6 +31,11 @@ def dispatch(name: str, *classes: type) -> tuple[Function, bool]:
     for overload in OVERLOADS[name]:
         if (function := overload.function) is not None and overload.takes(names):
             return (function.function, True) if isinstance(function, Metered) else (function, False)
+    lacks_operator = name.endswith("_") and all(
+        each.parameters[0].name != names[0] for each in OVERLOADS[name]
+    )
+    if lacks_operator or name in ("size", ".size"):
+        raise SelectorRuntimeError(f"{NO_OVERLOAD}: {name.lstrip('.')}")
     if name.endswith("_") or name in _WITHOUT_DETAILS:
         raise SelectorRuntimeError(NO_OVERLOAD)
     raise SelectorRuntimeError(f"{NO_OVERLOAD}: {name.lstrip('.')}({', '.join(names)})")

@@ -1,0 +1,168 @@
+import re
+import subprocess
+import sys
+from contextlib import suppress
+from typing import Any
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError
+from ganger.domain.devices.cel.selector import compile_selector
+from ganger.domain.devices.cel.view import device_view
+
+ATTRIBUTES = {
+    "model": {"string": "a100"},
+    "numa": {"int": 0},
+    "cuda": {"version": "8.0.0"},
+    "links": {"ints": [1, 2]},
+}
+GPU = device_view("d", {"attributes": ATTRIBUTES, "capacity": {"memory": {"value": "1.5Gi"}}})
+OWN = "device.attributes['d']"
+BIG = "device.capacity['d'].memory.isGreaterThan(quantity('80Gi'))"
+
+
+@pytest.mark.parametrize(
+    ("expression", "part", "error", "reads"),
+    [
+        pytest.param(
+            "true && device.driver == 'e' && false",
+            "device.driver == 'e'",
+            None,
+            ['driver is "d"'],
+            id="first",
+        ),
+        pytest.param(f"true && (true && {BIG})", BIG, None, ["capacity d/memory is 1536Mi"], id="nested"),
+        pytest.param(
+            f"true && {OWN}.x", f"{OWN}.x", "no such key: x", ["attribute d/x is missing"], id="error"
+        ),
+        pytest.param(f"{OWN}.x && !true", "!true", None, [], id="false wins over an error"),
+        pytest.param(f"'x' in {OWN}", f"'x' in {OWN}", None, ["attribute d/x is missing"], id="in"),
+        pytest.param(
+            "cel.bind(a, device.attributes[device.driver], has(a.model) && (a.numa > 0 || !has(a.cuda)))",
+            "(a.numa > 0 || !has(a.cuda))",
+            None,
+            ["attribute d/numa is 0", "attribute d/cuda is 8.0.0"],
+            id="bound",
+        ),
+        pytest.param(
+            f"cel.bind(a, {OWN}, a.links.all(a, has(a.x)))",
+            "a.links.all(a, has(a.x))",
+            None,
+            ["attribute d/links is [1, 2]"],
+            id="a variable hides another",
+        ),
+    ],
+)
+def test_a_mismatch_names_part_and_values(
+    expression: str, part: str, error: str | None, reads: list[str]
+) -> None:
+    found = compile_selector(expression).mismatch(GPU)
+    assert found is not None
+    assert (found.part, found.error, list(map(str, found.reads))) == (part, error, reads)
+
+
+@pytest.mark.parametrize(
+    "expression",
+    [
+        pytest.param(" && ".join(["true"] * 1200), id="a long chain"),
+        pytest.param("(" * 49 + "true" + ")" * 49, id="the deepest nesting"),
+        pytest.param(f"{OWN}.model in {[f'a{n}' for n in range(1000)]}", id="a long list"),
+        pytest.param(
+            f"{OWN}.model.matches('^({'|'.join(f'a{n}' for n in range(1000))})$')", id="a long pattern"
+        ),
+        pytest.param(f"!'{'a' * 64}b'.matches('^(a+)+$')", id="no backtracking"),
+        pytest.param(f"{OWN}.map(k, k) == {sorted(ATTRIBUTES)}", id="keys are sorted"),
+        pytest.param("device.capacity['d'].memory.isInteger()", id="capacity is canonical"),
+        pytest.param(f"!({OWN}.cuda in ['8.0.0'])", id="a version is not among strings"),
+    ],
+)
+def test_selects(expression: str) -> None:
+    assert compile_selector(expression).mismatch(GPU) is None
+
+
+@pytest.mark.parametrize(
+    ("expression", "message"),
+    [
+        pytest.param("true //" + "é" * 5200, "10240 bytes", id="length"),
+        pytest.param("(" * 5000, "recursion limit", id="brackets"),
+        pytest.param("f(" * 5000, "recursion limit", id="calls"),
+        pytest.param("a?b:" * 2000, "recursion limit", id="conditions"),
+        pytest.param("1" + "+1" * 5000, "recursion limit", id="sums"),
+        pytest.param("a" + ".a" * 5000, "recursion limit", id="fields"),
+        pytest.param("9" * 9000, "invalid int", id="digits"),
+        pytest.param("''.matches('((a{999}){999}){999}')", "invalid matches", id="repeats"),
+        pytest.param(f"''.matches('{'(' * 4000}')", "invalid matches", id="groups"),
+        pytest.param(r"''.matches(r'\p{Greek}')", "invalid matches", id="scripts"),
+        pytest.param("timestamp(0) == timestamp(0)", "undeclared", id="timestamps"),
+        pytest.param("format.named('uuid').hasValue()", "undeclared", id="named formats"),
+    ],
+)
+def test_refused(expression: str, message: str) -> None:
+    with pytest.raises(SelectorCompileError, match=message):
+        compile_selector(expression)
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        pytest.param("[" + "[1, 2, 3].all(x, " * 30 + "true" + ")" * 30 + "]", id="loops"),
+        pytest.param("['ab']" + ".map(x, x + x)" * 40, id="strings that double"),
+        pytest.param("[1]" + ".map(x, [x, x])" * 40, id="lists that share items"),
+        pytest.param("[1]" + ".map(x, [[[[[[[[x]]]]]]]])" * 30, id="deep values"),
+        pytest.param("['abc']" + ".map(x, x.replace('', x))" * 10, id="replace"),
+        pytest.param("lists.range(9223372036854775807)", id="range"),
+        pytest.param("lists.range(9000).distinct()", id="distinct"),
+        pytest.param(f"'{'a' * 9000}'.findAll('a*b')", id="search"),
+        pytest.param("[lists.range(99).all(x, ''.matches('(' + ''))]", id="bad patterns"),
+    ],
+)
+def test_the_cost_limit_ends_a_run_whatever_is_cached(value: str) -> None:
+    for _ in range(2):
+        with pytest.raises(SelectorRuntimeError, match="cost limit"):
+            compile_selector(f"size({value}) > 0 || true").matches(GPU)
+
+
+@pytest.mark.parametrize(
+    ("device", "message"),
+    [
+        ({"attributes": {"a": {"version": "1"}}}, "attribute a: parse semantic version: No Major"),
+        ({"attributes": {"a": {"int": "1"}}}, "attribute a: unsupported attribute value"),
+        ({"attributes": {"a": None}}, "attribute a: unsupported attribute value"),
+        ({"capacity": {"a": {"value": "x"}}}, "capacity a: quantities must match"),
+    ],
+)
+def test_an_invalid_value_fails_every_selector(device: dict[str, Any], message: str) -> None:
+    view = device_view("d", device)
+    with pytest.raises(SelectorRuntimeError, match=message):
+        compile_selector("true").matches(view)
+
+
+@given(
+    st.lists(st.sampled_from([OWN, *"( ) [ ] { } . ? : , - ! && == in 1 'a' ' \\ x .all( has( dyn(".split()]))
+)
+def test_any_text_has_an_answer_or_a_compile_error(words: list[str]) -> None:
+    with suppress(SelectorCompileError):
+        compile_selector(" ".join(words)).mismatch(GPU)
+
+
+PATTERNS = st.recursive(
+    st.sampled_from(["a", "b", ".", "[^a]", r"\d", "^a", "b$", r"\ba", "(?i:A)"]),
+    lambda inner: st.builds(
+        str.format, st.sampled_from("{}{} {}|{} ({})*({}) ({})+? ({}){{1,2}}".split()), inner, inner
+    ),
+    max_leaves=6,
+)
+
+
+@given(PATTERNS, st.text("ab1 ", max_size=8))
+def test_patterns_find_what_a_backtracking_search_finds(pattern: str, text: str) -> None:
+    found = [each[0] for each in re.finditer(pattern, text)]
+    assert compile_selector(f"'{text}'.findAll(r'{pattern}') == {found}").matches(GPU)
+    assert compile_selector(f"'{text}'.matches(r'{pattern}')").matches(GPU) is bool(found)
+
+
+def test_the_compiler_is_not_imported_before_it_is_used() -> None:
+    code = "import sys, ganger.domain.devices.cel.selector; print(*sys.modules)"
+    assert "cel.library" not in subprocess.check_output([sys.executable, "-c", code], text=True)
