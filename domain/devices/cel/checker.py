@@ -60,7 +60,8 @@ def _instantiate(call: Expr) -> None:
         case "matches" | ".find" | ".findAll", [_, str(pattern), *_]:
             parse_regex(pattern)
         case "bool" | "int" | "uint" | "double" | "string", [literal] if literal is not None:
-            convert, _ = dispatch(call.name, type(literal))
+            kind: type = type(literal)
+            convert, _ = dispatch(call.name, kind)
             convert(literal)
         case _:
             return

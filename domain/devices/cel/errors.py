@@ -3,7 +3,8 @@
 from ganger.domain.errors import GangerError
 
 NO_OVERLOAD = "no such overload"
-_MAX_FAULTS = 100
+_MAX_FAULTS = 10
+"""Each fault repeats its line, which can have 10 KiB."""
 
 
 class SelectorCompileError(GangerError):

@@ -2,7 +2,7 @@
 
 Without loops, an expression runs each of its nodes at most once. So only three things cost steps: a turn of a
 loop, the size of the values that a function takes or a literal holds, and the work of a function that is more
-than linear. A step is about a microsecond. No cache changes the count, so a replay has the same result.
+than linear. No cache changes the count, so a replay has the same result.
 """
 
 from collections.abc import Callable

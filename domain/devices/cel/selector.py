@@ -1,10 +1,11 @@
 """A compiled device selector. The compiler is imported on first use: most clusters have no selectors."""
 
-from functools import cached_property, lru_cache
+from functools import cached_property, lru_cache, partial
 
 from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError
 from ganger.domain.devices.cel.evaluation import CelRun, CostExceeded
-from ganger.domain.devices.cel.mismatch import SelectorMismatch, attributes_named, conjuncts, reads
+from ganger.domain.devices.cel.inputs import attributes_named, named_entries
+from ganger.domain.devices.cel.mismatch import SelectorMismatch, conjuncts, reads
 from ganger.domain.devices.cel.syntax import Expr
 from ganger.domain.devices.cel.values import type_name
 from ganger.domain.devices.cel.view import DeviceView
@@ -12,6 +13,7 @@ from ganger.domain.devices.cel.view import DeviceView
 MAX_BYTES = 10 * 1024
 """Source: resource.k8s.io/v1, CELSelectorExpressionMaxLength."""
 
+_KEPT = 128
 _COST_EXCEEDED = "operation cancelled: actual cost limit exceeded"
 _NOT_BOOL = {
     "string": "unsupported native conversion from string to 'bool'",
@@ -24,30 +26,25 @@ _MISSING_KEY_HINT = (
 
 
 class DeviceSelector:
+    """Most devices are equal in the few values that a selector names. It runs once for all of them."""
+
     def __init__(self, text: str, tree: Expr) -> None:
         from ganger.domain.devices.cel.compiler import compile_tree
 
         self._text = text
         self._tree = tree
         self._closure = compile_tree(tree)
+        self._named_entries = lru_cache(maxsize=_KEPT)(partial(named_entries, tree))
+        self._outcomes: dict[str, bool | str] = {}
 
     def matches(self, view: DeviceView) -> bool:
         """Raises SelectorRuntimeError, with the text that Kubernetes puts behind `CEL runtime error: `."""
-        if view.fault is not None:
-            raise SelectorRuntimeError(view.fault)
-        try:
-            result = self._closure(CelRun(view.fields))
-        except CostExceeded:
-            raise SelectorRuntimeError(_COST_EXCEEDED) from None
-        except SelectorRuntimeError as error:
-            if str(error).startswith("no such key:"):
-                raise SelectorRuntimeError(f"{error}{_MISSING_KEY_HINT}") from None
-            raise
-        if not isinstance(result, bool):
-            name = type_name(result)
-            reason = _NOT_BOOL.get(name, f"type conversion error from '{name.split('.')[-1]}' to 'bool'")
-            raise SelectorRuntimeError(f"CEL result of type {name} could not be converted to bool: {reason}")
-        return result
+        outcome = self._outcome(view)
+        if isinstance(outcome, bool):
+            return outcome
+        raise SelectorRuntimeError(
+            outcome + _MISSING_KEY_HINT if outcome.startswith("no such key:") else outcome
+        )
 
     def mismatch(self, view: DeviceView) -> SelectorMismatch | None:
         """Why the device is not selected, or None if it is.
@@ -57,11 +54,17 @@ class DeviceSelector:
         outcome = self._outcome(view)
         if outcome is True:
             return None
-        parts = [] if outcome in (_COST_EXCEEDED, view.fault) else self._parts
-        part = next((part for part in parts if part._outcome(view) == outcome), self)
-        start, end = part._tree.span
-        error = None if outcome is False else outcome.removesuffix(_MISSING_KEY_HINT)
-        return SelectorMismatch(self._text[start:end], error, reads(part._tree, view))
+        try:
+            device = self._named(view).variable()
+        except SelectorRuntimeError as error:
+            return SelectorMismatch(self._text, str(error), ())
+        parts = [] if outcome == _COST_EXCEEDED else self._parts
+        tree = next((part._tree for part in parts if part._outcome(view) == outcome), self._tree)
+        return SelectorMismatch(self._text[slice(*tree.span)], outcome or None, reads(tree, device))
+
+    def _named(self, view: DeviceView) -> DeviceView:
+        names = self._named_entries(view.driver)
+        return view if names is None else view.only(*names)
 
     @cached_property
     def attributes(self) -> frozenset[str] | None:
@@ -69,10 +72,27 @@ class DeviceSelector:
         return attributes_named(self._tree)
 
     def _outcome(self, view: DeviceView) -> bool | str:
+        """The answer, or the text of the error."""
+        named = self._named(view)
+        key = f"{named.driver!r}{named.shared}{named.attributes}{named.capacity}"
+        if (outcome := self._outcomes.get(key)) is None:
+            if len(self._outcomes) >= _KEPT:
+                self._outcomes.clear()
+            outcome = self._outcomes[key] = self._run(named)
+        return outcome
+
+    def _run(self, view: DeviceView) -> bool | str:
         try:
-            return self.matches(view)
+            result = self._closure(CelRun(view.variable()))
+        except CostExceeded:
+            return _COST_EXCEEDED
         except SelectorRuntimeError as error:
             return str(error)
+        if isinstance(result, bool):
+            return result
+        name = type_name(result)
+        reason = _NOT_BOOL.get(name, f"type conversion error from '{name.split('.')[-1]}' to 'bool'")
+        return f"CEL result of type {name} could not be converted to bool: {reason}"
 
     @cached_property
     def _parts(self) -> list["DeviceSelector"]:

@@ -32,6 +32,10 @@ class Expr(Struct, frozen=True):
     value: Value = None
     variables: tuple[str, ...] = ()
 
+    @property
+    def is_bind(self) -> bool:
+        return self.kind is ExprKind.MACRO and self.name == "bind"
+
     def walk(self) -> Iterator["Expr"]:
         """This node and all below it."""
         pending = [self]

@@ -1,6 +1,6 @@
 """A device as selectors see it. Source: k8s.io/dynamic-resource-allocation, cel."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
 from typing import Any
 
@@ -15,32 +15,48 @@ _CLASSES = {"string": str, "int": int, "bool": bool, "version": str}
 
 
 class DeviceView(Struct, frozen=True):
-    """`fields` is the variable `device`. If a value is invalid, every selector fails with `fault`."""
+    """Attributes and capacity are those of the manifest. They are converted when a selector needs them."""
 
-    fields: dict[str, Value]
-    fault: str | None
+    driver: str
+    shared: bool
+    attributes: Mapping[str, Any]
+    capacity: Mapping[str, Any]
+
+    def only(self, attributes: Iterable[str], capacity: Iterable[str]) -> "DeviceView":
+        return DeviceView(
+            self.driver,
+            self.shared,
+            {name: self.attributes[name] for name in attributes if name in self.attributes},
+            {name: self.capacity[name] for name in capacity if name in self.capacity},
+        )
+
+    def variable(self) -> dict[str, Value]:
+        """The value of `device`. Raises SelectorRuntimeError if an attribute or a capacity is invalid."""
+        return {
+            "driver": self.driver,
+            "allowMultipleAllocations": self.shared,
+            "attributes": self._by_domain("attribute", self.attributes, _attribute),
+            "capacity": self._by_domain("capacity", self.capacity, _capacity),
+        }
+
+    def _by_domain(self, noun: str, entries: Mapping[str, Any], read: Callable[[Any], Value]) -> ByDomain:
+        """A short name is in the driver's domain. If a device has both names, the long name counts."""
+        domains = ByDomain()
+        for qualified in sorted(entries):
+            domain, _, name = qualified.rpartition("/")
+            values = domains.setdefault(domain or self.driver, {})
+            try:
+                if domain or name not in values:
+                    values[name] = read(entries[qualified] or {})
+            except SelectorRuntimeError as error:
+                raise SelectorRuntimeError(f"{noun} {qualified}: {error}") from None
+        return domains
 
 
 def device_view(driver: str, device: Mapping[str, Any]) -> DeviceView:
-    """The view of an entry of a ResourceSlice's `spec.devices`. A short name is in the driver's domain."""
-    fields: dict[str, Value] = {
-        "driver": driver,
-        "allowMultipleAllocations": device.get("allowMultipleAllocations") is True,
-    }
-    faults = []
-    for section, noun, read in (("attributes", "attribute", _attribute), ("capacity", "capacity", _capacity)):
-        fields[section] = domains = ByDomain()
-        for qualified, entry in (device.get(section) or {}).items():
-            domain, _, name = qualified.rpartition("/")
-            values = domains.setdefault(domain or driver, {})
-            try:
-                value = read(entry or {})
-            except SelectorRuntimeError as error:
-                faults.append(f"{noun} {qualified}: {error}")
-                continue
-            if domain or name not in values:  # If a device has both names, the long name counts.
-                values[name] = value
-    return DeviceView(fields, min(faults) if faults else None)
+    """The view of an entry of a ResourceSlice's `spec.devices`."""
+    shared = device.get("allowMultipleAllocations") is True
+    return DeviceView(driver, shared, device.get("attributes") or {}, device.get("capacity") or {})
 
 
 def _attribute(entry: Mapping[str, Any]) -> Value:

@@ -1,10 +1,11 @@
 """Quantities and semantic versions. Source: k8s.io/apiserver, cel/library."""
 
 import operator
+from functools import partial
 
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.library.overloads import Signatures, succeeds
-from ganger.domain.devices.cel.semver import parse_semver
+from ganger.domain.devices.cel.semver import Semver, parse_semver
 from ganger.domain.devices.cel.values import (
     INT_RANGE,
     NANO,
@@ -27,6 +28,12 @@ def _add(a: CelQuantity, b: CelQuantity | int, sign: int = 1) -> CelQuantity:
     return CelQuantity(a.nanos + sign * b.nanos, a.integral and b.integral)
 
 
+def _version_number(part: str, version: Semver) -> int:
+    """A version has unsigned numbers. As in Go, one that is too large for an int wraps around."""
+    number: int = getattr(version, part)
+    return number if number in INT_RANGE else number - 2**64
+
+
 def _order(a: Value, b: Value) -> int:
     return 1 if a > b else -1 if a < b else 0
 
@@ -44,7 +51,7 @@ SIGNATURES: Signatures = {
     "semver string bool -> semver": parse_semver,
     "isSemver string -> bool": succeeds(parse_semver),
     "isSemver string bool -> bool": succeeds(parse_semver),
-    **{f".{part} semver -> int": operator.attrgetter(part) for part in ("major", "minor", "patch")},
+    **{f".{part} semver -> int": partial(_version_number, part) for part in ("major", "minor", "patch")},
     **{f".compareTo {t} {t} -> int": _order for t in ("quantity", "semver")},
     **{f".isGreaterThan {t} {t} -> bool": operator.gt for t in ("quantity", "semver")},
     **{f".isLessThan {t} {t} -> bool": operator.lt for t in ("quantity", "semver")},

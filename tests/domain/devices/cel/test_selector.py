@@ -8,7 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ganger.domain.devices.cel.compiler import compile_tree
 from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError
+from ganger.domain.devices.cel.evaluation import CelRun
+from ganger.domain.devices.cel.parser import parse
 from ganger.domain.devices.cel.selector import compile_selector
 from ganger.domain.devices.cel.view import device_view
 
@@ -73,6 +76,7 @@ def test_a_mismatch_names_part_and_values(
             f"{OWN}.model.matches('^({'|'.join(f'a{n}' for n in range(1000))})$')", id="a long pattern"
         ),
         pytest.param(f"!'{'a' * 64}b'.matches('^(a+)+$')", id="no backtracking"),
+        pytest.param(f"semver('{2**64 - 1}.0.0').major() == -1", id="an int has 64 bits"),
         pytest.param(f"{OWN}.map(k, k) == {sorted(ATTRIBUTES)}", id="keys are sorted"),
         pytest.param("device.capacity['d'].memory.isInteger()", id="capacity is canonical"),
         pytest.param(f"!({OWN}.cuda in ['8.0.0'])", id="a version is not among strings"),
@@ -133,10 +137,46 @@ def test_the_cost_limit_ends_a_run_whatever_is_cached(value: str) -> None:
         ({"capacity": {"a": {"value": "x"}}}, "capacity a: quantities must match"),
     ],
 )
-def test_an_invalid_value_fails_every_selector(device: dict[str, Any], message: str) -> None:
+def test_an_invalid_value_fails_the_selectors_that_name_it(device: dict[str, Any], message: str) -> None:
     view = device_view("d", device)
+    selector = compile_selector("has(device.attributes.d.a) || has(device.capacity.d.a)")
     with pytest.raises(SelectorRuntimeError, match=message):
-        compile_selector("true").matches(view)
+        selector.matches(view)
+    assert message in str(selector.mismatch(view))
+    assert compile_selector("!has(device.attributes.d.b)").matches(view)
+
+
+@given(
+    st.sampled_from(
+        [OWN, "device.attributes.e", "device.attributes[device.driver]", "dyn(device).attributes.d"]
+    ),
+    st.sampled_from(
+        [
+            "m.a == 1",
+            "has(m.a)",
+            "'b' in m",
+            "m.?a == m[?'b']",
+            "size(m) == 1",
+            "m['a' + ''] == 1",
+            "m[m.b] == 1",
+        ]
+    ),
+    st.sampled_from("de"),
+    st.dictionaries(
+        st.sampled_from(["a", "b", "d/a", "e/a"]),
+        st.sampled_from([{"int": 1}, {"bool": True}, {"string": "a"}]),
+    ),
+)
+def test_a_kept_answer_is_that_of_a_run_on_the_whole_device(
+    domain: str, test: str, driver: str, attributes: dict[str, Any]
+) -> None:
+    text, view = f"cel.bind(m, {domain}, {test})", device_view(driver, {"attributes": attributes})
+    try:
+        expected = compile_tree(parse(text))(CelRun(view.variable()))
+    except SelectorRuntimeError as error:
+        expected = str(error)
+    found = compile_selector(text).mismatch(view)
+    assert (found is None or found.error or False) == expected
 
 
 @given(
