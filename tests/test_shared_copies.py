@@ -43,6 +43,12 @@ def test_recorded_allocations_equal_the_shared_folder() -> None:
         assert ours == (SHARED / path).read_bytes()
 
 
+@pytest.mark.skipif(not (SHARED / "storage").is_dir(), reason="the shared folder is not here")
+def test_answers_of_selectors_equal_the_shared_folder() -> None:
+    ours = TESTS / "domain" / "devices" / "cel" / "cases.json"
+    assert ours.read_bytes() == (SHARED / "storage" / "cel" / "cases.json").read_bytes()
+
+
 def test_exchanges_with_an_api_server_equal_the_shared_folder() -> None:
     ours = _machine_output(TESTS / "live" / "http")
     assert ours

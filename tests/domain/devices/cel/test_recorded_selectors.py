@@ -27,3 +27,15 @@ def _answer(expression: str, view: DeviceView) -> bool | dict[str, str]:
 def test_answers_and_texts_are_those_of_kubernetes(case: dict[str, Any]) -> None:
     expected = case.get("matches") or [{"compile": case["compile"]}] * len(VIEWS)
     assert [_answer(case["expression"], view) for view in VIEWS] == expected
+
+
+def test_each_function_answers_as_in_kubernetes() -> None:
+    """Rows of an expression and its recorded answer for the first device.
+
+    They guard against regressions: expressions with a known difference (docs/compatibility.md) are left out.
+    A row that looks up a key in `{"-": true}` shows a computed value in the text of its error.
+    """
+    rows = map(json.loads, Path(__file__).with_name("functions.jsonl").read_text().splitlines())
+    expected = dict(rows)
+    assert expected
+    assert {expression: _answer(expression, VIEWS[0]) for expression in expected} == expected
