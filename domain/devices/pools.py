@@ -110,12 +110,11 @@ class Pool:
 
 
 def _as_read(device: dict[str, Any], read: AttributeNames) -> dict[str, Any]:
-    """Values of other types than string stay, since an invalid one makes every selector fail."""
+    """The device without the values of attributes that no selector or constraint reads."""
     if read is None:
         return device
     attributes = {
-        name: "unread" if name not in read and typed and type(typed.get("string")) is str else typed
-        for name, typed in (device.get("attributes") or {}).items()
+        name: typed if name in read else "unread" for name, typed in (device.get("attributes") or {}).items()
     }
     return {**device, "attributes": attributes}
 

@@ -68,7 +68,11 @@ DIFFERENCES: dict[str, list[Manifest]] = {
         claim("c", request(count=2), constraints=[{"matchAttribute": f"{DRIVER}/model"}]),
     ],
     "driver": [pool([A], driver="other.org"), _selecting(f'device.driver == "{DRIVER}"')],
-    "invalid value": [_with_version("n1", "1.0.0"), _with_version("n2", "x"), _selecting("true")],
+    "invalid value": [
+        _with_version("n1", "1.0.0"),
+        _with_version("n2", "x"),
+        _selecting(f'has(device.attributes["{DRIVER}"].v)'),
+    ],
     "holder": [holding("other", "d0")],
     "size of a share": [*_with_share("n1", "0"), *_with_share("n2", "1")],
     "counters": [_with_slots("n1", "0"), _with_slots("n2", "1")],
