@@ -26,7 +26,7 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place_among_rules import place_among_rules
 from ganger.domain.nodes.plugins.registry import FACTS_SCORES
 from ganger.domain.nodes.ranking import Ranking
-from ganger.domain.nodes.score import by_facts, by_resources, score
+from ganger.domain.nodes.score import by_claims, by_facts, by_resources, score
 from ganger.domain.nodes.topology_counts import topology_counts
 
 _SHORT = 16
@@ -61,7 +61,12 @@ def _place_one(usage: NodeUsage, shape: PodShape) -> list[int]:
     rows = np.flatnonzero(feasible(usage, shape))
     if len(rows) == 0:
         return []
-    row = int(rows[score(usage, shape, rows).total.argmax()])
+    plain = shape.without_claims
+    if shape.host_ports or topology_counts(usage, plain) is not None:
+        totals = score(usage, shape, rows).total
+    else:  # the members of a gang differ only in their claims, so one ranking serves all
+        totals = usage.cached(Ranking, plain).totals(rows) + by_claims(usage, shape, rows)
+    row = int(rows[totals.argmax()])
     usage.assume(row, shape)
     return [row]
 

@@ -16,6 +16,7 @@ import numpy as np
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeCache, NodeUsage
 from ganger.domain.nodes.plugins.score_plugin import Points
 from ganger.domain.nodes.score import by_facts, by_resources, by_resources_at
@@ -53,6 +54,10 @@ class Ranking(NodeCache):
         """The row of the best node, of equal ones the first; None if the Pod fits on none."""
         row = int(self._total.argmax())
         return row if self._total[row] > _DOES_NOT_FIT else None
+
+    def totals(self, rows: Rows) -> Points:
+        """The scores of `rows`, if other filters leave only these of the nodes on which the Pod fits."""
+        return self._points[rows] + by_facts(self._eligible, rows, self._weights)
 
     def _score_all(self) -> None:
         """Compute the total scores of all nodes: for resources, and for facts such as taints."""

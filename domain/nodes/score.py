@@ -50,7 +50,7 @@ def weight_of(plugin: Score, weights: Weights) -> int:
 
 def score(usage: NodeUsage, shape: PodShape, rows: Rows) -> Scores:
     """Score `rows`, which must be all feasible nodes: some plugins weigh them against each other."""
-    found = _by_claims(usage, shape, rows)
+    found = _claim_points(usage, shape, rows)
     shape = shape.without_claims
     eligible, around = eligibility(usage, shape), topology_counts(usage, shape)
     load, ask = usage.load(shape, rows), usage.ask(shape)
@@ -72,12 +72,19 @@ def score(usage: NodeUsage, shape: PodShape, rows: Rows) -> Scores:
     return Scores(rows, in_order, total)
 
 
-def _by_claims(usage: NodeUsage, shape: PodShape, rows: Rows) -> dict[str, Points]:
+def _claim_points(usage: NodeUsage, shape: PodShape, rows: Rows) -> dict[str, Points]:
     """The points of those plugins about claims that have something to check for the Pod."""
     if usage.claims is None or shape.claimant is None or not len(rows):
         return {}
     raw = usage.claims.scores(shape.claimant, rows)
     return {plugin.name: plugin.points(raw[plugin.name]) for plugin in CLAIM_SCORES if plugin.name in raw}
+
+
+def by_claims(usage: NodeUsage, shape: PodShape, rows: Rows) -> Points:
+    """The part of the total that depends on volumes and devices, for all feasible nodes `rows`."""
+    found, weights = _claim_points(usage, shape, rows), usage.profile.weights
+    weighted = (found[each.name] * weight_of(each, weights) for each in CLAIM_SCORES if each.name in found)
+    return sum(weighted, np.zeros(len(rows), dtype=np.int64))
 
 
 def by_resources(
