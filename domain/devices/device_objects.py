@@ -48,6 +48,8 @@ class DeviceObjects:
                 self.pools.put(resource_slice_facts(key, manifest))
             case "DeviceTaintRule":
                 self.taint_rules[key] = taint_rule_facts(manifest)
+            case _:
+                raise ValueError(f"{kind} is no kind for devices")
 
     def remove(self, kind: str, key: str) -> None:
         """Remove an object which exists."""
@@ -62,6 +64,8 @@ class DeviceObjects:
                 self.pools.remove(key)
             case "DeviceTaintRule":
                 del self.taint_rules[key]
+            case _:
+                raise ValueError(f"{kind} is no kind for devices")
 
     def _put_claim(self, claim: ResourceClaimFacts) -> None:
         if claim.key in self.claims:

@@ -13,7 +13,7 @@ import msgspec
 
 from ganger.domain.devices.allocations import DeviceId
 from ganger.domain.devices.device import CounterId, Device, counters_of
-from ganger.domain.devices.resource_slices import NodeReach, PoolId, ResourceSliceFacts, reach_of
+from ganger.domain.devices.resource_slices import PoolId, ResourceSliceFacts, reach_of
 from ganger.domain.kube.node_facts import NodeFacts
 
 AttributeNames: TypeAlias = frozenset[str] | None
@@ -28,13 +28,13 @@ class PoolOnNode(NamedTuple):
     It is not `valid` if the slices for this node repeat a device name or name an unknown counter.
     """
 
-    pool: "Pool"
+    pool: "DevicePool"
     devices: list[Device]
     valid: bool
     has_binding_conditions: bool
 
 
-class Pool:
+class DevicePool:
     """The slices of the newest generation of a pool, by name. It is `complete` if all have been published."""
 
     def __init__(self, pool_id: PoolId, slices: Collection[ResourceSliceFacts]) -> None:
@@ -56,11 +56,11 @@ class Pool:
 
     @cached_property
     def devices(self) -> list[Device]:
-        return [device for _, devices in self._slices for device in devices]
+        return [device for devices in self._by_slice for device in devices]
 
     @cached_property
-    def _slices(self) -> list[tuple[NodeReach | None, list[Device]]]:
-        return [(one.reach, _devices(one)) for one in self._newest]
+    def _by_slice(self) -> list[list[Device]]:
+        return list(map(_devices, self._newest))
 
     @cached_property
     def _whole(self) -> PoolOnNode:
@@ -89,17 +89,14 @@ class Pool:
 
     def on(self, node: NodeFacts) -> PoolOnNode | None:
         """What `node` can use; None if no slice reaches it."""
+        if not any(self.reached(node)):
+            return None
         usable: list[Device] = []
         listed: list[Device] = []
-        reached = False
-        for reach, devices in self._slices:
-            near = devices if reach else [device for device in devices if device.reach.includes(node)]
-            if reach.includes(node) if reach else near:
-                reached = True
+        for devices in self._by_slice:
+            if near := [device for device in devices if device.reach.includes(node)]:
                 usable += near
                 listed += devices
-        if not reached:
-            return None
         return self._whole if len(usable) == len(self.devices) else self._part(usable, listed)
 
     def _part(self, usable: list[Device], listed: list[Device]) -> PoolOnNode:
@@ -128,14 +125,14 @@ def _devices(facts: ResourceSliceFacts) -> list[Device]:
 
 
 class Pools:
-    """All ResourceSlices by name, with an index by node. A `Pool` is made at its first use after a change."""
+    """All ResourceSlices by name, with an index by node. A pool is made at its first use after a change."""
 
     def __init__(self) -> None:
         self.slices: dict[str, ResourceSliceFacts] = {}
         self._by_pool: dict[PoolId, dict[str, ResourceSliceFacts]] = {}
         self._by_node: dict[str | None, dict[str, PoolId]] = {}
         """The slices that name a node, with their pools. Under None are those which select nodes."""
-        self._made: dict[PoolId, Pool] = {}
+        self._made: dict[PoolId, DevicePool] = {}
 
     def put(self, facts: ResourceSliceFacts) -> None:
         if facts.name in self.slices:
@@ -157,13 +154,13 @@ class Pools:
             if not self._by_node[node]:
                 del self._by_node[node]
 
-    def get(self, pool_id: PoolId) -> Pool:
+    def get(self, pool_id: PoolId) -> DevicePool:
         pool = self._made.get(pool_id)
         if pool is None:
-            pool = self._made[pool_id] = Pool(pool_id, self._by_pool[pool_id].values())
+            pool = self._made[pool_id] = DevicePool(pool_id, self._by_pool[pool_id].values())
         return pool
 
-    def near(self, node: str) -> list[Pool]:
+    def near(self, node: str) -> list[DevicePool]:
         """The pools that may reach `node`, by driver and name."""
         ids = {*self._by_node.get(node, {}).values(), *self._by_node.get(None, {}).values()}
         return list(map(self.get, sorted(ids)))
