@@ -46,10 +46,6 @@ class NodeAnswers:
     def forget(self, nodes: int | Mask) -> None:
         self._codes[nodes] = _UNKNOWN
 
-    def allows(self, row: int) -> bool:
-        answer = self._cycle.filter(self._demand, self._columns.facts[row])
-        return not answer.reasons and answer.error is None
-
     def verdict(self, among: Mask) -> Verdict:
         """Which of the nodes `among` are refused, and why."""
         reasons: dict[str, Mask] = {}
@@ -112,26 +108,22 @@ class ClaimUsage:
 
     def skip_idle_plugins(self, pods: Iterable[str]) -> None:
         """From now on, ask only the plugins that have something to check for one of `pods` now."""
-        asked = {
-            plugin for found in map(self.pre_filter, pods) if isinstance(found, dict) for plugin in found
-        }
+        asked = {plugin for found in map(self._demands, pods) if isinstance(found, dict) for plugin in found}
         self._cycles = {plugin: cycle for plugin, cycle in self._cycles.items() if plugin in asked}
 
     def pre_filter(self, pod: str) -> dict[str, NodeAnswers] | PluginText:
         """The answers of each plugin that has something to check, or the first refusal of `pod`."""
-        found = {}
-        for plugin, cycle in self._cycles.items():
-            try:
-                demand = cycle.pre_filter(self.claimant(pod))
-            except PodRefused as refusal:
-                return PluginText(plugin, str(refusal))
-            if demand is not None:
-                found[plugin] = self._answers_to(plugin, demand)
-        return found
+        demands = self._demands(pod)
+        if isinstance(demands, PluginText):
+            return demands
+        return {plugin: self._answers_to(plugin, demand) for plugin, demand in demands.items()}
 
     def fits(self, pod: str, row: int) -> bool:
-        answers = self.pre_filter(pod)
-        return isinstance(answers, dict) and all(each.allows(row) for each in answers.values())
+        demands, node = self._demands(pod), self._columns.facts[row]
+        if isinstance(demands, PluginText):
+            return False
+        answers = (self._cycles[plugin].filter(demand, node) for plugin, demand in demands.items())
+        return not any(answer.reasons or answer.error for answer in answers)
 
     def scores(self, pod: str, rows: Rows) -> dict[str, Points]:
         """The raw scores of the feasible nodes `rows`, by plugin."""
@@ -194,6 +186,17 @@ class ClaimUsage:
         return frozenset(
             pod for pod, all_ in self._reserved.items() if any(one.waits for one in all_.values())
         )
+
+    def _demands(self, pod: str) -> dict[str, Hashable] | PluginText:
+        demands = {}
+        for plugin, cycle in self._cycles.items():
+            try:
+                demand = cycle.pre_filter(self.claimant(pod))
+            except PodRefused as refusal:
+                return PluginText(plugin, str(refusal))
+            if demand is not None:
+                demands[plugin] = demand
+        return demands
 
     def _answers_to(self, plugin: str, demand: Hashable) -> NodeAnswers:
         known = self._answers[plugin]

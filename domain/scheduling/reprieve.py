@@ -11,7 +11,7 @@ Source: kube-scheduler 1.37, framework/preemption.
 """
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import takewhile
 from typing import TypeAlias
@@ -202,41 +202,57 @@ class PreemptorPods:
 
 
 class PreemptorClaims:
-    """The preemptor's Pods, which are `placed`, as the plugins about volumes see them."""
+    """The preemptor's Pods, which are `placed`, as the plugins about volumes see them.
 
-    def __init__(self, usage: NodeUsage, claims: ClaimUsage, placed: Placed) -> None:
+    The volumes of another Pod matter only to those on its node, unless a claim is for one Pod only.
+    """
+
+    def __init__(self, state: State, usage: NodeUsage, claims: ClaimUsage, placed: Placed) -> None:
         self._usage = usage
         self._claims = claims.within(usage.columns)
-        pods = [(shape.claimant, row) for shape, row in placed if shape.claimant is not None]
-        # Pods of a PodGroup that failed count as placed, too. Others may have got their volumes afterwards.
-        self._placed = [(pod, row) for pod, row in pods if claims.claimant(pod).volumes is not None]
-        self._fitting = self._count_fitting()
+        self._on_row: dict[int, list[str]] = {}
+        self._rivals: dict[str, list[int]] = {}
+        """The rows of the preemptor's Pods that need a claim for one Pod, by the Pod that uses it now."""
+        for shape, row in placed:
+            if shape.claimant and (volumes := claims.claimant(shape.claimant).volumes):
+                self._on_row.setdefault(row, []).append(shape.claimant)
+                for rival in _sole_users(state, volumes.claim_keys(shape.claimant)):
+                    self._rivals.setdefault(rival, []).append(row)
 
-    def is_affected_by(self, unit: DisruptionUnit) -> bool:
-        return bool(self._placed and _with_volumes(self._usage, [unit]))
+    def affected_by(self, unit: DisruptionUnit) -> list[tuple[str, int]]:
+        """The preemptor's Pods that may not fit beside `unit`, with their rows."""
+        pods = _with_volumes(self._usage, [unit])
+        rows = {each for pod, row in pods for each in (row, *self._rivals.get(pod, ()))}
+        return [(pod, row) for row in sorted(rows) for pod in self._on_row.get(row, ())]
 
     def add_if_fits(self, unit: DisruptionUnit, other_checks: Callable[[DisruptionUnit], bool]) -> bool:
         """Add `unit`, if the preemptor's Pods then still fit and `other_checks` agree; whether it was."""
-        if not self.is_affected_by(unit):
-            return other_checks(unit)
-        pods = _with_volumes(self._usage, [unit])
+        affected, pods = self.affected_by(unit), _with_volumes(self._usage, [unit])
+        before = self._count_fitting(affected)  # not always all: Pods of a PodGroup that failed count, too
         for pod, row in pods:
             self._claims.add_pod(pod, row)
-        if self._count_fitting() >= self._fitting and other_checks(unit):
+        if self._count_fitting(affected) >= before and other_checks(unit):
             return True
         for pod, row in pods:
             self._claims.remove_pod(pod, row)
         return False
 
-    def _count_fitting(self) -> int:
+    def _count_fitting(self, pods: Iterable[tuple[str, int]]) -> int:
         fitting = []
-        for pod, row in self._placed:
+        for pod, row in pods:
             if self._claims.fits(pod, row):
                 self._claims.reserve(pod, row)
                 fitting.append((pod, row))
         for pod, row in reversed(fitting):
             self._claims.unreserve(pod, row)
         return len(fitting)
+
+
+def _sole_users(state: State, claims: Iterable[str]) -> Iterator[str]:
+    """The Pods on nodes that use one of the `claims` with the access mode ReadWriteOncePod."""
+    for key in claims:
+        if key in state.volumes.claims and state.volumes.claims[key].is_for_one_pod:
+            yield from state.claims.cluster.users.get(key, ())
 
 
 def find_victims(
@@ -256,7 +272,7 @@ def find_victims(
     """
     claims = None
     if usage.claims is not None:
-        claims = PreemptorClaims(usage, usage.claims, placed)
+        claims = PreemptorClaims(state, usage, usage.claims, placed)
         placed = [(shape.without_claims, row) for shape, row in placed]
     nodes = PreemptorNodes(usage, placed)
     peers = PreemptorPods(usage, placed) if rules else None
@@ -278,7 +294,7 @@ def find_victims(
         for unit in units
         if nodes.has_pod_of(unit)
         or (affected and unit.name in affected)
-        or (claims and claims.is_affected_by(unit))
+        or (claims and claims.affected_by(unit))
     ]
     victims = choose_victims(
         near, broken, partial(claims.add_if_fits, other_checks=can_stay) if claims else can_stay

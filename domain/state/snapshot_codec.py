@@ -137,4 +137,7 @@ def _read_claim_objects(state: State) -> None:
     for kind, objects in state.other_objects.items():
         if (facts := state.claim_objects(kind)) is not None:
             for kept in objects.values():
-                facts.put(kind, kept.key, kept.current())
+                try:
+                    facts.put(kind, kept.key, kept.current())
+                except msgspec.DecodeError as error:
+                    raise CorruptLog(f"not a state: {kind} {kept.key}: {error}") from error
