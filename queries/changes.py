@@ -127,7 +127,9 @@ def concerns(state: State, event: ev.Event) -> list[tuple[str, str]]:
             | ev.PodPlaced(pod=pod)
         ):
             found = [(POD, pod)]
-        case ev.VolumeChosen() | ev.DevicesAllocated() | ev.ClaimReserved() | ev.DevicesDeallocated():
+        case ev.ClaimReserved(consumer=consumer):
+            found = list(map(_split, (*ev.subjects(event.payload), consumer)))
+        case ev.VolumeChosen() | ev.DevicesAllocated() | ev.DevicesDeallocated():
             found = list(map(_split, ev.subjects(event.payload)))
         case ev.VerdictObserved(subject=subject):
             found = [_split(subject)]

@@ -9,6 +9,7 @@ from ganger.domain.admission.priority import SYSTEM_CLASSES, SYSTEM_DESCRIPTIONS
 from ganger.domain.kube.kinds import PRIORITY_CLASS
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import Deletion
+from ganger.domain.nodes.plugins.claims.extended_resources import extended_claim_status
 from ganger.domain.state.budgets import Counted, counted
 from ganger.domain.state.incomplete_tree import as_of
 from ganger.domain.state.objects import Condition, Group, NodeRecord, Pod, StoredObject
@@ -146,6 +147,8 @@ def as_shown(record: Visible, manifest: Mapping[str, Any], count: Counted | None
             status["nominatedNodeName"] = record.nominated
         elif record.assumed is not None:
             status["nominatedNodeName"] = record.node
+        if (made := record.exceptions.extended_claim) is not None:
+            status["extendedResourceClaimStatus"] = extended_claim_status(record.spec.extended, made)
         ours = _pod_conditions(record)
         types = {each["type"] for each in ours}
         others = [each for each in status.get("conditions", ()) if each.get("type") not in types]

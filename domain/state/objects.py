@@ -20,7 +20,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.uids import KeptUid, uid_text
 from ganger.domain.log.events import Deletion
-from ganger.domain.nodes.plugins.claims.claimant import ContainerRequest, Generated
+from ganger.domain.nodes.plugins.claims.claimant import ContainerRequest, ExtendedClaim, Generated
 from ganger.domain.volumes.needs import VolumeNeeds
 
 PREEMPT_LOWER = "PreemptLowerPriority"
@@ -99,6 +99,7 @@ class Exceptions(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like
     deletion_observed: bool = False
     generated: Generated = ()
     assumed: int | None = None
+    extended_claim: ExtendedClaim | None = None
 
 
 _NO_EXCEPTIONS = Exceptions()

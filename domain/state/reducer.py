@@ -37,6 +37,8 @@ from ganger.domain.kube.uids import kept_uid
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.findings_digest import findings_digest
+from ganger.domain.nodes.plugins.claims.claimant import ExtendedClaim
+from ganger.domain.nodes.plugins.claims.extended_resources import made_claims
 from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.backoff import backoff_us, due_after
 from ganger.domain.state.claim_changes import changed_by
@@ -885,6 +887,16 @@ def _claim_decided(state: State, change: ev.ClaimChange, position: int, at: int)
     _claim_object_changed(state, kind, key, position, at)
 
 
+def _claim_reserved(state: State, reserved: ev.ClaimReserved, position: int, at: int) -> None:
+    """If the claim was made for the extended resources of a Pod, the status of the Pod names it."""
+    _claim_decided(state, reserved, position, at)
+    pod, claims = state.pods.get(reserved.consumer.removeprefix("Pod/")), state.devices.claims
+    if pod and pod.spec.extended and claims[reserved.claim] in made_claims(state.claimant(pod), claims):
+        requests = tuple(first.name for first, *_ in claims[reserved.claim].spec.requests)
+        made = ExtendedClaim(reserved.claim.partition("/")[2], requests)
+        pod.exceptions, pod.revision = msgspec.structs.replace(pod.exceptions, extended_claim=made), position
+
+
 def _claim_object_changed(state: State, kind: str, key: str, position: int, at: int) -> None:
     """Bring the facts and the queue up to date with an object, if it is about volumes or devices."""
     facts = state.claim_objects(kind)
@@ -947,7 +959,7 @@ REDUCERS: Mapping[type[ev.Fact], _Reducer] = {
     ev.PodAssumed: _pod_assumed,
     ev.VolumeChosen: _claim_decided,
     ev.DevicesAllocated: _claim_decided,
-    ev.ClaimReserved: _claim_decided,
+    ev.ClaimReserved: _claim_reserved,
     ev.DevicesDeallocated: _claim_decided,
     ev.PodNominated: _pod_nominated,
     ev.PodEvicted: _pod_evicted,

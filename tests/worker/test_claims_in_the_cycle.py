@@ -115,6 +115,10 @@ def test_an_extended_resource_comes_from_the_node_or_else_from_devices() -> None
     )
     assert [each.node for each in cluster.state.pods.values()] == ["n1", "n2", None]
     assert "1 Insufficient nvidia.com/gpu, 1 cannot allocate all claims" in condition(cluster, "g-2")
+    first = cluster.state.pods["default/g-0"]
+    status = as_shown(first, cluster.manifest_at(first.manifest))["status"]["extendedResourceClaimStatus"]
+    assert list(cluster.state.devices.claims) == [f"default/{status['resourceClaimName']}"]
+    assert [each["requestName"] for each in status["requestMappings"]] == ["container-0-request-1"]
 
 
 def test_a_gang_which_other_devices_would_start_is_not_called_infeasible() -> None:

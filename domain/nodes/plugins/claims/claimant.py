@@ -27,6 +27,13 @@ class ContainerRequest(NamedTuple):
     ends_early: bool = False
 
 
+class ExtendedClaim(NamedTuple):
+    """The claim that was made for the extended resources of a Pod, and the names of its requests."""
+
+    name: str
+    requests: tuple[str, ...]
+
+
 class Claimant(NamedTuple):
     """A Pod with what it claims, or the PodGroup of one. `group` is set only if that has claims.
 

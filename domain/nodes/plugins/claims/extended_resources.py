@@ -15,7 +15,7 @@ from ganger.domain.devices.resource_claims import (
 from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.uids import uid_text
-from ganger.domain.nodes.plugins.claims.claimant import Claimant, ContainerRequest
+from ganger.domain.nodes.plugins.claims.claimant import Claimant, ContainerRequest, ExtendedClaim
 
 _MAX_PREFIX = 58
 _SUFFIX = 5
@@ -27,9 +27,7 @@ def extended_devices(
 ) -> ClaimedDevices | None:
     """What a Pod must claim on `node`; None if the node has all these resources from device plugins."""
     made = [
-        DeviceRequest(
-            name=f"container-{one.place}-request-{one.rank}", device_class=serving.name, count=one.amount
-        )
+        DeviceRequest(name=_request_name(one), device_class=serving.name, count=one.amount)
         for resource in dict.fromkeys(one.resource for one in requests)
         if not node.allocatable.get(resource) and (serving := objects.class_for(resource))
         for one in _with_own_devices([one for one in requests if one.resource == resource])
@@ -37,6 +35,23 @@ def extended_devices(
     ]
     made.sort(key=lambda request: request.name)
     return ClaimedDevices(requests=tuple((request,) for request in made)) if made else None
+
+
+def _request_name(one: ContainerRequest) -> str:
+    return f"container-{one.place}-request-{one.rank}"
+
+
+def extended_claim_status(requests: Sequence[ContainerRequest], claim: ExtendedClaim) -> dict[str, Any]:
+    """`status.extendedResourceClaimStatus` of a Pod: which requests of `claim` each container can use."""
+    made = [one for one in requests if _request_name(one) in claim.requests]
+    mappings = [
+        {"containerName": user.container, "requestName": _request_name(one), "resourceName": one.resource}
+        for user in requests
+        for one in made
+        if one.resource == user.resource
+        and (one == user or (user.ends_early and (one.ends_early or one.place > user.place)))
+    ]
+    return {"requestMappings": mappings, "resourceClaimName": claim.name}
 
 
 def _with_own_devices(requests: Sequence[ContainerRequest]) -> list[ContainerRequest]:
