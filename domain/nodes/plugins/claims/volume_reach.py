@@ -31,6 +31,9 @@ def reaching_all(affinities: Iterable[Reach], columns: NodeColumns) -> Mask:
 def alike_nodes(columns: NodeColumns, keys: Iterable[str], marks: Iterable[Mask]) -> list[Mask]:
     """The sets of two or more nodes that agree in the labels `keys` and in all `marks`."""
     sets = np.zeros(len(columns), dtype=np.intp)
-    for codes in (*marks, *(columns.labels(key).codes + 1 for key in keys)):
+    for codes in (
+        *(mark.astype(np.intp) for mark in marks),
+        *(columns.labels(key).codes + 1 for key in keys),
+    ):
         _, sets = np.unique(sets * (len(columns) + 1) + codes, return_inverse=True)
     return [sets == number for number in np.flatnonzero(np.bincount(sets) > 1)]
