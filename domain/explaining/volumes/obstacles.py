@@ -14,6 +14,7 @@ from ganger.domain.nodes.plugins.claims.volume_binding import NO_STORAGE, NO_VOL
 from ganger.domain.nodes.plugins.claims.volume_restrictions import CLAIM_IN_USE, DISK_IN_USE
 from ganger.domain.nodes.plugins.claims.volume_zone import OTHER_ZONE
 from ganger.domain.state.state import State
+from ganger.domain.state.unread_claims import judged_claimant
 
 
 def volume_obstacles(state: State, found: ShapeFinding) -> list[VolumeObstacle]:
@@ -23,9 +24,9 @@ def volume_obstacles(state: State, found: ShapeFinding) -> list[VolumeObstacle]:
     """
     pods = (state.pods[key] for key in found.pods if key in state.pods)
     pod = next((pod for pod in pods if pod.node is None and not pod.terminal), None)
-    if pod is None or pod.spec.volumes is None:
+    if pod is None or (needs := judged_claimant(state, pod).volumes) is None:
         return []
-    waiting = PodWithVolumes(state, pod, pod.spec.volumes)
+    waiting = PodWithVolumes(state, pod, needs)
     if not found.nodes:
         return list(unusable_claims(waiting))
     said = [each for reason in found.nodes for each in _on_example_node(waiting, reason)]
