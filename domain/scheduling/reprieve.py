@@ -237,15 +237,17 @@ class PreemptorClaims:
             self._claims.remove_pod(pod, row)
         return False
 
-    def _count_fitting(self, pods: Iterable[tuple[str, int]]) -> int:
+    def _count_fitting(self, pods: Sequence[tuple[str, int]]) -> int:
+        """How many of `pods` fit, each beside those before it. Nothing need be reserved for the last one."""
         fitting = []
-        for pod, row in pods:
+        for pod, row in pods[:-1]:
             if self._claims.fits(pod, row):
                 self._claims.reserve(pod, row)
                 fitting.append((pod, row))
+        last_fits = bool(pods) and self._claims.fits(*pods[-1])
         for pod, row in reversed(fitting):
             self._claims.unreserve(pod, row)
-        return len(fitting)
+        return len(fitting) + last_fits
 
 
 def _sole_users(state: State, claims: Iterable[str]) -> Iterator[str]:
