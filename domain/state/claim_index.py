@@ -29,6 +29,11 @@ class ClaimIndex:
         """Whether a pending Pod names a claim, or a Pod on a node has volumes."""
         return bool(self._pending or self._pods_on)
 
+    @property
+    def any_pending(self) -> bool:
+        """Whether a pending Pod has volumes or `resourceClaims`."""
+        return bool(self._named_by)
+
     def pending_for(self, claim: str) -> list[str]:
         """The keys of the pending Pods that may use the claim with this subject, sorted."""
         return sorted(self._pending.get(claim, ()))

@@ -112,8 +112,10 @@ class State:
         return self.devices if kind in _DEVICE_KINDS else None
 
     def has_claims(self, pods: Iterable[Pod]) -> bool:
-        """Whether one of `pods` needs volumes or devices."""
+        """Whether one of the pending `pods` needs volumes or devices."""
         classes = self.devices.classes
+        if not (classes or self.claims.any_pending):
+            return False
         for pod in pods:
             spec = pod.spec
             if spec.volumes is not None or spec.entries or (classes and self.served_by_devices(spec)):
