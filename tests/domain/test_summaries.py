@@ -102,6 +102,37 @@ CASES = [
         "binding to n1 failed: no",
         id="BindingFailed",
     ),
+    pytest.param(
+        ev.PodAssumed(pod="default/a", uid="u", node="n1"),
+        POD,
+        "has room on n1, waits for its volumes or devices",
+        id="PodAssumed",
+    ),
+    pytest.param(
+        ev.BindingCompleted(pod="default/a", uid="u", node="n1"), POD, "bound to n1", id="completed"
+    ),
+    pytest.param(
+        ev.VolumeChosen(claim="default/c", node="n1"),
+        "PersistentVolumeClaim/default/c",
+        "gets a new volume for n1",
+        id="VolumeChosen",
+    ),
+    *(
+        pytest.param(event, "ResourceClaim/default/c", text, id=type(event).__name__)
+        for event, text in [
+            (
+                ev.DevicesAllocated(
+                    claim="default/c",
+                    allocation=msgspec.Raw(
+                        b'{"devices":{"results":[{"device":"d","driver":"g","pool":"p"}]}}'
+                    ),
+                ),
+                "allocated: g/p/d",
+            ),
+            (ev.ClaimReserved(claim="default/c", consumer=POD, uid="u"), f"reserved for {POD}"),
+            (ev.DevicesDeallocated(claim="default/c"), "deallocated"),
+        ]
+    ),
     pytest.param(ev.PodPlaced(pod="default/a", uid="u", node="n1"), POD, "bound to n1", id="PodPlaced"),
     pytest.param(refused(POD), POD, "volcano says: Unschedulable: no room", id="VerdictObserved"),
     pytest.param(
