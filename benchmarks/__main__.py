@@ -25,6 +25,7 @@ MODULES = {
     "pages": ("P30", "P31"),
     "record": ("P32", "P35", "P36", "P37"),
     "record_large": ("P33", "P34"),
+    "devices": ("P38",),
 }
 """The modules, with the rows that each measures."""
 

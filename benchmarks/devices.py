@@ -1,0 +1,111 @@
+"""P38: decide for a gang whose Pods each claim one GPU."""
+
+import gc
+import statistics
+import tempfile
+import time
+import uuid
+from pathlib import Path
+
+from benchmarks.cycle import START, Manifest
+from benchmarks.harness import Row
+from ganger.domain.log.events import DevicesAllocated
+from ganger.domain.scheduling.cycle import decide
+from ganger.domain.state.state import State
+from ganger.store.engine import open_store
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+
+NODES = 1_000
+GPUS = 8
+PODS = 64
+RUNS = 7
+TARGET_MS = 100
+DRIVER = "gpu.nvidia.com"
+RESOURCE_API = "resource.k8s.io/v1"
+
+
+def measure() -> list[Row]:
+    """Cold is the first decision which looks at the slices. Warm is the same decision again."""
+    state = _waiting_gang()
+    copies = (state.copy() for _ in range(RUNS))
+    runs = [(_decide_ms(copy), _decide_ms(copy)) for copy in copies]
+    what = f"decide for {PODS} Pods with a claim each, on {NODES:,} nodes of {GPUS} GPUs"
+    return [
+        Row("P38", f"{what}: {when}", "cpu time", taken, f"≤ {TARGET_MS} ms", taken <= TARGET_MS, " ms")
+        for when, taken in zip(("cold", "warm"), map(statistics.median, zip(*runs, strict=True)), strict=True)
+    ]
+
+
+def _decide_ms(state: State) -> float:
+    gc.collect()
+    began = time.process_time()
+    decision = decide(state, START)
+    taken = time.process_time() - began
+    assert decision is not None
+    assert sum(isinstance(payload, DevicesAllocated) for payload in decision.payloads) == PODS
+    return taken * 1000
+
+
+def _waiting_gang() -> State:
+    whole = f'device.driver == "{DRIVER}" && device.attributes["{DRIVER}"].type == "gpu"'
+    policy = {"gang": {"minCount": PODS}}
+    manifests = [
+        _object(RESOURCE_API, "DeviceClass", "gpu", selectors=[{"cel": {"expression": whole}}]),
+        _object("scheduling.k8s.io/v1beta1", "PodGroup", "train", schedulingPolicy=policy),
+        *(each for number in range(NODES) for each in _node(f"node-{number:04}")),
+        *(each for number in range(PODS) for each in _member(f"train-{number:02}")),
+    ]
+    with tempfile.TemporaryDirectory() as folder:
+        store = open_store(str(Path(folder) / "log.db"), create=True)
+        cluster = Cluster.open(store, "gpus", clock=VirtualClock(START))
+        cluster.apply(manifests)
+        store.close()
+    return cluster.state
+
+
+def _object(api_version: str, kind: str, name: str, **spec: object) -> Manifest:
+    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, "spec": spec}
+
+
+def _node(name: str) -> list[Manifest]:
+    pool = {"name": name, "generation": 1, "resourceSliceCount": 1}
+    devices = [_gpu(name, number) for number in range(GPUS)]
+    return [
+        _object("v1", "Node", name)
+        | {"status": {"allocatable": {"cpu": "96", "memory": "1Ti", "pods": "110"}}},
+        _object(
+            RESOURCE_API, "ResourceSlice", name, driver=DRIVER, pool=pool, nodeName=name, devices=devices
+        ),
+    ]
+
+
+def _gpu(node: str, number: int) -> Manifest:
+    attributes = {
+        "type": {"string": "gpu"},
+        "uuid": {"string": f"GPU-{uuid.uuid5(uuid.NAMESPACE_OID, f'{node}/{number}')}"},
+        "productName": {"string": "NVIDIA H100 80GB HBM3"},
+        "brand": {"string": "Nvidia"},
+        "architecture": {"string": "Hopper"},
+        "cudaComputeCapability": {"version": "9.0.0"},
+        "driverVersion": {"version": "580.159.4"},
+        "cudaDriverVersion": {"version": "13.0.0"},
+        "resource.kubernetes.io/pcieRoot": {"string": f"pci0000:{number // 2:02}"},
+    }
+    return {"name": f"gpu-{number}", "attributes": attributes, "capacity": {"memory": {"value": "80Gi"}}}
+
+
+def _member(name: str) -> list[Manifest]:
+    large = f'device.capacity["{DRIVER}"].memory.compareTo(quantity("40Gi")) >= 0'
+    request = {
+        "name": "gpu",
+        "exactly": {"deviceClassName": "gpu", "selectors": [{"cel": {"expression": large}}]},
+    }
+    resources = {"requests": {"cpu": "8", "memory": "64Gi"}, "claims": [{"name": "gpu"}]}
+    spec = {
+        "schedulingGroup": {"podGroupName": "train"},
+        "resourceClaims": [{"name": "gpu", "resourceClaimName": name}],
+        "containers": [{"name": "main", "image": "app", "resources": resources}],
+    }
+    claim = _object(RESOURCE_API, "ResourceClaim", name, devices={"requests": [request]})
+    return [claim, _object("v1", "Pod", name, **spec)]
