@@ -79,6 +79,12 @@ def _device(result: Mapping[str, Any]) -> str:
 def check_volume(cluster: Cluster, key: str, wanted: str | bool | None) -> Iterator[str]:
     """`wanted` is the volume of the claim, True for any volume, or None if it must not be bound."""
     claim = cluster.shown(PERSISTENT_VOLUME_CLAIM, key)
+    if (
+        claim is None
+        and not wanted
+        and any(cluster.log.history(f"{PERSISTENT_VOLUME_CLAIM.name}/{key}", limit=1))
+    ):
+        return  # it was deleted
     if claim is None or (_volume(claim) is None if wanted is True else _volume(claim) != (wanted or None)):
         how = "bound" if wanted is True else f"bound to {wanted}" if wanted else "not bound"
         yield f"expected PersistentVolumeClaim {key} {how}, it {_standing(claim)}"

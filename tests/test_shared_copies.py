@@ -49,6 +49,13 @@ def test_answers_of_selectors_equal_the_shared_folder() -> None:
     assert ours.read_bytes() == (SHARED / "storage" / "cel" / "cases.json").read_bytes()
 
 
+def test_scenarios_with_claims_equal_the_shared_folder() -> None:
+    ours = _machine_output(TESTS / "storage")
+    assert ours
+    if (SHARED / "storage").is_dir():
+        assert ours == _machine_output(SHARED / "storage")
+
+
 def test_exchanges_with_an_api_server_equal_the_shared_folder() -> None:
     ours = _machine_output(TESTS / "live" / "http")
     assert ours

@@ -1,0 +1,74 @@
+"""Scenarios and random clusters with volumes and devices, as kube-scheduler 1.37.2 decided them."""
+
+import re
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from ganger.replay.replay import StoredLog, replay
+from ganger.replay.scenarios import read_scenario, run_scenario
+from ganger.store.engine import Store, open_store
+from ganger.store.log import EventLog
+
+FILES = {
+    path.stem if "random" in path.stem else f"{path.parent.name}/{path.stem}": path
+    for path in sorted(Path(__file__).with_name("storage").rglob("*.yaml"))
+}
+
+TIES = ("random-0122", "random-0239")
+"""Two nodes have the same score. kube-scheduler takes any of them, and ganger the first by name."""
+
+TORN = "random-0246"
+"""Its gang shares a claim. kube-scheduler failed to bind two members, and placed them again one by one."""
+
+
+@pytest.fixture(scope="module")
+def store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Store]:
+    with closing(
+        open_store(str(tmp_path_factory.mktemp("claims") / "ganger.db"), create=True, durable=False)
+    ) as opened:
+        yield opened
+
+
+def faults(store: Store, folder: Path, text: str) -> list[str]:
+    """Run the scenario in `text`, with each `explain` as a whole message, and replay its log.
+
+    A text that begins at a selector is a part: it leaves out the random name of a claim.
+    """
+    path = folder / "scenario.yaml"
+    path.write_text(
+        re.sub(r"(\{kind: \w+, name: [\w-]+), contains:(?! .selector #)", r"\1, whole: true, contains:", text)
+    )
+    found = run_scenario(store, read_scenario(path), folder.name).faults
+    assert replay(StoredLog(EventLog(store, folder.name))).same
+    return found
+
+
+@pytest.mark.parametrize("name", [name for name in FILES if name not in (*TIES, TORN)])
+def test_ganger_decides_as_kube_scheduler_did(
+    store: Store, tmp_path_factory: pytest.TempPathFactory, name: str
+) -> None:
+    assert faults(store, tmp_path_factory.mktemp("run"), FILES[name].read_text()) == []
+
+
+@pytest.mark.parametrize("name", TIES)
+def test_a_tie_goes_as_recorded_if_the_nodes_have_other_names(
+    store: Store, tmp_path_factory: pytest.TempPathFactory, name: str
+) -> None:
+    text = FILES[name].read_text()
+    assert faults(store, tmp_path_factory.mktemp("run"), text)
+    in_reverse = re.sub(r"\bn(\d)\b", lambda node: f"n{9 - int(node[1])}", text)
+    assert faults(store, tmp_path_factory.mktemp("run"), in_reverse) == []
+
+
+def test_a_gang_that_was_torn_differs_only_in_the_node_of_one_member(
+    store: Store, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    text = FILES[TORN].read_text()
+    assert faults(store, tmp_path_factory.mktemp("run"), text.replace("a-1: n0", "a-1: n1")) == []
+
+
+def test_the_files_are_all_there() -> None:
+    assert len(FILES) == 174
