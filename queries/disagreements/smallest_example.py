@@ -24,6 +24,7 @@ from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.queries.disagreements.claim_manifests import device_manifests, volume_manifests, with_claims
 from ganger.queries.disagreements.plain_manifests import (
     Manifest,
     plain_group,
@@ -113,11 +114,18 @@ class _Example:
         read = self._cluster.manifests_at(
             [each.manifest for each in [*namespaces, *nodes, *self._groups, *pods]]
         )
+        plain = [plain_pod(read[pod.manifest], pod, in_group=pod.group in self._leaves) for pod in pods]
+        if self._advice.binding is None and state.has_claims(self._waiting):
+            plain = [
+                *volume_manifests(state, pods, usable),
+                *device_manifests(state, self._waiting, usable),
+                *(with_claims(state, pod, manifest) for pod, manifest in zip(pods, plain, strict=True)),
+            ]
         return [
             *(plain_object(read[each.manifest]) for each in namespaces),
             *(plain_node(read[node.manifest], cordoned=node.key not in usable) for node in nodes),
             *(plain_group(read[group.manifest], group) for group in self._groups),
-            *(plain_pod(read[pod.manifest], pod, in_group=pod.group in self._leaves) for pod in pods),
+            *plain,
         ]
 
 
