@@ -347,6 +347,8 @@ class _Question:
     def _fits(self, told: Explanation, opinion: Opinion, refused_then: bool | None) -> Explanation:
         """ganger would start it: the scheduler has refused it, or not tried it since something changed."""
         finding = opinion.room
+        if awaited := opinion.awaited:
+            return self._with_finding(told, f"{finding}, but {awaited}", agrees=refused_then or None)
         not_judged = tuple(
             not_judged_for(self.cluster, self.state, self.pods, self.group, refused_then=refused_then)
         )

@@ -7,12 +7,15 @@ Nothing is written, nothing is bound, and no Pod ends that has not ended there.
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from ganger.domain.explaining.event_summaries import room_on
 from ganger.domain.explaining.findings import RecordedAttempt
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event, NodeDeleted, PodAdded
+from ganger.domain.log.events import Event, NodeDeleted, PodAdded, PodAssumed
 from ganger.domain.scheduling.cycle import Decision, decide_for
 from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.pre_bind import not_ready
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
@@ -47,6 +50,16 @@ class Opinion(NamedTuple):
     def room(self) -> str:
         """For how many Pods there is room, and on which nodes."""
         return room_on([payload.node for payload in self.decision.bindings], len(self.decision.pods))
+
+    @property
+    def awaited(self) -> str | None:
+        """What a Pod waits for, if its scheduler has already chosen its volumes or devices."""
+        for place in self.decision.bindings:
+            pod = replace(self.before.pods[place.pod], node=place.node)
+            found = not_ready(self.before, pod) if isinstance(place, PodAssumed) else None
+            if found is not None and found.waits_for is not None:
+                return f"{pod.name} waits for {found.waits_for}"
+        return None
 
 
 class SecondOpinion:

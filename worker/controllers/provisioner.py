@@ -31,13 +31,18 @@ class Provisioner(Controller):
     def __init__(self) -> None:
         self._without_node: dict[str, dict[str, None]] = {}
         """Claims by their selected node, which does not exist."""
+        self._unanswered: set[str] = set()
+        """The uids of claims that wait for the real provisioner of an observed cluster."""
 
     @staticmethod
     def is_needed(state: State) -> bool:
-        return bool(state.volumes.classes)
+        return bool(state.volumes.classes) or state.observed is not None
 
     def start(self, state: State) -> Iterable[str]:
-        return sorted(key for key, claim in state.volumes.claims.items() if claim.volume is None)
+        for claim in state.volumes.claims.values() if state.observed is not None else ():
+            if state.volumes.class_of(claim) and (claim.selected_node or not state.volumes.is_delayed(claim)):
+                self._unanswered.add(claim.uid)
+        return _without_volume(state)
 
     def concerned(self, state: State, payload: ev.Payload) -> Iterable[str]:
         match payload:
@@ -46,7 +51,7 @@ class Provisioner(Controller):
             case ev.VolumeChosen():
                 return (payload.claim,)
             case ev.StorageClassAdded():
-                return self.start(state)
+                return _without_volume(state)
             case ev.NodeAdded():
                 return self._without_node.pop(payload.key, ())
             case _:
@@ -54,7 +59,7 @@ class Provisioner(Controller):
 
     def reconcile(self, state: State, batch: Batch, key: str) -> None:
         claim = state.volumes.claims.get(key)
-        if claim is None or not _needs_volume(state.volumes, claim):
+        if claim is None or claim.uid in self._unanswered or not _needs_volume(state.volumes, claim):
             return
         storage_class = state.volumes.class_of(claim)
         if (
@@ -77,6 +82,10 @@ class Provisioner(Controller):
 def is_simulated(volume: Json) -> bool:
     """Whether a simulated provisioner has made `volume`, which has a claim."""
     return bool(volume["metadata"].get("uid") == derived_uid(volume["spec"]["claimRef"]["uid"], _PURPOSE))
+
+
+def _without_volume(state: State) -> list[str]:
+    return sorted(key for key, claim in state.volumes.claims.items() if claim.volume is None)
 
 
 def _needs_volume(objects: VolumeObjects, claim: VolumeClaimFacts) -> bool:
