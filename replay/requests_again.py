@@ -5,12 +5,13 @@ actions of simulated nodes and controllers are left out, since the fork has its 
 """
 
 from collections.abc import Iterator
-from typing import Any, assert_never
+from typing import Any, TypeVar, assert_never
 
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.kube.kinds import POD, kind_named
+from ganger.domain.devices.resource_claims import DELETE_PROTECTION
+from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM, kind_named
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical, decode_line
 from ganger.domain.log.events import Payload
@@ -23,7 +24,11 @@ from ganger.worker import kubelet, podgc
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import SCHEDULER, Cluster
 from ganger.worker.controllers import manager
+from ganger.worker.controllers.controller import existing
+from ganger.worker.controllers.volume_claims import protected
 from ganger.worker.object_views import record_of
+
+_Update = TypeVar("_Update", bound=ev.Updated)
 
 
 class RequestsAgain:
@@ -91,7 +96,7 @@ def _ask(batch: Batch, state: State, payload: Payload) -> bool:
             record = record_of(state, ev.kind_of(payload), payload.key)
             if record is None or record.uid != _uid_in(payload.object):
                 return False
-            batch.payloads.append(payload)
+            batch.payloads.append(_with_own_allocation(batch, payload))
             return True
         case ev.BindingFailed():
             pod = state.pods.get(payload.pod)
@@ -156,6 +161,21 @@ def _update_pod(batch: Batch, state: State, pod: Pod, updated: ev.PodUpdated) ->
     changed = msgspec.structs.replace(updated, node=node, object=msgspec.Raw(canonical(manifest)))
     batch.payloads.append(changed)
     return True
+
+
+def _with_own_allocation(batch: Batch, updated: _Update) -> _Update:
+    """A ResourceClaim keeps the devices that it has in this fork, not those from the scheduler of the log."""
+    if not isinstance(updated, ev.ResourceClaimUpdated) or updated.object is UNSET:
+        return updated
+    own, asked = existing(batch, RESOURCE_CLAIM, updated.key), msgspec.json.decode(updated.object)
+    here, there = (DELETE_PROTECTION in (each["metadata"].get("finalizers") or ()) for each in (own, asked))
+    if not here and not there:
+        return updated
+    status = dict(own.get("status") or {})
+    if reported := (asked.get("status") or {}).get("devices"):
+        status["devices"] = reported
+    manifest = protected({**asked, "status": status}, DELETE_PROTECTION, needed=here)
+    return msgspec.structs.replace(updated, object=msgspec.Raw(canonical(manifest)))
 
 
 def _uid_in(manifest: msgspec.Raw | msgspec.UnsetType) -> Any:

@@ -7,7 +7,7 @@ import pytest
 from build import group, node, pod
 from claim_users import FROM_TEMPLATE, GPU_NODE, TEMPLATE, gpu_user
 from devices import claim, holding, request, resource
-from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM
 from ganger.domain.state.stored_manifests import RUN_SECONDS
 from ganger.queries.moments import Moment
 from ganger.replay.whatif import whatif
@@ -138,3 +138,17 @@ def test_a_fork_runs_its_own_controllers(store: Store) -> None:
     assert [each.entity for each in freed.differences if each.changed and each.changed.bound] == [
         "Pod/default/c"
     ]
+
+
+def test_a_repeated_change_of_a_claim_brings_no_devices_into_a_fork(store: Store) -> None:
+    clock = VirtualClock(START)
+    cluster = Cluster.open(store, "s", clock=clock)
+    cluster.apply([*GPU_NODE, claim("c"), gpu_user("p", "c")])
+    before = Moment(cluster.position, START)
+    Worker(cluster).settle(clock)
+    cluster.apply([{**claim("c"), "metadata": {"name": "c", "labels": {"team": "a"}}}])
+    whatif(cluster, lambda fork: fork.apply([holding("first", "d0")]), at=before, save="fork")
+    shown = Cluster.open(store, "fork", clock=clock).shown(RESOURCE_CLAIM, "default/c")
+    assert shown is not None
+    assert shown["metadata"]["labels"] == {"team": "a"}
+    assert [each["device"] for each in shown["status"]["allocation"]["devices"]["results"]] == ["d1"]
