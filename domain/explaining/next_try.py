@@ -63,6 +63,8 @@ def _freed_by(state: State, entity: Entity) -> tuple[str, ...]:
         return ("CompositePodGroupDeleted",) if known else (f"{entity.kind}Added",)
     if entity.hold.plugin == "GangScheduling":
         return ("PodAdded", "PodGroupUpdated", *_CHILDREN_OF[entity.kind])
+    if entity.hold.plugin == "DynamicResources":
+        return ("ResourceClaimAdded", "ResourceClaimTemplateAdded", "PodUpdated", "PodDeleted")
     return ("PodUpdated", "PodDeleted")
 
 

@@ -49,6 +49,10 @@ def tried_when(events: tuple[str, ...]) -> str:
             if len(events) == 2
             else "members or groups are added, or a minimum is lowered"
         )
+    if "ResourceSliceAdded" in events:
+        return "a volume, a device, a claim, a node or a Pod on a node changes, or one of its own objects"
+    if "ResourceClaimAdded" in events:
+        return "its ResourceClaims exist"
     if "PodBound" in events:
         return "any node or any Pod on a node changes, or one of its own objects"
     if "NodeAdded" in events:
