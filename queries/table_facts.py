@@ -75,10 +75,12 @@ def _devices(state: "State") -> list[str]:
 def _groups(state: "State", kind: Kind, keys: Collection[str], now: int) -> dict[str, GroupFacts]:
     from ganger.domain.explaining.explanation import VerdictKind
     from ganger.domain.explaining.question import Question, ended_below, group_verdict, quorum_part
+    from ganger.domain.explaining.queue_listing import BINDING
     from ganger.domain.state.queue import Lane
 
     question = Question(state, now, None, None)
     ended: Counter[str | None] | None = None
+    binding = {state.pods[pod].group for pod in state.assumed}
     found = {}
     for key in keys:
         group = state.groups_of(kind.name).get(key)
@@ -91,5 +93,7 @@ def _groups(state: "State", kind: Kind, keys: Collection[str], now: int) -> dict
         lane = None if entity is None else state.queue.lane(entity, now).value
         if entity is None and group.foreign and verdict is VerdictKind.GATED:
             lane = Lane.GATED.value
+        elif entity is None and binding and not binding.isdisjoint(state.leaves_of(kind.name, key)):
+            lane = BINDING
         found[key] = group_facts(quorum_part(question, group), verdict, lane)
     return found

@@ -295,12 +295,13 @@ class Pool:
             state = worker.cluster.state
             job.position, job.due = state.position, worker.next_due()
             settled = job.due is None and not state.queue.entities
+            only_timeouts = bool(state.assumed) and worker.next_progress() is None  # they repeat for ever
         if not settled:
             job.settled_s = None
         elif job.settled_s is None:
             job.settled_s = self._steady()
         if self._on_rest is not None:
-            self._on_rest(job.due)
+            self._on_rest(None if only_timeouts else job.due)
         return job.wait_s()
 
     # When something is wrong

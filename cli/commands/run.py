@@ -9,7 +9,7 @@ from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.stop_signals import Ending
 from ganger.domain.errors import PluginError
-from ganger.domain.log.events import Event, GroupAttempted, PodBound
+from ganger.domain.log.events import Event, GroupAttempted, PodAssumed, PodBound
 from ganger.domain.state.state import State
 
 
@@ -29,6 +29,7 @@ def command(settings: Settings, until_settled: bool, virtual_time: bool) -> None
 
 def _work(settings: Settings, ending: Ending, *, until_settled: bool, virtual_time: bool) -> None:
     from ganger.cli.open_cluster import open_for_writing
+    from ganger.domain.explaining.queue_listing import list_queue
     from ganger.worker.clocks import SystemClock, VirtualClock
     from ganger.worker.loop import LIVE, UNHURRIED, Worker
     from ganger.worker.pool import FINAL, Pool
@@ -73,22 +74,26 @@ def _work(settings: Settings, ending: Ending, *, until_settled: bool, virtual_ti
             ending.wait()
         finally:
             pool.stop()
-        waiting = len(cluster.state.queue.entities)
+        waiting = len(list_queue(cluster.state, cluster.state.at).waiters)
         note(f"Nothing more to do at position {cluster.state.position}; {waiting or 'nothing'} in the queue.")
 
 
 def _print_attempts(state: State, events: Sequence[Event]) -> None:
     """Print a line for each attempt among `events`."""
     lines = []
-    bound = 0
+    bound = assumed = 0
     for event in reversed(events):  # an attempt comes before its bindings
-        if isinstance(event.payload, PodBound):
+        if type(event.payload) is PodBound:
             bound += 1
+        elif isinstance(event.payload, PodAssumed):
+            assumed += 1
         elif isinstance(event.payload, GroupAttempted):
             attempt = event.payload
             found = f"{bound} bound" if attempt.outcome == "scheduled" else _message(state, attempt.entity)
+            if assumed:
+                found += f", {assumed} waiting for volumes or devices"
             lines.append(f"{event.position} {attempt.entity} {attempt.outcome}: {found}")
-            bound = 0
+            bound = assumed = 0
     for line in reversed(lines):
         print(line, flush=True)
 

@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from build import composite, group, node, pod
+from claiming import CLASSES, disk_claim, mounting
 from cli_world import Ganger, Golden, MemoryCluster
 from ganger.domain.log.events import PodBound
 from ganger.store.schema_revision import REVISION
@@ -404,3 +405,14 @@ def test_a_link_stays_a_link(book: MemoryCluster, ganger: Ganger, folder: Path) 
         assert Path("link.jsonl.zst").is_symlink()
         assert [each.name for each in Path("archive").iterdir()] == ["today.zst"]
         assert ganger.out("replay", "link.jsonl.zst") == ganger.out("replay")
+
+
+def test_a_run_settles_although_a_volume_never_comes(ganger: Ganger) -> None:
+    gang = leaf("g", 2, [1, 1], pods={"volumes": mounting("d")})
+    ganger.out(
+        "apply", "-f", "-", stdin=yaml.dump_all([*CLASSES, node("n1"), disk_claim("d", "never"), *gang])
+    )
+    ran = ganger("run", "--until-settled", "--virtual-time")
+    assert ran.out.endswith("scheduled: 0 bound, 2 waiting for volumes or devices\n")
+    assert "1 in the queue" in ran.err
+    assert " binding " in ganger.out("get", "podgroups")
