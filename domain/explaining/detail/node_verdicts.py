@@ -18,7 +18,7 @@ from ganger.domain.kube.profile import Profile
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.nodes.filter import Evaluation, evaluate
 from ganger.domain.nodes.node_columns import Mask
-from ganger.domain.nodes.plugins.registry import SCORES
+from ganger.domain.nodes.plugins.registry import CLAIM_SCORES, SCORES
 from ganger.domain.nodes.score import Scores, score, weight_of
 
 
@@ -40,14 +40,16 @@ def look(turn: TriedPod, *, every_node: bool) -> NodeOverview:
         by=None if chosen is None else "nomination" if turn.pod.nominated == turn.node else "score",
         second_best=None if chosen is None else min(others, key=_rank, default=None),
         alike=said.alike(),
-        weights=_weights(usage.profile),
+        weights=_weights(usage.profile, next(iter(scored.values()), None)),
         nodes=said.each(scored) if every_node else (),
     )
 
 
-def _weights(profile: Profile) -> dict[str, int]:
-    """What a point of each score counts."""
-    own = {plugin.name: weight_of(plugin, profile.weights) for plugin in SCORES}
+def _weights(profile: Profile, example: ScoredNode | None) -> dict[str, int]:
+    """What a point of each score counts. The scores about claims rate only Pods with claims."""
+    rated = () if example is None else example.scores
+    scoring = (plugin for plugin in SCORES if plugin not in CLAIM_SCORES or plugin.name in rated)
+    own = {plugin.name: weight_of(plugin, profile.weights) for plugin in scoring}
     return own | {score.name: score.weight for score in profile.added_scores}
 
 
