@@ -16,6 +16,7 @@ from ganger.domain.log.events import ALL_ADVICE, Advised, GroupAttempted, Payloa
 from ganger.domain.log.hash_chain import chain
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.log.upcasters import CURRENT, draft
+from ganger.domain.redaction.claims import derived_names, selector_words
 from ganger.domain.redaction.pseudonyms import Collector, Pseudonyms, with_codes
 from ganger.domain.redaction.redaction import Redactor, numeric_keys, without_texts
 from ganger.domain.state.reducer import fold
@@ -73,6 +74,7 @@ def redact_log(
     last = log.head().position if until is None else until
     collector = Collector()
     numeric: dict[str, None] = {}
+    selected: set[str] = set()
     collecting = Redactor(collector, numeric)
     for stored in log.read(0, last):
         payload = CURRENT.event(stored.type, stored.line).payload
@@ -81,8 +83,11 @@ def redact_log(
         collecting.payload(payload)
         collector.text(decode_line(stored.line).actor)
         numeric.update(numeric_keys(payload))
+        selected.update(selector_words(payload))
     codes = with_codes(codes, collector.pieces)
-    writing = _RedactedLog(log, Redactor(Pseudonyms(codes), numeric), after, frozenset(carried), last)
+    writing = _RedactedLog(
+        log, Redactor(Pseudonyms(codes), numeric, selected), after, frozenset(carried), last
+    )
     with spool() as rows:
         for row in writing.rows(progress):
             rows.write(row)
@@ -181,6 +186,9 @@ class _RedactedLog:
                 raise self._differs(stored.position)
             return redacted
         decided = self._expected.popleft() if self._expected else None
+        if decided is not None and derived_names(decided):
+            self._redactor.adopt(payload, decided)
+            redacted = self._redactor.payload(payload)
         if decided is None or without_texts(decided) != redacted:
             raise self._differs(stored.position)
         return decided

@@ -3,10 +3,12 @@
 import re
 from collections.abc import Iterator
 from contextlib import closing
+from io import BytesIO
 from pathlib import Path
 
 import pytest
 
+from ganger.replay.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.replay.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
@@ -33,7 +35,7 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Store]:
 
 
 def faults(store: Store, folder: Path, text: str) -> list[str]:
-    """Run the scenario in `text`, with each `explain` as a whole message, and replay its log.
+    """Run the scenario in `text`, with each `explain` as a whole message, then replay and redact its log.
 
     A text that begins at a selector is a part: it leaves out the random name of a claim.
     """
@@ -43,6 +45,7 @@ def faults(store: Store, folder: Path, text: str) -> list[str]:
     )
     found = run_scenario(store, read_scenario(path), folder.name).faults
     assert replay(StoredLog(EventLog(store, folder.name))).same
+    redact_log(EventLog(store, folder.name), BytesIO(), codes={}, spool=BytesIO)  # it decides again
     return found
 
 

@@ -19,10 +19,15 @@ class Pseudonyms:
 
     def __init__(self, codes: Mapping[str, str]) -> None:
         self._codes = codes
+        self._adopted: dict[str, str] = {}
+
+    def adopt(self, pseudonyms: Iterable[tuple[str, str]]) -> None:
+        """Give whole texts these pseudonyms, in place of those of their pieces."""
+        self._adopted.update(pseudonyms)
 
     def text(self, text: str) -> str:
         """The pseudonym of `text`. All its pieces must be in `codes`."""
-        return _PIECE.sub(lambda piece: self._codes[piece[0]], text)
+        return self._adopted.get(text) or _PIECE.sub(lambda piece: self._codes[piece[0]], text)
 
 
 class Collector(Pseudonyms):

@@ -6,7 +6,7 @@ no answer, such as commands and environments, are removed.
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import Any, TypeVar
 
 import msgspec
@@ -14,11 +14,15 @@ from msgspec import UNSET
 
 from ganger.domain.admission.groups import PROTECTION
 from ganger.domain.admission.priority import SYSTEM_CLASSES
+from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
+from ganger.domain.kube.kinds import DEVICE_CLASS, DEVICE_KINDS
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
+from ganger.domain.redaction import claims
 from ganger.domain.redaction.pseudonyms import Pseudonyms
 from ganger.domain.state.stored_manifests import RUN_SECONDS, SYSTEM
+from ganger.domain.volumes.needs import volume_needs
 
 _Findings = TypeVar("_Findings", ev.GroupAttempted, ev.Advised)
 
@@ -27,6 +31,7 @@ REDACTED = "(redacted)"
 
 _WELL_KNOWN = frozenset(
     {
+        *claims.WELL_KNOWN,
         RUN_SECONDS,
         PROTECTION,
         SYSTEM,
@@ -45,14 +50,13 @@ _WELL_KNOWN = frozenset(
         "node.kubernetes.io/pid-pressure",
         "node.kubernetes.io/unreachable",
         "node.kubernetes.io/unschedulable",
-        "topology.kubernetes.io/region",
-        "topology.kubernetes.io/zone",
     }
 )
 """Keys of labels, taints, annotations and finalizers that have the same meaning in every cluster."""
 
 _LEFT_OUT = frozenset(
     {
+        *claims.FOR_DRIVERS,
         "args",
         "command",
         "description",
@@ -74,7 +78,6 @@ _LEFT_OUT = frozenset(
         "startupProbe",
         "volumeDevices",
         "volumeMounts",
-        "volumes",
         "workingDir",
     }
 )
@@ -82,14 +85,20 @@ _WORDS = re.compile("[A-Za-z]+( and [a-z]+)*")
 
 _MAPS_OF_TEXTS = frozenset({"annotations", "labels", "matchLabels", "nodeSelector"})
 _MAPS_BY_NAME = frozenset({"disruptedPods"})
-_MAPS_OF_AMOUNTS = frozenset({"allocatable", "capacity", "limits", "overhead", "requests"})
-_KEYS = frozenset({"key", "topologyKey"})
+_MAPS_OF_AMOUNTS = frozenset(
+    {"allocatable", "allocatedResources", "capacity", "limits", "overhead", "requests"}
+)
+_KEYS = frozenset({"key", "provisioner", "topologyKey"})
 _LISTS_OF_KEYS = frozenset({"finalizers", "matchLabelKeys", "mismatchLabelKeys"})
-_LISTS_OF_REQUIREMENTS = frozenset({"matchExpressions", "matchFields", "taints", "tolerations"})
+_LISTS_OF_REQUIREMENTS = frozenset(
+    {"matchExpressions", "matchFields", "matchLabelExpressions", "taints", "tolerations"}
+)
+_OF_DEVICES = frozenset(kind.name for kind in DEVICE_KINDS)
 _BY_NUMBER = frozenset({"Gt", "Lt"})
 _ANY_ADDRESS = frozenset({"0.0.0.0", "::"})
 _STAY = frozenset(
     {
+        *claims.STAY_IN_VOLUMES,
         "completionTime",
         "creationTimestamp",
         "deletionTimestamp",
@@ -113,6 +122,7 @@ _STAY = frozenset(
         "startTime",
         "startedAt",
         "status",
+        "timeAdded",
         "unhealthyPodEvictionPolicy",
         "whenUnsatisfiable",
     }
@@ -145,12 +155,13 @@ class Redactor:
     """Replaces names in facts by pseudonyms.
 
     `numeric` are the keys of labels that are compared as numbers somewhere. Their whole numbers are amounts,
-    and remain.
+    and remain. `selected` are the `selector_words` of the log. What they name remains.
     """
 
-    def __init__(self, names: Pseudonyms, numeric: Mapping[str, None]) -> None:
+    def __init__(self, names: Pseudonyms, numeric: Mapping[str, None], selected: Container[str] = ()) -> None:
         self._names = names
         self._numeric = numeric
+        self._selected = selected
 
     # Payloads
 
@@ -167,8 +178,17 @@ class Redactor:
                 return self._configured(payload)
             case ev.PodAdded() | ev.PodUpdated() | ev.PodDeleted():
                 changed = {"key": self.name(payload.key), **self._place(payload)}
-            case ev.PodBound() | ev.PodNominated() | ev.PodEvicted() | ev.BindingFailed() | ev.PodPlaced():
+            case (
+                ev.PodBound()
+                | ev.PodNominated()
+                | ev.PodEvicted()
+                | ev.BindingFailed()
+                | ev.PodPlaced()
+                | ev.PodAssumed()
+            ):
                 changed = {"pod": self.name(payload.pod), **self._place(payload)}
+            case ev.VolumeChosen() | ev.DevicesAllocated() | ev.ClaimReserved() | ev.DevicesDeallocated():
+                changed = {"claim": self.name(payload.claim), **self._taken(payload)}
             case ev.ClusterObserved():
                 changed = {"cluster": self.name(payload.cluster) if payload.cluster else ""}
             case ev.VerdictObserved():
@@ -194,6 +214,10 @@ class Redactor:
                 changed[field] = self._raw(raw)
         return msgspec.structs.replace(payload, **changed)
 
+    def adopt(self, recorded: ev.Payload, decided: ev.Payload) -> None:
+        """Let the names that `decided` has computed from pseudonyms stand for those in `recorded`."""
+        self._names.adopt(zip(claims.derived_names(recorded), claims.derived_names(decided), strict=False))
+
     def name(self, text: str) -> str:
         """The pseudonym of a name, or of a key `namespace/name`."""
         return self._names.text(text)
@@ -204,6 +228,8 @@ class Redactor:
         return f"{kind}/{self._key(kind, key)}"
 
     def _key(self, kind: str, key: str) -> str:
+        if kind == DEVICE_CLASS.name and CLASS_RESOURCE_PREFIX + key in self._selected:
+            return key
         return self._class_name(key) if kind == "PriorityClass" else self.name(key)
 
     def _class_name(self, name: str) -> str:
@@ -215,6 +241,21 @@ class Redactor:
     def _place(self, payload: Any) -> dict[str, Any]:
         placed = {field: getattr(payload, field) for field in ("group", "node")}
         return {field: None if value is None else self.name(value) for field, value in placed.items()}
+
+    def _taken(self, change: ev.ClaimChange) -> dict[str, Any]:
+        match change:
+            case ev.VolumeChosen():
+                return {"node": self.name(change.node), "volume": change.volume and self.name(change.volume)}
+            case ev.DevicesAllocated():
+                allocation = self._for_devices()._fields(msgspec.json.decode(change.allocation))
+                return {"allocation": msgspec.Raw(canonical(allocation))}
+            case ev.ClaimReserved():
+                return {"consumer": self.subject(change.consumer)}
+            case ev.DevicesDeallocated():
+                return {}
+
+    def _for_devices(self) -> "Redactor":
+        return _DeviceRedactor(self._names, self._numeric, self._selected)
 
     def _configured(self, payload: ev.SchedulerConfigured) -> ev.SchedulerConfigured:
         replace = msgspec.structs.replace
@@ -285,9 +326,10 @@ class Redactor:
 
     def _raw(self, raw: msgspec.Raw) -> msgspec.Raw:
         manifest = msgspec.json.decode(raw)
-        redacted = self._fields(manifest)
-        if manifest.get("kind") == "PriorityClass":
-            redacted["metadata"]["name"] = self._class_name(manifest["metadata"]["name"])
+        kind = manifest.get("kind")
+        redacted = (self._for_devices() if kind in _OF_DEVICES else self)._fields(manifest)
+        if kind is not None:
+            redacted["metadata"]["name"] = self._key(kind, manifest["metadata"]["name"])
         for field in ("apiVersion", "kind"):
             if field in manifest:
                 redacted[field] = manifest[field]
@@ -311,7 +353,9 @@ class Redactor:
                 return [self._requirement(each) for each in value]
             if field == "names":
                 return [self._image(each) for each in value]
-            return [self._field("", each) for each in value]
+            if field == "volumes":
+                value = [each for each in value if isinstance(each, dict) and volume_needs({field: [each]})]
+            return [self._field(field if field in claims.STAY_IN_VOLUMES else "", each) for each in value]
         return self._text(field, value) if isinstance(value, str) else value
 
     def _mapping(self, field: str, value: dict[str, Any]) -> dict[str, Any]:
@@ -355,6 +399,10 @@ class Redactor:
     def _value(self, key: str, value: Any) -> Any:
         if not isinstance(value, str) or key in (RUN_SECONDS, SYSTEM):
             return value
+        if key in claims.SWITCHES and value == "true":
+            return value
+        if key in claims.ZONE_KEYS and "__" in value:
+            return "__".join(map(self.name, value.split("__")))
         return value if key in self._numeric and _is_number(value) else self.name(value)
 
     def _image(self, image: str) -> str:
@@ -368,6 +416,31 @@ class Redactor:
         """A name that may contain the algorithm of a digest or the port of a registry."""
         head, colon, tail = name.partition(":")
         return f"{self.name(head)}:{self.name(tail)}" if colon else self.name(head)
+
+
+class _DeviceRedactor(Redactor):
+    """For the objects about devices, in which some fields have another meaning than elsewhere."""
+
+    def _field(self, field: str, value: Any) -> Any:
+        match field, value:
+            case _ if field in claims.STAY_IN_DEVICES:
+                return value
+            case _, str() if field in claims.OF_KUBERNETES and claims.OF_KUBERNETES[field].fullmatch(value):
+                return value
+            case "deviceClassName", str():
+                return self._key(DEVICE_CLASS.name, value)
+            case "nodeSelector", dict():
+                return self._fields(value)
+            case "attributes", dict():
+                return {name: self._attribute(name, each) for name, each in value.items()}
+            case "bindingConditions" | "bindingFailureConditions", list():
+                return [self._field("type", each) for each in value]
+            case _:
+                return super()._field(field, value)
+
+    def _attribute(self, name: str, value: Any) -> Any:
+        is_version = isinstance(value, dict) and "version" in value
+        return value if is_version or name.rpartition("/")[2] in self._selected else self._field("", value)
 
 
 def numeric_keys(payload: ev.Payload) -> dict[str, None]:
@@ -436,7 +509,9 @@ def without_texts(payload: ev.Payload) -> ev.Payload:
             return payload
         case ev.Added() | ev.Updated() | ev.Deleted() | ev.SchedulerConfigured():
             return payload
-        case ev.PodPlaced():
+        case ev.PodPlaced() | ev.PodAssumed():
+            return payload
+        case ev.VolumeChosen() | ev.DevicesAllocated() | ev.ClaimReserved() | ev.DevicesDeallocated():
             return payload
 
 

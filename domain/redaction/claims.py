@@ -1,0 +1,98 @@
+"""What redaction must know about volumes and devices.
+
+A selector can compute with the texts that it reads, so no pseudonym can stand for them. Selectors therefore
+stay, and so do the drivers and attributes that they can read. They describe hardware, as the names of
+resources do. The name of a DeviceClass stays only if a Pod requests it as a resource.
+"""
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+
+from ganger.domain.devices.claim_entries import ENTRY_ANNOTATION
+from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
+from ganger.domain.devices.resource_claims import DELETE_PROTECTION, EXTENDED_RESOURCE_ANNOTATION
+from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
+from ganger.domain.log import events as ev
+from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, NO_PROVISIONER, SELECTED_NODE
+
+SWITCHES: Final = frozenset(
+    {*DEFAULT_CLASS_ANNOTATIONS, EXTENDED_RESOURCE_ANNOTATION, "resource.kubernetes.io/admin-access"}
+)
+"""Labels and annotations whose value `true` has a meaning."""
+
+ZONE_KEYS: Final = frozenset(
+    f"{domain}.kubernetes.io/{name}"
+    for domain in ("failure-domain.beta", "topology")
+    for name in ("region", "zone")
+)
+"""Labels in which a volume can have several values, as `a__b`."""
+
+WELL_KNOWN: Final = frozenset(
+    {
+        *SWITCHES,
+        *ZONE_KEYS,
+        BIND_COMPLETED,
+        BOUND_BY_CONTROLLER,
+        CLASS_ANNOTATION,
+        DELETE_PROTECTION,
+        ENTRY_ANNOTATION,
+        NO_PROVISIONER,
+        SELECTED_NODE,
+        "kubernetes.io/pv-protection",
+        "kubernetes.io/pvc-protection",
+    }
+)
+
+FOR_DRIVERS: Final = frozenset(
+    "config data mountOptions networkData options parameters volumeAttributes".split()
+)
+
+STAY_IN_VOLUMES: Final = frozenset(
+    (
+        "accessModes capacity fsGroupPolicy lastPhaseTransitionTime maximumVolumeSize "
+        "persistentVolumeReclaimPolicy reclaimPolicy volumeBindingMode volumeLifecycleModes volumeMode"
+    ).split()
+)
+
+STAY_IN_DEVICES: Final = frozenset(
+    (
+        "allocationMode allocationTimestamp consumedCapacity counters distinctAttribute "
+        "driver expression extendedResourceName matchAttribute"
+    ).split()
+)
+
+OF_KUBERNETES: Final = {
+    "apiGroup": re.compile(r"scheduling\.k8s\.io"),
+    "apiVersion": re.compile(r"(scheduling\.k8s\.io/)?v1\w*"),
+    "kind": re.compile("Pod|PodGroup"),
+    "resource": re.compile("pods|podgroups"),
+    **dict.fromkeys(("name", "request"), re.compile(r"container-\d+-request-\d+")),
+}
+"""By field, the texts with which a ResourceClaim names its owner, its consumers, and extended resources."""
+
+_EXPRESSION: Final = re.compile(rb'"expression":("(?:[^"\\]|\\.)*")')
+_CLASS_RESOURCE: Final = re.compile(rb'"(%b[^"]+)"' % re.escape(CLASS_RESOURCE_PREFIX).encode())
+_SHARE: Final = re.compile(r'"shareID":"([^"]+)"')
+
+
+def selector_words(payload: ev.Payload) -> Iterator[str]:
+    """The words of the selectors in `payload`, and the resources in it that select a DeviceClass."""
+    if isinstance(payload, ev.Added | ev.Updated | ev.PodAdded) and payload.object is not msgspec.UNSET:
+        yield from map(bytes.decode, _CLASS_RESOURCE.findall(bytes(payload.object)))
+        for expression in _EXPRESSION.findall(bytes(payload.object)):
+            yield from re.findall(r"\w+", msgspec.json.decode(expression))
+
+
+def derived_names(payload: ev.Payload) -> list[str]:
+    """The names and uids that a decision has computed from other names."""
+    match payload:
+        case ev.ResourceClaimAdded():
+            metadata = msgspec.json.decode(payload.object)["metadata"]
+            return [payload.key, metadata["name"], metadata["uid"]]
+        case ev.DevicesAllocated():
+            return _SHARE.findall(str(payload.allocation, "utf-8"))
+        case _:
+            return []
