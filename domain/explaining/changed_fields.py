@@ -5,6 +5,9 @@ from typing import Any, Final
 
 import msgspec
 
+from ganger.domain.devices.resource_claims import resource_claim_facts
+from ganger.domain.volumes.facts import claim_facts, volume_facts
+
 _PARTS: Final = ("metadata", "spec")
 _NOT_TOLD: Final = frozenset({"generation", "managedFields", "resourceVersion"})
 """Fields that follow from the other changes."""
@@ -19,3 +22,23 @@ def changed_fields(before: msgspec.Raw, after: msgspec.Raw) -> Iterator[str]:
             if had.get(name) != has.get(name):
                 verb = "added" if not had.get(name) else "changed" if has.get(name) else "removed"
                 yield f"{part}.{name} {verb}"
+
+
+def binding_fields(kind: str, body: bytes | msgspec.Raw) -> dict[str, str | None]:
+    """What a volume or a claim is bound to, by a name for people. Other kinds have nothing."""
+    match kind:
+        case "PersistentVolume":
+            volume = volume_facts("", msgspec.json.decode(body))
+            return {"phase": volume.phase, "claim": volume.claim}
+        case "PersistentVolumeClaim":
+            claim = claim_facts("", msgspec.json.decode(body))
+            return {"phase": claim.phase, "volume": claim.volume, "selected node": claim.selected_node}
+        case "ResourceClaim":
+            facts = resource_claim_facts("", msgspec.json.decode(body))
+            devices = () if facts.allocation is None else facts.allocation.devices
+            return {
+                "devices": ", ".join(str(each.device_id) for each in devices) or "none",
+                "reserved for": ", ".join(each.name for each in facts.reserved_for),
+            }
+        case _:
+            return {}

@@ -4,11 +4,13 @@ The States can be of one log at two positions, or of two forks.
 """
 
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from typing import Any
 
 import msgspec
 
 from ganger.domain.admission.configuration.write import configuration_of
+from ganger.domain.explaining.changed_fields import binding_fields
 from ganger.domain.explaining.explanation import LogMoment
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.taints import written
@@ -203,9 +205,10 @@ def _node_facets(state: State, record: NodeRecord) -> Facets:
     )
 
 
-def _kept_facets(_: State, kept: StoredObject) -> Facets:
+def _kept_facets(kind: str, _: State, kept: StoredObject) -> Facets:
     return _present(
         {
+            **binding_fields(kind, kept.body),
             "terminating": None if kept.deletion is None else rfc3339_micro(kept.deletion.at),
             "manifest": _place(kept.manifest),
         }
@@ -221,7 +224,7 @@ _KINDS: tuple[tuple[str, Callable[[State], Records], Told], ...] = (
 
 
 def _kept(kind: str) -> tuple[str, Callable[[State], Records], Told]:
-    return kind, lambda state: state.other_objects.get(kind, {}), _kept_facets
+    return kind, lambda state: state.other_objects.get(kind, {}), partial(_kept_facets, kind)
 
 
 def _present(facets: Mapping[str, str | None]) -> Facets:

@@ -6,6 +6,7 @@ import msgspec
 from msgspec import UNSET
 
 from ganger.domain.devices.allocations import allocation_of
+from ganger.domain.explaining.changed_fields import binding_fields
 from ganger.domain.explaining.findings import shape_outcomes
 from ganger.domain.explaining.waiting.not_watched import gap_sentence
 from ganger.domain.kube.resources import quantity_of
@@ -153,8 +154,11 @@ def _facts(payload: ev.Added | ev.Updated, manifest: msgspec.Raw) -> str:
             marks = ["cordoned"] if node.unschedulable else []
             marks += [f"tainted {taint.key}:{taint.effect}" for taint in node.taints]
             return f": {', '.join([*has, *marks])}" if has or marks else ""
-        case _:
-            return ""
+        case kind:
+            told = "; ".join(
+                f"{name} {text}" for name, text in binding_fields(kind, manifest).items() if text
+            )
+            return f": {told}" if told else ""
 
 
 def _attempted(attempt: ev.GroupAttempted, subject: str, findings: ev.GroupAttempted) -> str:

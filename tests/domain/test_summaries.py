@@ -6,8 +6,10 @@ import msgspec
 import pytest
 
 from build import START, Manifest, MemoryLog, fact, group, node, pod
+from claim_kinds import example
 from ganger.domain.explaining.changed_fields import changed_fields
 from ganger.domain.explaining.event_summaries import summary_of
+from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 
@@ -52,6 +54,12 @@ def kept(kind: str, name: str = "x") -> Manifest:
 
 
 TAINTS = [{"key": "gpu", "effect": "NoSchedule"}]
+
+UNBOUND = {
+    "PersistentVolume": ": phase Pending",
+    "PersistentVolumeClaim": ": phase Pending",
+    "ResourceClaim": ": devices none",
+}
 
 CASES = [
     pytest.param(fact(pod("a")), POD, "created", id="PodAdded"),
@@ -209,7 +217,26 @@ CASES = [
         pytest.param(
             ev.PAYLOADS[f"{kind}Deleted"](key="x", uid="u"), f"{kind}/x", "deleted", id=f"{kind}Deleted"
         )
-        for kind in ("CompositePodGroup", "Workload", "PriorityClass", "PodDisruptionBudget", "Namespace")
+        for kind in (
+            "CompositePodGroup",
+            "Workload",
+            "PriorityClass",
+            "PodDisruptionBudget",
+            "Namespace",
+            *(each.name for each in CLAIM_KINDS),
+        )
+    ),
+    *(
+        pytest.param(
+            ev.PAYLOADS[kind.name + change](
+                key="x", object=msgspec.Raw(msgspec.json.encode(example(kind.name)))
+            ),
+            f"{kind.name}/x",
+            summary + UNBOUND.get(kind.name, ""),
+            id=kind.name + change,
+        )
+        for kind in CLAIM_KINDS
+        for change, summary in (("Added", "created"), ("Updated", "changed"))
     ),
     pytest.param(
         attempt(groups=(finding(message="too few, and so on", text="too few"),)),
