@@ -20,7 +20,7 @@ from ganger.api.auth.access import ACCESS, access_of
 from ganger.api.auth.rights import ResourceRight
 from ganger.api.cluster_prefix import KEY
 from ganger.api.errors import status_reply
-from ganger.api.tenants.names import WORD, NameIndex, namespace_of
+from ganger.api.tenants.names import WORD, NameIndex, is_volume, namespace_of
 from ganger.api.tenants.records import filtered
 from ganger.api.tenants.texts import TextFilter, in_plain_words
 from ganger.domain.errors import Forbidden, GangerError
@@ -75,7 +75,12 @@ def sight_of(request: Mapping[str, Any]) -> Callable[[str], bool]:
     It can wait, so call it in a thread, and not with a lock.
     """
     access = access_of(request)
-    return lambda subject: access.sees_all or (home := namespace_of(subject)) is None or access.sees(home)
+
+    def sees(subject: str) -> bool:
+        home = namespace_of(subject)
+        return access.sees_all or (not is_volume(subject) if home is None else access.sees(home))
+
+    return sees
 
 
 class _FilteredAnswer:

@@ -15,7 +15,6 @@ WORD: Final = re.compile(r"\w(?:[\w.-]*\w)?", re.ASCII)
 """A name, a uid, or the value of a label."""
 
 _NOTHING: Final = msgspec.Raw(b"")
-_VOLUME: Final = f"{PERSISTENT_VOLUME.name}/"
 _NAME: Final = re.compile(r'"name":"([^"]+)"')
 
 
@@ -43,6 +42,11 @@ def namespace_of(subject: str) -> str | None:
     """The namespace which the object is in, or which it is. None for other cluster-wide objects."""
     kind, *key = subject.split("/")
     return key[0] if len(key) > 1 or (key and kind == NAMESPACE.name) else None
+
+
+def is_volume(subject: str) -> bool:
+    """A PersistentVolume has no namespace, but its name and its handle often tell of its claim."""
+    return subject.startswith(f"{PERSISTENT_VOLUME.name}/")
 
 
 class NameIndex:
@@ -89,7 +93,7 @@ class NameIndex:
         home = _claiming_namespace(event)
         for subject in (*event.subjects, *(f"Pod/{key}" for key in event.payload.victims)):
             namespace, key = namespace_of(subject), subject.split("/")[1:]
-            if subject.startswith(_VOLUME):
+            if is_volume(subject):
                 if event.payload.object is None:
                     continue
                 namespace = home
@@ -107,9 +111,9 @@ class NameIndex:
 
 
 def _claiming_namespace(event: _NamingLine) -> str | None:
-    """The namespace in the `claimRef` of a PersistentVolume. Its name and handle often tell of the claim."""
+    """The namespace in the `claimRef` of a PersistentVolume."""
     volume = event.payload.object
-    if volume is None or not volume.spec or not event.subjects[0].startswith(_VOLUME):
+    if volume is None or not volume.spec or not is_volume(event.subjects[0]):
         return None
     return msgspec.json.decode(volume.spec).get("claimRef", {}).get("namespace") or None
 

@@ -16,6 +16,7 @@ from starlette.types import Receive, Scope, Send
 from advising import Advising, refused
 from api_world import BOOK, CORE, PODS, Api
 from build import node, pod
+from claim_kinds import example
 from ganger.api.auth.access import ACCESS, UserAccess
 from ganger.api.log_stream import Tail
 from ganger.api.tenants.answers import TenantFilter
@@ -23,6 +24,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.events import NotUnderstood
 from ganger.replay.retention import prune
 from ganger.store.engine import Store
+from ganger.worker.loop import Worker
 from html_pages import Page
 from tokens import bearer, require_tokens, token_of
 from two_tenants import THEIRS, observe, secrets_of, simulate
@@ -139,6 +141,21 @@ def test_no_answer_about_an_observed_cluster_names_it(api: Api, tmp_path: Path, 
     past = api.served.cluster.position * 3 // 4
     assert _filtered_routes(api, past) >= {"history", "log", "why"}
     assert _filtered_pages(api, past) >= {"/ui/pods", "/ui/nodes/n1"}
+
+
+def test_no_volume_and_no_device_names_the_claims_of_the_other_tenant(api: Api) -> None:
+    shared = map(example, ("Node", "StorageClass", "PersistentVolume", "DeviceClass", "ResourceSlice"))
+    own = list(map(example, ("PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate", "Pod")))
+    theirs = json.loads(
+        re.sub("acme-(data|gpu|any|pod)", r"zz\1", json.dumps(own)).replace("default", THEIRS)
+    )
+    for manifests in ([*shared, *theirs], own):
+        api.served.cluster.apply(manifests)
+        Worker(api.served.cluster).advance(api.clock, api.clock.now() + 1)
+    urls = [f"{BOOK}/log", f"{BOOK}/diff?from=1", f"{BOOK}/diff?from=9"]
+    assert all("pvc-zzdata" in api.client.get(url, headers=ADMIN).text for url in urls)
+    for url in (*urls, f"{OURS}/pods/acme-pod/why?level=3", "/ui/find?object=pvc-", "/ui/nodes/acme-node"):
+        _checked(api, secrets_of(api), "GET", url)
 
 
 def test_no_advice_and_no_unreadable_object_names_it(api: Api, sqlite_store: Store) -> None:
