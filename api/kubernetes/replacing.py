@@ -14,13 +14,14 @@ from ganger.worker.batch import Batch, ObjectRead, RequestOutcome
 class Replacing:
     """A request to replace one object, or with `status` only its status, by what `change` returns for it.
 
-    Once it is admitted, `manifest` is the new object.
+    Once it is admitted, `manifest` is the new object, and `version` the resourceVersion of the old one.
     """
 
     def __init__(
         self, namespace: str | None, name: str, change: Change, unknown: UnknownFields, *, status: bool
     ) -> None:
         self.manifest: Mapping[str, Any] = {}
+        self.version: str | None = None
         self._resource = unknown.resource
         self._namespace = namespace
         self._name = name
@@ -43,7 +44,7 @@ class Replacing:
         manifest = with_status_as_stored(changed, found)
         replace = batch.replace_status if self._status else batch.replace
         outcome = replace(manifest, namespace=self._namespace)
-        self.manifest = manifest
+        self.manifest, self.version = manifest, found.shown["metadata"].get("resourceVersion")
         return self._unknown.settle(outcome)
 
 

@@ -55,6 +55,8 @@ async def replace(
     answer = await _ask(served, replacing, about=_about(resource, namespace, name), dry_run=dry_run)
     if answer.shown is None:  # it was deleted with its last finalizer
         return json_reply(resource.shown(replacing.manifest), warnings=answer.outcome.warnings)
+    if dry_run:  # `kubectl diff` compares the answer with the object
+        answer.shown["metadata"]["resourceVersion"] = replacing.version
     return _shown(resource, answer)
 
 

@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from build import group, node, pod
+from claim_kinds import FILE
 from serving import TIMEOUT_S, Server, serving
 
 KUBECTL = Path(sys.executable).with_name("kubectl")
@@ -171,3 +172,16 @@ def test_commands_that_speak_protobuf(kubectl: Kubectl) -> None:
     kubectl("create -f bound.yaml")
     assert kubectl("drain d1 --force --grace-period=0").endswith("node/d1 drained")
     assert kubectl("get pods --namespace=lab") == "No resources found in lab namespace."
+
+
+def test_volumes_and_devices(tmp_path: Path) -> None:
+    with serving(tmp_path) as server:
+        kubectl = Kubectl(tmp_path, server)
+        kubectl(f"apply -f {FILE}")
+        kubectl("wait resourceclaim/acme-gpu --for=jsonpath={.status.reservedFor[0].name}=acme-pod")
+        kubectl("wait pvc/acme-data --for=jsonpath={.status.phase}=Bound")
+        assert kubectl(f"diff -f {FILE}") == ""
+        assert "acme-pod" in kubectl("describe pvc acme-data")
+        assert "acme-gpus" in kubectl("get resourceslices --field-selector spec.nodeName=acme-node")
+        kubectl('patch pv acme-disk --subresource=status -p {"status":{"reason":"Tested"}}')
+        assert "Tested" in kubectl("get pv acme-disk")
