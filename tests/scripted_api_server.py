@@ -18,6 +18,8 @@ from urllib.parse import parse_qsl, urlsplit
 
 import yaml
 
+from ganger.domain.kube.kinds import CLAIM_KINDS
+
 RECORDINGS = Path(__file__).resolve().parent / "live" / "http"
 
 
@@ -227,4 +229,5 @@ EMPTY = (
     "/apis/scheduling.k8s.io/v1/priorityclasses",
     "/apis/scheduling.k8s.io/v1alpha3/compositepodgroups",
     "/apis/scheduling.k8s.io/v1beta1/workloads",
+    *(f"/{'apis' if kind.group else 'api'}/{kind.api_version}/{kind.plural}" for kind in CLAIM_KINDS),
 )

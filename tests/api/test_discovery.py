@@ -11,6 +11,8 @@ def test_groups_and_versions(api: Api) -> None:
     assert {name: [each["version"] for each in group["versions"]] for name, group in groups.items()} == {
         "scheduling.k8s.io": ["v1", "v1beta1", "v1alpha3"],
         "policy": ["v1"],
+        "storage.k8s.io": ["v1"],
+        "resource.k8s.io": ["v1"],
         "events.k8s.io": ["v1"],
     }
     for name, group in groups.items():
@@ -21,7 +23,12 @@ def test_groups_and_versions(api: Api) -> None:
 @pytest.mark.parametrize(
     ("path", "names"),
     [
-        pytest.param("/api/v1", "nodes nodes/status namespaces pods pods/status events", id="core"),
+        pytest.param(
+            "/api/v1",
+            "nodes nodes/status namespaces pods pods/status persistentvolumes persistentvolumes/status "
+            "persistentvolumeclaims persistentvolumeclaims/status events",
+            id="core",
+        ),
         pytest.param("/apis/scheduling.k8s.io/v1", "priorityclasses", id="v1"),
         pytest.param("/apis/scheduling.k8s.io/v1beta1", "podgroups workloads", id="v1beta1"),
         pytest.param(
@@ -76,9 +83,11 @@ def test_openapi_says_what_each_group_takes(api: Api) -> None:
         "api/v1",
         "apis/events.k8s.io/v1",
         "apis/policy/v1",
+        "apis/resource.k8s.io/v1",
         "apis/scheduling.k8s.io/v1",
         "apis/scheduling.k8s.io/v1alpha3",
         "apis/scheduling.k8s.io/v1beta1",
+        "apis/storage.k8s.io/v1",
     ]
     for path, where in found.items():
         document = api.get(where["serverRelativeURL"])

@@ -10,13 +10,11 @@ import pytest
 
 from build import group, node, pod
 from cli_world import Ganger
+from ganger.domain.kube.kinds import KINDS
 from scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
 from serving import serving
 
-OWN = (
-    "nodes,pods,namespaces,poddisruptionbudgets.policy,priorityclasses.scheduling.k8s.io,"
-    "podgroups.scheduling.k8s.io,workloads.scheduling.k8s.io,compositepodgroups.scheduling.k8s.io"
-)
+OWN = {kind.resource for kind in KINDS}
 
 
 def _kinds(line: str) -> set[str]:
@@ -29,7 +27,7 @@ def test_it_has_what_the_cluster_serves(ganger: Ganger, folder: Path) -> None:
         line = ganger.out("dump-command", "--kubeconfig", str(file), "--context", "prod")
     assert line.startswith(f"kubectl --kubeconfig {file} --context prod get ")
     assert line.endswith(" -A -o json\n")
-    assert _kinds(line) == set(OWN.split(","))
+    assert _kinds(line) == OWN
 
 
 def test_it_has_the_gangs_of_others(ganger: Ganger, folder: Path) -> None:
@@ -46,7 +44,15 @@ def test_it_has_the_gangs_of_others(ganger: Ganger, folder: Path) -> None:
     with small_cluster(ScriptedApiServer()).running() as server:
         server.answer("/apis", made({"kind": "APIGroupDiscoveryList", "items": [volcano]}))
         line = ganger.out("dump-command", "--kubeconfig", str(write_kubeconfig(folder, server.url)))
-    assert _kinds(line) == {"events", "nodes", "pods", "namespaces", "podgroups.scheduling.volcano.sh"}
+    assert _kinds(line) == {
+        "events",
+        "nodes",
+        "pods",
+        "namespaces",
+        "persistentvolumes",
+        "persistentvolumeclaims",
+        "podgroups.scheduling.volcano.sh",
+    }
 
 
 def test_without_a_cluster_it_has_what_every_one_serves(
@@ -55,7 +61,7 @@ def test_without_a_cluster_it_has_what_every_one_serves(
     monkeypatch.setenv("KUBECONFIG", str(folder / "missing"))
     told = ganger("dump-command")
     assert told.code == 0
-    assert _kinds(told.out) < set(OWN.split(","))
+    assert _kinds(told.out) < OWN
     assert "podgroups" not in told.out
     assert told.err.startswith("there is no kubeconfig: ")
 

@@ -11,6 +11,7 @@ import uvicorn
 import yaml
 
 from build import group, node, pod
+from claim_kinds import example
 from cli_world import Ganger, MemoryCluster, write_book
 from ganger.api.app import create_app
 from ganger.api.clusters import Clusters
@@ -140,6 +141,12 @@ def test_long_histories_come_page_by_page(
     monkeypatch.setattr("ganger.cli.source.client.PAGE", 2)
 
     assert ganger.out("history", "pg", "big", "--server", reader) == ganger.out("history", "pg", "big")
+
+
+def test_apply_keeps_the_volume_of_a_claim(server: str, ganger: Ganger) -> None:
+    for changes, word in (({"spec.volumeName": "v"}, "created"), ({}, "unchanged")):
+        claim = yaml.safe_dump(example("PersistentVolumeClaim", changes))
+        assert ganger("apply", "--server", server, "-f", "-", stdin=claim).out.split()[1:] == [word]
 
 
 def test_apply_to_a_server(book: MemoryCluster, server: str, ganger: Ganger) -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.kube.kinds import KINDS, POD_GROUP, Kind
+from ganger.domain.kube.kinds import KINDS, POD_GROUP, RESOURCE, STORAGE, Kind
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.discovery import served_kinds
 from ganger.live.api_server.kubeconfig import Access, ClusterEntry
@@ -21,7 +21,7 @@ def _served(server: ScriptedApiServer) -> dict[str, Kind]:
 
 
 def _without_aggregation(server: ScriptedApiServer) -> None:
-    """Have `server` answer as one before 1.26, which has no budgets."""
+    """Have `server` answer as one before 1.26, which has no budgets, storage classes and devices."""
     server.answer("/api", "discovery/api").answer("/api/v1", "discovery/api-v1")
     server.answer("/apis", "discovery/apis").answer("/apis/policy/v1", "discovery/apis-group-not-served")
     server.answer(f"{SCHEDULING}/v1beta1", "discovery/apis-scheduling-v1beta1")
@@ -36,7 +36,9 @@ def test_both_ways_to_ask_have_the_same_answer(server: ScriptedApiServer) -> Non
     one_by_one = _served(server)
     budget = aggregated.pop("PodDisruptionBudget.policy")
     assert (budget.plural, budget.namespaced) == ("poddisruptionbudgets", True)
-    assert one_by_one == aggregated
+    assert one_by_one == {
+        name: kind for name, kind in aggregated.items() if kind.group not in (RESOURCE, STORAGE)
+    }
     assert one_by_one["PodGroup.scheduling.k8s.io"].versions == ("v1beta1", "v1alpha3")
 
 

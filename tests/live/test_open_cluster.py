@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.kube.kinds import KINDS
+from ganger.domain.kube.kinds import CLAIM_KINDS, KINDS
 from ganger.live.api_server.errors import RequestRefused
 from ganger.live.api_server.opening import open_cluster
 from ganger.live.files import Source, Tally
@@ -94,6 +94,16 @@ def test_what_is_forbidden_for_a_moment_only_is_read(server: ScriptedApiServer, 
     with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url)) as source:
         assert _names(source, "Node") == ["n1", "n2"]
     assert source.lacks == []
+
+
+def test_volumes_and_devices_that_are_forbidden_are_one_lack(
+    server: ScriptedApiServer, tmp_path: Path
+) -> None:
+    server.forbid(*(kind.plural for kind in CLAIM_KINDS))
+    with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url)) as source:
+        assert _names(source, "Pod") == ALL_PODS
+    (lack,) = source.lacks
+    assert lack.partition("`list` on ")[2].split(", ") == [kind.resource for kind in CLAIM_KINDS]
 
 
 def test_a_user_without_any_right_is_refused(server: ScriptedApiServer, tmp_path: Path) -> None:

@@ -67,7 +67,7 @@ class TestTheSameManifestAgain:
             a_node(status={"capacity": {"cpu": "0.5"}}),
             {**BUDGET, "status": {"disruptionsAllowed": 1}},
             NAMESPACE,
-            a_pod(foo="unknown", volumes=[{"x": {"y": None}}]),
+            a_pod(foo="unknown", volumes=[{"name": "a", "x": {"y": None}}]),
         ],
         ids=lambda manifest: manifest["kind"],
     )
