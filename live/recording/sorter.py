@@ -13,7 +13,7 @@ from threading import Condition
 from typing import Final, NamedTuple
 
 from ganger.live.api_server.watches import number_of_version
-from ganger.live.recording.arrivals import Arrival, Changed, ListBegan, ListEnded, ListPart, Scope
+from ganger.live.recording.arrivals import Arrival, Changed, ListBegan, ListEnded, ListPart, Scope, WatchBroke
 
 HOLD_S: Final = 0.2
 TICK_S: Final = 0.05
@@ -44,8 +44,10 @@ class Sorter:
 
     def put(self, arrival: Arrival) -> None:
         """Add an arrival; waits while the sorter is full. After `close` it is dropped."""
+        # The thread that takes also starts the reflectors. It would wait for itself.
+        may_wait = not (isinstance(arrival, WatchBroke) and arrival.cause == "listing")
         with self._changed:
-            while self._is_full() and not self._closed:
+            while may_wait and self._is_full() and not self._closed:
                 self._changed.wait()
             if self._closed:
                 return
