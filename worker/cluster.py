@@ -105,6 +105,7 @@ class Cluster:
         """How often the State went past events that are not in the log. Listeners did not get those."""
         self.past_totals = PastTotals(samples)
         self._snapshots = snapshots
+        self._is_snapshot_due = False
         self._new_uid = new_uid
         self._listeners: list[Callable[[State, Sequence[Event]], None]] = []
         self._state: State | None = self._state_from(log.head().position)
@@ -348,9 +349,12 @@ class Cluster:
                 self._tell(events)
                 return results
 
-    def append_observed(self, payloads: Sequence[Payload], alongside: Alongside | None = None) -> list[Event]:
+    def append_observed(
+        self, payloads: Sequence[Payload], alongside: Alongside | None = None, *, listing: bool = False
+    ) -> list[Event]:
         """Append what was observed in a real cluster as one batch, which may be empty.
 
+        With `listing`, more of the same moment follows, so a snapshot waits for the next batch without it.
         Raises Unfoldable, and writes nothing, if the fold cannot take one of `payloads`.
         """
         drafts = [draft(payload, actor=OBSERVER) for payload in payloads]
@@ -366,7 +370,7 @@ class Cluster:
                     continue
                 except _CannotFold as fault:
                     raise fault.error from fault.__cause__
-                self._tell(events)
+                self._tell(events, listing=listing)
                 return events[len(events) - len(payloads) :]
 
     def _admit_all(
@@ -593,15 +597,16 @@ class Cluster:
         state = self.state
         self.clock.advance_to(fold(state, self.past_totals.follow(state, events)).at)
 
-    def _tell(self, events: Sequence[Event]) -> None:
-        """Pass `events`, which are durable and folded, to the listeners."""
-        if not events:
-            return
-        self.past_totals.save()
-        for listener in self._listeners:
-            listener(self.state, events)
-        before, every = events[0].position - 1, _snapshot_every(self.state)
-        if before // every != self.state.position // every:
+    def _tell(self, events: Sequence[Event], *, listing: bool = False) -> None:
+        """Pass `events`, which are durable and folded, to the listeners. Save a snapshot if one is due."""
+        if events:
+            self.past_totals.save()
+            for listener in self._listeners:
+                listener(self.state, events)
+            before, every = events[0].position - 1, _snapshot_every(self.state)
+            self._is_snapshot_due |= before // every != self.state.position // every
+        if self._is_snapshot_due and not listing:
+            self._is_snapshot_due = False
             self._save(self.state)
 
     def _save(self, state: State) -> None:

@@ -48,7 +48,7 @@ HEARTBEAT_US: Final = 10 * SECOND
 PAUSED_US: Final = 10 * SECOND
 """A turn of the loop that takes so long is a gap: the machine has slept, for example."""
 BUSY: Final = 20
-BUSY_TICK_S: Final = 0.2
+BUSY_TICK_S: Final = 0.1
 """After a turn with BUSY arrivals, the next one collects for so long: a commit costs as much as they do."""
 RETRY_S: Final = 0.5
 
@@ -103,6 +103,7 @@ class Recorder:
         self._tick_s = TICK_S
         self._stopped = Flag()
         self._seen: list[Observation] = []
+        self._has_list_part = False
         self._versions: dict[str, str] = {}
         self._facts: list[NotWatched] = []
         self._problems: set[str] = set()
@@ -155,6 +156,7 @@ class Recorder:
                 self._writer.begin_list(scope.api_group, scope.kind, scope.namespace)
             case ListPart():
                 self._seen += arrival.seen
+                self._has_list_part = True
             case ListEnded():
                 self._end_list(scope, arrival.version)
             case WatchBegan():
@@ -177,7 +179,8 @@ class Recorder:
     def _flush(self) -> None:
         seen, versions, facts = self._seen, self._versions, self._facts
         self._seen, self._versions, self._facts = [], {}, []
-        self._commit(lambda: self._writer.write(seen, versions, facts))
+        listing, self._has_list_part = self._has_list_part, False
+        self._commit(lambda: self._writer.write(seen, versions, facts, listing=listing))
 
     def _advise(self) -> None:
         if advice := self._advice.due():

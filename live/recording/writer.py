@@ -59,11 +59,17 @@ class RecordWriter:
         return len(set(self._names(api_group, kind, namespace)))
 
     def write(
-        self, observations: Sequence[Observation], versions: Mapping[str, str], facts: Sequence[Payload] = ()
+        self,
+        observations: Sequence[Observation],
+        versions: Mapping[str, str],
+        facts: Sequence[Payload] = (),
+        *,
+        listing: bool = False,
     ) -> list[Event]:
         """Commit `facts`, what is new in `observations`, and `versions` together. "" drops a version.
 
         An observation that the fold cannot take becomes NotUnderstood, and the others are written.
+        `listing` says that they have a part of a list, within which no snapshot is needed.
         """
         refused: dict[int, BaseException] = {}
         while True:
@@ -75,7 +81,7 @@ class RecordWriter:
                 error = refused.get(number)
                 payloads += observer.observe(seen, now) if error is None else observer.refuse(seen, error)
             try:
-                return self._commit(memory, payloads, versions, now)
+                return self._commit(memory, payloads, versions, now, listing=listing)
             except Unfoldable as fault:
                 number = bisect_right(starts, fault.index) - 1
                 if number < 0 or number in refused:
@@ -115,13 +121,19 @@ class RecordWriter:
         return self._memory
 
     def _commit(
-        self, memory: _Memory, payloads: Sequence[Payload], versions: Mapping[str, str], now: int
+        self,
+        memory: _Memory,
+        payloads: Sequence[Payload],
+        versions: Mapping[str, str],
+        now: int,
+        *,
+        listing: bool,
     ) -> list[Event]:
         for name, version in versions.items():
             memory.versions[name] = version
         body, complete = memory.journal.next_page()
         events = self._cluster.append_observed(
-            payloads, partial(self._pages.add, body=body, complete=complete, at=now)
+            payloads, partial(self._pages.add, body=body, complete=complete, at=now), listing=listing
         )
         self._memory = memory
         return events

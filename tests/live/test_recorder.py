@@ -15,6 +15,7 @@ from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, NotWatched
+from ganger.domain.state.snapshot_codec import decode_state
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import RequestRefused
 from ganger.live.api_server.opening import find_access
@@ -25,6 +26,7 @@ from ganger.queries.history import history
 from ganger.queries.why import why
 from ganger.store.engine import Store
 from ganger.store.errors import ConnectionLost, StoreFull
+from ganger.store.snapshots import Snapshots
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from growing import wait_for
@@ -188,13 +190,13 @@ def test_the_recorder_waits_for_the_store(
 ) -> None:
     append = recording.cluster.append_observed
 
-    def fail_once(payloads: Any, *more: Any) -> list[Event]:
+    def fail_once(payloads: Any, *more: Any, listing: bool) -> list[Event]:
         if not payloads:
-            return append(payloads, *more)
+            return append(payloads, *more, listing=listing)
         monkeypatch.undo()
         recording.skip(5)
         if committed:
-            append(payloads, *more)
+            append(payloads, *more, listing=listing)
             raise ConnectionLost("the connection was lost")
         raise StoreFull("the disk is full")
 
@@ -244,3 +246,17 @@ def test_refusals_get_advice(recording: Recording, namespaces: tuple[str, ...], 
 
     assert recorder.progress.figures().agreements == {"agrees": 1, agreement: 1}
     assert len(list(recording.cluster.log.of_type("Advised"))) == 2
+
+
+def test_a_list_has_one_snapshot_at_its_end(recording: Recording, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("ganger.worker.cluster.SNAPSHOT_EVERY", 1)
+    monkeypatch.setattr("ganger.live.recording.reflector.PAGE", 1)
+    monkeypatch.setattr("ganger.live.recording.sorter.MOST_BYTES", 1)
+    saved: set[int] = set()
+    monkeypatch.setattr(Snapshots, "save", lambda *given: saved.add(len(decode_state(given[-1]).pods)))
+    recording.server.kinds = [NAMESPACE, POD]
+    for name in "bcd":
+        recording.server.put(POD, pod(name))
+
+    with recording.running():
+        assert saved == {0, 4}
