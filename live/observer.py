@@ -91,6 +91,8 @@ class Observation(NamedTuple):
     api_group: str
     kind: str
     object: Source
+    pod: KeptPod | None = None
+    """`object`, if it is a Pod that was decoded already."""
 
 
 class Known(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -234,7 +236,7 @@ class Observer:
     # Pods
 
     def _pod(self, seen: Observation, at: int) -> Generator[Payload, None, str]:
-        pod: KeptPod = read_as(seen.object, KeptPod)
+        pod: KeptPod = seen.pod or read_as(seen.object, KeptPod)
         key, uid = pod.metadata.key, pod.metadata.uid
         node = intern(pod.spec.node_name) if pod.spec.node_name else None
         known = self._known.get((POD.name, key))

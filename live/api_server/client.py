@@ -6,6 +6,7 @@ come again. All of that is waited for here. What is raised is final, and says wh
 """
 
 import gzip
+import io
 import os
 import socket
 import ssl
@@ -24,6 +25,7 @@ from urllib.parse import urlencode, urlsplit
 
 import msgspec
 
+from ganger.live.api_server.bursts import Bursts
 from ganger.live.api_server.connection import PORTS, ApiConnection, problem_with
 from ganger.live.api_server.credentials import Credentials
 from ganger.live.api_server.errors import (
@@ -140,17 +142,22 @@ class ApiClient:
         response, body = self._accepted(path, query, accept)
         return Reply(body, _time_of(response))
 
-    def stream(self, path: str, query: Mapping[str, str | int]) -> Iterator[bytes]:
+    def stream(
+        self, path: str, query: Mapping[str, str | int], *, in_bursts: bool = False
+    ) -> Iterator[bytes]:
         """The whole lines of the answer to a GET, as they come. Returns when the answer has begun.
 
+        With `in_bursts`, a line can be some hundredths of a second late, which saves cpu.
         Raises as `get`, then Unreachable or Silent. Call `close` after reading only some of the lines.
         """
-        return self._lines(self._accepted(path, query, _JSON, streams=True)[0])
+        return self._lines(self._accepted(path, query, _JSON, streams=True)[0], in_bursts=in_bursts)
 
-    def _lines(self, response: HTTPResponse) -> Iterator[bytes]:
+    def _lines(self, response: HTTPResponse, *, in_bursts: bool) -> Iterator[bytes]:
         rest = b""
         try:
             with response:
+                if in_bursts:
+                    response.fp = io.BufferedReader(Bursts(response.fp), _PIECE_BYTES)
                 while piece := response.read1(_PIECE_BYTES):
                     *lines, rest = (rest + piece).split(b"\n")
                     yield from filter(None, lines)

@@ -6,9 +6,11 @@ from typing import Final, Literal, NamedTuple
 
 import msgspec
 
+from ganger.domain.kube.kinds import POD
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import RequestRefused
 from ganger.live.api_server.lists import Collection
+from ganger.live.api_server.watched_pods import pod_in
 from ganger.live.observer import Observation
 
 WATCH_LIST_TIMEOUT_S: Final = 600
@@ -56,7 +58,9 @@ def watch(client: ApiClient, collection: Collection, version: str, timeout_s: in
 
     Raises as `ApiClient.stream`, and RequestRefused for a refusal within the stream.
     """
-    return _events(client, collection, {"resourceVersion": version, "timeoutSeconds": timeout_s})
+    return _events(
+        client, collection, {"resourceVersion": version, "timeoutSeconds": timeout_s}, in_bursts=True
+    )
 
 
 def watch_list(client: ApiClient, collection: Collection) -> Iterator[WatchEvent]:
@@ -76,11 +80,13 @@ def number_of_version(version: str) -> int:
 
 
 def _events(
-    client: ApiClient, collection: Collection, query: Mapping[str, str | int]
+    client: ApiClient, collection: Collection, query: Mapping[str, str | int], *, in_bursts: bool = False
 ) -> Iterator[WatchEvent]:
     path, kind = collection.path, collection.kind
 
     def event_in(text: bytes) -> WatchEvent:
+        if kind.name == POD.name and (found := pod_in(text)) is not None:
+            return WatchEvent(*found, len(text))
         line = client.decoded(text, _Line, path)
         if line.type == "ERROR":
             failure = client.decoded(line.object, _Failure, path)
@@ -92,4 +98,7 @@ def _events(
         version = client.decoded(line.object, _Versioned, path).metadata.resource_version
         return WatchEvent(version, Observation(line.type, kind.group, kind.name, line.object), len(text))
 
-    return map(event_in, client.stream(path, {"watch": 1, "allowWatchBookmarks": "true", **query}))
+    return map(
+        event_in,
+        client.stream(path, {"watch": 1, "allowWatchBookmarks": "true", **query}, in_bursts=in_bursts),
+    )

@@ -1,0 +1,38 @@
+"""Reads a stream in bursts. To wake a thread for each watch event costs more cpu than to read the event."""
+
+import io
+import time
+from collections.abc import Callable
+from selectors import EVENT_READ, DefaultSelector
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from _typeshed import WriteableBuffer
+
+PAUSE_S: Final = 0.04
+
+
+class Bursts(io.RawIOBase):
+    """The bytes of `stream`, which reads a socket. It pauses whenever it has read all that has arrived."""
+
+    def __init__(self, stream: io.BufferedReader, pause: Callable[[float], object] = time.sleep) -> None:
+        self._stream = stream
+        self._pause = pause
+        self._arrivals = DefaultSelector()
+        self._arrivals.register(stream, EVENT_READ)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: "WriteableBuffer") -> int:
+        if not self._arrivals.select(0):
+            self._pause(PAUSE_S)
+        room = memoryview(buffer)
+        piece = self._stream.read1(len(room))  # readinto1 can wait although it has bytes
+        room[: len(piece)] = piece
+        return len(piece)
+
+    def close(self) -> None:
+        self._arrivals.close()
+        self._stream.close()
+        super().close()

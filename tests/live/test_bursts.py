@@ -1,0 +1,23 @@
+"""A stream that is read in bursts."""
+
+import socket
+
+from ganger.live.api_server.bursts import Bursts
+
+
+def test_it_pauses_only_when_it_has_read_all_and_holds_nothing_back() -> None:
+    server, client = socket.socketpair()
+    client.settimeout(5)
+    stream = client.makefile("rb")
+    pauses: list[float] = []
+    with server, client, Bursts(stream, pauses.append) as bursts:
+        server.sendall(b"head\nfirst")
+        stream.readline()
+        assert (bursts.read(1 << 16), len(pauses)) == (b"first", 1)
+
+        server.sendall(b"abcd")
+        assert (bursts.read(2), bursts.read(2), len(pauses)) == (b"ab", b"cd", 1)
+
+        server.close()
+        assert bursts.read(2) == b""
+    assert stream.closed
