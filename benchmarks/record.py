@@ -51,8 +51,7 @@ def measure() -> list[Row]:
         cpu, size = run.cpu_s(), run.log_bytes()
         run.server.busy.set()
         logged = max(run.next_delay_s() for _ in range(JOBS))
-        waiting = "/".join(name_of(PODS + JOBS * JOB))
-        run.wait_for("PodAdded", waiting)
+        waiting = run.wait_for_jobs()
         event_s = (run.cpu_s() - cpu) / (JOBS * JOB * len(LIFE))
         event = event_s / (run.server.decoding_s / PODS)
         life = (run.log_bytes() - size) / (JOBS * JOB) / 1000
@@ -101,6 +100,12 @@ class RecorderRun:
         key, created = self.server.created.get()
         self.wait_for("PodAdded", key)
         return time.monotonic() - created
+
+    def wait_for_jobs(self) -> str:
+        """Wait until all Jobs are in the log; the key of the waiting Pod which follows them."""
+        waiting = "/".join(name_of(self.server.pods + self.server.jobs * JOB))
+        self.wait_for("PodAdded", waiting)
+        return waiting
 
     def wait_for(self, event_type: str, pod: str) -> None:
         self._wait(lambda: any(event.type == event_type for event in self.log.history(f"Pod/{pod}")))
