@@ -15,7 +15,7 @@ from ganger.domain.state.objects import (
     StoredObject,
 )
 from ganger.domain.state.queue import Entity, LastOutcome
-from ganger.domain.state.snapshot_columns import GroupColumns, PodColumns
+from ganger.domain.state.snapshot_columns import GroupColumns, PodColumns, SpecColumns
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import Specs
 
@@ -47,6 +47,8 @@ class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
     last_changes: list[int]
     absent: dict[str, Absence] = {}
     observed: ClusterObserved | None = None
+    specs: SpecColumns | None = None
+    """The values of `pods.specs`. Up to version 9 they are in that column."""
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -55,7 +57,9 @@ _decode = msgspec.msgpack.Decoder(_EncodedState).decode
 
 def encode_state(state: State) -> bytes:
     """`state` in bytes. Equal States give equal bytes, whatever events led to them."""
-    return _encode(_image_of(state))
+    image = _image_of(state)
+    image.specs, image.pods.specs.values = SpecColumns.of(image.pods.specs.values), []
+    return _encode(image)
 
 
 def copy_state(state: State) -> State:
@@ -101,6 +105,8 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimI
         composites, groups = image.composites.read(), image.groups.read()
         names = (*image.groups.keys, *(record.key for record, _ in image.nodes))
         specs = Specs()
+        if image.specs is not None:
+            pod_specs = image.specs.read(specs.shared)
         image.pods.specs.values = pod_specs or list(map(specs.shared, image.pods.specs.values))
         pods = image.pods.read({name: name for name in names})
     except (msgspec.DecodeError, ValueError) as error:

@@ -18,12 +18,13 @@ by node without a look at any Pod (`State.load_pods`).
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from itertools import count, pairwise
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import chain, count, islice, pairwise
 from typing import Any, Final, Generic, TypeVar
 
 import msgspec
 import numpy as np
+from msgspec.structs import replace
 from numpy.typing import NDArray
 
 from ganger.domain.kube.uids import KeptUid
@@ -46,9 +47,9 @@ class Distinct(msgspec.Struct, Generic[T], array_like=True, gc=False):
     packed: bytes
 
     @classmethod
-    def of(cls, column: Sequence[T]) -> "Distinct[T]":
+    def of(cls, column: Iterable[T]) -> "Distinct[T]":
         numbers: defaultdict[T, int] = defaultdict(count().__next__)
-        which = np.fromiter(map(numbers.__getitem__, column), dtype=_INDEX, count=len(column))
+        which = np.fromiter(map(numbers.__getitem__, column), dtype=_INDEX)
         return cls(list(numbers), which.tobytes())
 
     @property
@@ -120,6 +121,39 @@ class Uids(msgspec.Struct, array_like=True, gc=False):
                 raise ValueError("a column has a uid for a record that it does not have")
             uids[record] = text
         return uids
+
+
+class SpecColumns(msgspec.Struct, array_like=True, gc=False):
+    """Different specs. Those of an Indexed Job or a StatefulSet differ in a label, so labels stand apart.
+
+    `labels` has those of all specs in a row, and `label_counts` says how many each spec has.
+    """
+
+    unlabeled: Distinct[SchedulingSpec]
+    labels: Distinct[tuple[str, str]]
+    label_counts: Distinct[int]
+
+    @classmethod
+    def of(cls, specs: Sequence[SchedulingSpec]) -> "SpecColumns":
+        labels = [spec.peer.labels for spec in specs]
+        return cls(
+            Distinct.of(_labeled(spec, ()) for spec in specs),
+            Distinct.of(chain.from_iterable(labels)),
+            Distinct.of(map(len, labels)),
+        )
+
+    def read(self, shared: Callable[[SchedulingSpec], SchedulingSpec]) -> list[SchedulingSpec]:
+        """The specs, with the parts that `shared` gives. Raises ValueError if the columns do not fit."""
+        labels, counts = self.labels.read(), self.label_counts.read()
+        if sum(counts) != len(labels):
+            raise ValueError("the specs have more or fewer labels than their column")
+        unlabeled = self.unlabeled.read({spec: shared(spec) for spec in self.unlabeled.values})
+        rest = iter(labels)
+        return _records(_labeled, unlabeled, [tuple(islice(rest, each)) for each in counts])
+
+
+def _labeled(spec: SchedulingSpec, labels: tuple[tuple[str, str], ...]) -> SchedulingSpec:
+    return spec if spec.peer.labels == labels else replace(spec, peer=replace(spec.peer, labels=labels))
 
 
 class PodColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):

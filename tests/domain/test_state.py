@@ -19,6 +19,7 @@ from ganger.domain.state.objects import PodStage
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.reducer import apply, fold
 from ganger.domain.state.snapshot_codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.snapshot_columns import PodColumns
 from ganger.domain.state.state import State
 from strategies import books, logs
 
@@ -139,6 +140,7 @@ def test_a_copy_goes_its_own_way(book: MemoryCluster, random: Random) -> None:
 def _in_format(number: int, state: State, *, fields: int | None = None) -> bytes:
     """`state` as a program with another FORMAT encodes it, which has only the first `fields`."""
     _, *rest = msgspec.msgpack.decode(encode_state(state))
+    rest[3] = PodColumns.of(list(state.pods.values()))  # with the specs in their column
     return msgspec.msgpack.encode([number, *rest][:fields])
 
 
@@ -251,3 +253,13 @@ def test_what_pods_have_in_common_is_there_once() -> None:
         assert len({id(each.spec) for each in pods}) == 1
         assert len({id(each.condition) for each in pods}) == 1
         assert all(each.arrival is each.manifest for each in pods)
+
+
+def test_pods_of_a_snapshot_share_all_but_the_label_in_which_they_differ() -> None:
+    folded = MemoryLog(*(pod(name, labels={"index": name, "job": "train"}) for name in "abc")).state
+    restored = decode_state(encode_state(folded))
+
+    *_, second, third = restored.pods.values()
+    assert restored.pods == folded.pods
+    assert second.spec.shape is third.spec.shape
+    assert second.labels[1] is third.labels[1]
