@@ -23,22 +23,38 @@ _SHOWN_RESOURCES = 3
 
 class _Unit(msgspec.Struct, frozen=True):
     """Pods that are deleted together: their subject, all Pods, those on nodes, and the resources that these
-    hold."""
+    hold. `claimed` describes their devices and volumes, if the waiting Pods may need those."""
 
     subject: str
     priority: int
     pods: tuple[Pod, ...]
     running: int
     held: dict[str, int]
+    claimed: list[str]
 
 
 def remove_others(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
-    """Delete as few others as are enough; lower priorities and fewer Pods come first."""
+    """Delete as few others as are enough; lower priorities and fewer Pods come first.
+
+    If the claims of some are in the way, those come before all others.
+    """
     units = sorted(_units(context), key=lambda unit: (unit.priority, unit.running, unit.subject))
-    others = islice((unit for unit in units if not context.is_sibling(unit.pods[0])), _MOST)
-    proved = prover.fewest(list(others), lambda chosen: _remove(context, chosen))
+    if holders := [unit for unit in units if unit.claimed]:
+        rest = [unit for unit in units if not unit.claimed]
+        if not prover.starts_with(_remove(context, _first(context, rest)).edits):
+            units = [*sorted(holders, key=lambda unit: not _is_on_useful_node(context, unit)), *rest]
+    proved = prover.fewest(_first(context, units), lambda chosen: _remove(context, chosen))
     if proved is not None:
         yield proved
+
+
+def _first(context: SearchContext, units: Iterable[_Unit]) -> list[_Unit]:
+    return list(islice((unit for unit in units if not context.is_sibling(unit.pods[0])), _MOST))
+
+
+def _is_on_useful_node(context: SearchContext, unit: _Unit) -> bool:
+    nodes = (pod.node for pod in unit.pods if pod.node is not None and pod.node in context.state.nodes)
+    return any(map(context.claims.could_be_served_on, nodes))
 
 
 def delete_owners(context: SearchContext, pods: Iterable[Pod]) -> CandidateChange:
@@ -62,6 +78,7 @@ def _units(context: SearchContext) -> Iterator[_Unit]:
                 tuple(pods),
                 len(running),
                 _held(context, running),
+                context.claims.held_by(running),
             )
 
 
@@ -95,7 +112,7 @@ def _described(unit: _Unit) -> str:
     else:
         what = f"{title(unit.subject)} with its {so_many(len(unit.pods), 'Pod')}"
     shown = sorted(unit.held, key=scarce_first)[:_SHOWN_RESOURCES]
-    held = [f"{readable(name, unit.held[name])} {name}" for name in shown]
+    held = unit.claimed + [f"{readable(name, unit.held[name])} {name}" for name in shown]
     if not held:
         held = [f"{unit.running} {PODS}"]
     return f"{what} (priority {unit.priority}, {', '.join(held)})"

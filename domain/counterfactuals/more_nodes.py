@@ -12,6 +12,7 @@ from ganger.domain.counterfactuals.changes import (
     PutObject,
     TriedChange,
 )
+from ganger.domain.counterfactuals.claims.node_drivers import NodeDrivers
 from ganger.domain.counterfactuals.cordons import remove_cordon, remove_problem_taints
 from ganger.domain.counterfactuals.node_labels import labels_for
 from ganger.domain.counterfactuals.search_context import SearchContext
@@ -22,6 +23,7 @@ from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.resources import PODS, quantity_of
 from ganger.domain.kube.wording import so_many
 from ganger.domain.nodes.topology_counts import HOSTNAME
+from ganger.domain.volumes.topology import ZONE
 
 _MOST = 128
 """No more nodes than that are added."""
@@ -46,14 +48,18 @@ def add_nodes(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
 
 
 def _models(context: SearchContext) -> Iterator[str]:
-    """One node of each kind on which a waiting Pod would fit if the node were empty."""
+    """One node of each kind on which a waiting Pod would fit if the node were empty.
+
+    Nodes which could serve its volumes and devices come first.
+    """
+    serves = context.claims.could_be_served_on
     kinds: set[tuple[object, ...]] = set()
-    for name in sorted(context.state.node_records):
+    for name in sorted(context.state.node_records, key=lambda node: (not serves(node), node)):
         facts = context.state.nodes.facts(name)
-        kind = _kind(facts)
+        kind = _kind(facts), NodeDrivers(context, name).kind
         if kind not in kinds:
             kinds.add(kind)
-            if any(_is_enough(facts, shape) for shape in context.shapes):
+            if any(_is_enough(context, facts, shape) for shape in context.shapes):
                 yield name
 
 
@@ -61,7 +67,7 @@ def _lacks_a_kind(context: SearchContext) -> bool:
     """Whether a waiting Pod is too large for every empty node, or its rules match no node."""
     every = [context.state.nodes.facts(name) for name in context.state.node_records]
     return any(
-        not any(_is_enough(facts, shape) and _has_labels(facts, shape) for facts in every)
+        not any(_is_enough(context, facts, shape) and _has_labels(facts, shape) for facts in every)
         for shape in context.shapes
     )
 
@@ -82,9 +88,15 @@ def _tells_name(name: str, key: str, value: str) -> bool:
     return key == HOSTNAME or value == name
 
 
-def _is_enough(facts: NodeFacts, shape: PodShape) -> bool:
+def _is_enough(context: SearchContext, facts: NodeFacts, shape: PodShape) -> bool:
     asked = {PODS: 1} | {resource: int(amount) for resource, amount in shape.requests}
-    return all(int(facts.allocatable.get(resource, 0)) >= amount for resource, amount in asked.items())
+    devices = NodeDrivers(context, facts.name).device_count
+
+    def offered(resource: str) -> int:
+        as_devices = devices if context.state.devices.class_for(resource) else 0
+        return int(facts.allocatable.get(resource, 0)) or as_devices
+
+    return all(offered(resource) >= amount for resource, amount in asked.items())
 
 
 def _add(context: SearchContext, model: str, number: int) -> CandidateChange:
@@ -92,14 +104,26 @@ def _add(context: SearchContext, model: str, number: int) -> CandidateChange:
         (f"{model}-{n}" for n in count(1) if f"{model}-{n}" not in context.state.node_records), number
     )
     nodes = f"{number} nodes" if number > 1 else "a node"
+    drivers = NodeDrivers(context, model)
+    edits: list[ChangeObject] = []
+    for name in names:
+        edits += [ChangeObject("Node", model, partial(_become, name)), *drivers.copied_to(name)]
     return CandidateChange(
         kind="addNodes",
-        text=f"add {nodes} like {model}",
-        edits=tuple(ChangeObject("Node", model, partial(_become, name)) for name in names),
+        text=f"add {nodes} like {model}{_what_matters(context, model, drivers)}",
+        edits=tuple(edits),
         subjects=(f"Node/{model}",),
         before="0",
         after=str(number),
     )
+
+
+def _what_matters(context: SearchContext, model: str, drivers: NodeDrivers) -> str:
+    """What a node has for the claims of the waiting Pods: ` (zone a, 8 devices)`."""
+    zone = context.state.nodes.facts(model).labels.get(ZONE)
+    parts = [f"zone {zone}"] if zone and context.claims.any_volumes else []
+    parts += [so_many(drivers.device_count, "device")] if drivers.device_count else []
+    return f" ({', '.join(parts)})" if parts else ""
 
 
 def _become(name: str, node: Manifest) -> None:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from ganger.domain.counterfactuals.changes import Manifest, RecreateObjects, Rewrite, as_asked
+from ganger.domain.counterfactuals.claims.waiting_claims import WaitingClaims
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
@@ -28,6 +29,10 @@ class SearchContext:
     def waiting(self) -> list[Pod]:
         """The waiting Pods of the entity, oldest first, without those that are being deleted."""
         return [pod for pod in self.state.pending_of(self.entity) if pod.deletion is None]
+
+    @cached_property
+    def claims(self) -> WaitingClaims:
+        return WaitingClaims(self.state, self.waiting)
 
     @cached_property
     def leaves(self) -> list[str]:

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, together
+from ganger.domain.counterfactuals.claims.device_taints import untaint_devices
 from ganger.domain.counterfactuals.cordons import repair_nodes, tolerate, uncordon
 from ganger.domain.counterfactuals.deletions import remove_others
 from ganger.domain.counterfactuals.gates import fill_up, releases
@@ -37,7 +38,7 @@ _DELETE = "delete"
 
 Finder = Callable[[SearchContext, Prover], Iterator[TriedChange]]
 
-_SMALL: tuple[Finder, ...] = (agree, fill_up, uncordon, repair_nodes, tolerate, label_nodes)
+_SMALL: tuple[Finder, ...] = (agree, fill_up, uncordon, repair_nodes, untaint_devices, tolerate, label_nodes)
 """Changes that are one command each, in the order of their cost for the user."""
 
 _LARGE: tuple[Finder, ...] = (
@@ -52,7 +53,7 @@ _LARGE: tuple[Finder, ...] = (
 )
 """Changes that cost more, in the same order: first new nodes, last those that recreate the object."""
 
-_AFTER_RELEASE: tuple[Finder, ...] = (uncordon, repair_nodes, add_nodes, remove_others)
+_AFTER_RELEASE: tuple[Finder, ...] = (uncordon, repair_nodes, untaint_devices, add_nodes, remove_others)
 """Tried together with a change that makes a gated entity ready. None of them changes the waiting object."""
 
 _MOST_PAIRS = 3

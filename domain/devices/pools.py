@@ -42,7 +42,7 @@ class DevicePool:
         newest = sorted((one for one in slices if one.generation == generation), key=lambda one: one.name)
         self.id = pool_id
         self.complete = len(newest) == newest[0].slice_count
-        self._newest = newest
+        self.slices = newest
         self._reaches = [reach for one in newest for reach in one.reaches]
         self._digests: dict[AttributeNames, bytes] = {}
 
@@ -51,7 +51,7 @@ class DevicePool:
 
     @cached_property
     def counters(self) -> dict[CounterId, Fraction]:
-        sets = (counter_set for one in self._newest for counter_set in one.counter_sets)
+        sets = (counter_set for one in self.slices for counter_set in one.counter_sets)
         return dict(counter for one in sets for counter in counters_of(one.get("name") or "", one))
 
     @cached_property
@@ -60,7 +60,7 @@ class DevicePool:
 
     @cached_property
     def _by_slice(self) -> list[list[Device]]:
-        return list(map(_devices, self._newest))
+        return list(map(_devices, self.slices))
 
     @cached_property
     def _whole(self) -> PoolOnNode:
@@ -81,7 +81,7 @@ class DevicePool:
                 self._digests.clear()
             slices = [
                 (one.reach is None, one.counter_sets, [_as_read(device, read) for device in one.devices])
-                for one in self._newest
+                for one in self.slices
             ]
             content = msgspec.json.encode((self.id[0], self.complete, slices))
             digest = self._digests[read] = hashlib.sha256(content).digest()

@@ -1,0 +1,1 @@
+"""What would help where volumes or devices decide."""

@@ -1,0 +1,25 @@
+"""Delete DeviceTaintRules."""
+
+from collections.abc import Iterator, Sequence
+
+from ganger.domain.counterfactuals.changes import CandidateChange, DeleteObject, TriedChange
+from ganger.domain.counterfactuals.search_context import SearchContext
+from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.kube.wording import named
+
+
+def untaint_devices(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+    """Delete as few rules as are enough."""
+    rules = sorted(context.state.devices.taint_rules) if context.claims.any_devices else []
+    proved = prover.fewest(rules, _delete_rules)
+    if proved is not None:
+        yield proved
+
+
+def _delete_rules(names: Sequence[str]) -> CandidateChange:
+    return CandidateChange(
+        kind="untaintDevices",
+        text=f"delete {named(f'DeviceTaintRule {name}' for name in names)}",
+        edits=tuple(DeleteObject("DeviceTaintRule", name) for name in names),
+        subjects=tuple(f"DeviceTaintRule/{name}" for name in names),
+    )

@@ -1,0 +1,88 @@
+"""What the waiting Pods claim: which nodes could serve that, and which Pods hold it.
+
+These answers only choose what is tried first. A fork decides whether a change helps.
+"""
+
+from collections.abc import Hashable, Iterator, Sequence
+from functools import cached_property
+from typing import Any
+
+from ganger.domain.devices.allocations import DeviceId
+from ganger.domain.devices.device_usage import DeviceUsage
+from ganger.domain.kube.wording import so_many
+from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimCycle, PodRefused
+from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
+from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
+from ganger.domain.nodes.plugins.claims.volume_binding import VolumeBinding
+from ganger.domain.nodes.plugins.claims.volume_zone import VolumeZone
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.domain.state.unread_claims import judged_claimant
+
+_MOST_DEMANDS = 8
+
+_Demands = tuple[tuple[ClaimCycle[Any], Hashable], ...]
+
+
+class WaitingClaims:
+    """The volumes and devices of `pods`, as far as `state` can judge them."""
+
+    def __init__(self, state: State, pods: Sequence[Pod]) -> None:
+        self._state = state
+        self._claimants = [judged_claimant(state, pod) for pod in pods]
+        self.any_devices = any(each.entries or each.extended for each in self._claimants)
+        self.any_volumes = any(each.volumes for each in self._claimants)
+
+    def could_be_served_on(self, node: str) -> bool:
+        """Whether one of the Pods would get its volumes and devices on `node`, if all devices were free."""
+        if not (self.any_devices or self.any_volumes):
+            return True
+        facts = self._state.nodes.facts(node)
+        return any(
+            not any(cycle.filter(demand, facts).reasons for cycle, demand in of_pod)
+            for of_pod in self._demands
+        )
+
+    @cached_property
+    def _demands(self) -> list[_Demands]:
+        devices = self._state.devices.copy()
+        devices.usage, devices.taint_rules = DeviceUsage(), {}
+        unused = ClaimCluster(self._state.volumes, devices)
+        cycles = (VolumeBinding().begin(unused), VolumeZone().begin(unused), DynamicResources().begin(unused))
+        return list(dict.fromkeys(_demands_of(pod, cycles) for pod in self._claimants))[:_MOST_DEMANDS]
+
+    def held_by(self, pods: Sequence[Pod]) -> list[str]:
+        """What `pods` hold that the waiting Pods may need: `2 devices`, `PersistentVolumeClaim data`."""
+        used = {key for pod in pods if pod.spec.volumes for key in pod.spec.volumes.claim_keys(pod.key)}
+        held = [f"PersistentVolumeClaim {key.partition('/')[2]}" for key in sorted(used & self._for_one_pod)]
+        if self.any_devices and (devices := {device for pod in pods for device in self._devices_of(pod)}):
+            held.append(so_many(len(devices), "device"))
+        return held
+
+    @cached_property
+    def _for_one_pod(self) -> set[str]:
+        """The keys of the ReadWriteOncePod claims of the waiting Pods."""
+        claims = self._state.volumes.claims
+        keys = (key for pod in self._claimants if pod.volumes for key in pod.volumes.claim_keys(pod.key))
+        return {key for key in keys if key in claims and claims[key].is_for_one_pod}
+
+    def _devices_of(self, pod: Pod) -> Iterator[DeviceId]:
+        claimant = self._state.claimant(pod)
+        for consumer in filter(None, (claimant, claimant.group)):
+            yield from self._devices_by_uid.get(consumer.uid, ())
+
+    @cached_property
+    def _devices_by_uid(self) -> dict[str, list[DeviceId]]:
+        held: dict[str, list[DeviceId]] = {}
+        for claim in self._state.devices.claims.values():
+            for consumer in claim.reserved_for:
+                held.setdefault(consumer.uid, []).extend(one.device_id for one in claim.devices)
+        return held
+
+
+def _demands_of(pod: Claimant, cycles: Sequence[ClaimCycle[Any]]) -> _Demands:
+    """Empty if `pod` is refused for all nodes alike."""
+    try:
+        return tuple((cycle, demand) for cycle in cycles if (demand := cycle.pre_filter(pod)) is not None)
+    except PodRefused:
+        return ()
