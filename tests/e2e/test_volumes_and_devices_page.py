@@ -1,0 +1,17 @@
+"""The example of docs/volumes-and-devices.md ends as the page says."""
+
+import re
+from pathlib import Path
+
+from walkthrough import ROOT, lacking, walk
+
+PAGE = ROOT / "docs" / "volumes-and-devices.md"
+
+
+def test_the_gang_waits_until_the_notebook_is_deleted(tmp_path: Path) -> None:
+    told = walk(PAGE, tmp_path, "claims")
+    refused, _ = (each for each in told if each.command == "ganger why podgroup/train")
+    assert [each for each in told if each.code != 0] == [refused]
+    assert lacking(refused, "volume disk-a", "is in zone a") == []
+    (shown,) = re.findall(r"```text\n(.*?)```", PAGE.read_text(encoding="utf-8"), flags=re.DOTALL)
+    assert " ".join(refused.output.split()).endswith(" ".join(shown.split()))
