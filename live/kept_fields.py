@@ -7,6 +7,8 @@ opaque configuration.
 from collections.abc import Mapping
 from typing import Any, Final, TypeAlias
 
+from ganger.domain.admission.api_types.structs import decode
+from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.kube import kinds
 
 _Fields: TypeAlias = Mapping[str, "_Fields | None"]
@@ -60,8 +62,11 @@ _KEPT: Final[Mapping[kinds.Kind, _Fields]] = {
 
 
 def kept_fields(kind: kinds.Kind, manifest: Mapping[str, Any]) -> dict[str, Any]:
-    """What is kept of an object of one of CLAIM_KINDS, besides its type and metadata."""
-    return dict(_only(manifest, _KEPT[kind]))
+    """What is kept of an object of one of CLAIM_KINDS, besides its type and metadata.
+
+    Its quantities are canonical, as after admission. Raises BadRequest for a value of the wrong type.
+    """
+    return dict(decode(RULES[kind.name].model, kind, kind.version, _only(manifest, _KEPT[kind])).dump())
 
 
 def upgrade_to_v1(kind: kinds.Kind, manifest: dict[str, Any]) -> None:

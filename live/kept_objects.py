@@ -129,8 +129,27 @@ class KeptClaimSource(Kept):
     claim_name: str
 
 
+class KeptVolumeRequest(Kept):
+    """What a claim asks of a volume."""
+
+    access_modes: list[str] | None = None
+    resources: KeptResources | None = None
+    selector: dict[str, Any] | None = None
+    storage_class_name: str | None = None
+    volume_attributes_class_name: str | None = None
+    volume_mode: str | None = None
+
+
+class KeptClaimTemplate(Kept):
+    """The template of a claim, without its metadata."""
+
+    spec: KeptVolumeRequest | None = None
+
+
 class KeptEphemeral(Kept):
-    """That a claim is made for a volume. What it says is not kept."""
+    """A volume for which a claim is made. In a fork, ganger makes that claim."""
+
+    volume_claim_template: KeptClaimTemplate | None = None
 
 
 class KeptDisk(Kept):
@@ -142,6 +161,7 @@ class KeptDisk(Kept):
     pd_name: str | None = None
     pool: str | None = None
     read_only: bool | None = None
+    target_portal: str | None = None
     volume_id: str | None = msgspec.field(default=None, name="volumeID")
 
 

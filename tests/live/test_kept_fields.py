@@ -9,7 +9,7 @@ import pytest
 
 from build import Manifest, group
 from claim_kinds import example, examples
-from ganger.domain.kube.kinds import CLAIM_KINDS, Kind
+from ganger.domain.kube.kinds import CLAIM_KINDS, POD, Kind
 from ganger.domain.log.events import NotUnderstood, Payload
 from ganger.domain.volumes.objects import VOLUME_KIND_NAMES
 from ganger.live.observer import Observer
@@ -70,6 +70,16 @@ def test_v1beta1_is_kept_as_v1(kind: str, path: str, beta: Manifest, stable: Man
     assert _kept(old) == _kept(example(kind, {path: {"name": "acme", **stable}}))
 
 
+def test_quantities_are_canonical() -> None:
+    odd = example("ResourceSlice", {"spec.devices.1.capacity.memory.value": " 81920Mi"})
+    assert _kept(odd) == _kept(example("ResourceSlice"))
+
+
+def test_the_claim_of_an_ephemeral_volume_can_be_made_from_what_is_kept() -> None:
+    cluster = MemoryCluster().append(*_told(example("Pod"))).settle()
+    assert cluster.state.volumes.claims["default/acme-pod-acme-d"].request.size == 2**30
+
+
 def _paths(value: Any) -> Iterator[str]:
     if isinstance(value, dict | list):
         for step, item in value.items() if isinstance(value, dict) else enumerate(value):
@@ -78,7 +88,7 @@ def _paths(value: Any) -> Iterator[str]:
                 yield from (f"{step}.{rest}" for rest in _paths(item))
 
 
-@pytest.mark.parametrize("kind", CLAIM_KINDS, ids=lambda kind: kind.name)
+@pytest.mark.parametrize("kind", [*CLAIM_KINDS, POD], ids=lambda kind: kind.name)
 def test_a_damaged_object_is_refused_or_can_be_scheduled_with_and_shown(kind: Kind) -> None:
     others = [each for each in examples() if each["kind"] != kind.name]
     for path in _paths(example(kind.name)):

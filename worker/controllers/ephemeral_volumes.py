@@ -11,9 +11,7 @@ from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, POD
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.volumes.facts import (
-    Json,
-)
+from ganger.domain.volumes.facts import Json
 from ganger.worker.batch import Batch
 from ganger.worker.controllers.controller import Controller, derived_uid, existing
 
@@ -81,7 +79,7 @@ def _is_orphan(state: State, metadata: Json) -> bool:
 def _claim_for(batch: Batch, pod: Pod, volume: str) -> dict[str, Any]:
     volumes = existing(batch, POD, pod.key)["spec"]["volumes"]
     source = next(
-        each["ephemeral"] for each in volumes if each.get("ephemeral") and (each.get("name") or "") == volume
+        each["ephemeral"] for each in volumes if "ephemeral" in each and (each.get("name") or "") == volume
     )
     template = deepcopy(source.get("volumeClaimTemplate") or {})
     owner = {"apiVersion": "v1", "kind": POD.name, "name": pod.name, "uid": pod.uid}
