@@ -7,6 +7,8 @@ directly, without templates.
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final
 
+from ganger.domain.admission.api_types.storage import PersistentVolumeSource
+from ganger.domain.admission.claims.volume_sources import sources_in
 from ganger.domain.kube import kinds
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -89,4 +91,16 @@ def _plain(state: State, kind: kinds.Kind, keys: Iterable[str]) -> Iterator[Mani
             plain["metadata"]["annotations"] = annotations
         (plain.get("status") or {}).pop("reservedFor", None)
         ((plain.get("spec") or {}).get("claimRef") or {}).pop("uid", None)
+        _complete(kind, plain.get("spec") or {})
         yield plain
+
+
+def _complete(kind: kinds.Kind, spec: Manifest) -> None:
+    """Add the fields that admission requires, and that a log does not keep since no filter reads them."""
+    if kind is kinds.CSI_NODE:
+        for driver in spec.get("drivers", ()):
+            driver.setdefault("nodeID", "example")
+    if kind is kinds.PERSISTENT_VOLUME and not sources_in(
+        PersistentVolumeSource.read(spec), PersistentVolumeSource
+    ):
+        spec["hostPath"] = {"path": "/example"}

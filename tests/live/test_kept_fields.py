@@ -13,6 +13,7 @@ from ganger.domain.kube.kinds import CLAIM_KINDS, POD, Kind
 from ganger.domain.log.events import NotUnderstood, Payload
 from ganger.domain.volumes.objects import VOLUME_KIND_NAMES
 from ganger.live.observer import Observer
+from ganger.queries.disagreements.claim_manifests import volume_manifests
 from ganger.queries.printer_columns import table_of
 from ganger.queries.table_facts import Facts
 from ganger.testing.memory_cluster import MemoryCluster
@@ -78,6 +79,14 @@ def test_quantities_are_canonical() -> None:
 def test_the_claim_of_an_ephemeral_volume_can_be_made_from_what_is_kept() -> None:
     cluster = MemoryCluster().append(*_told(example("Pod"))).settle()
     assert cluster.state.volumes.claims["default/acme-pod-acme-d"].request.size == 2**30
+
+
+def test_the_volumes_of_a_disagreement_are_admitted_although_fields_were_not_kept() -> None:
+    local = example("PersistentVolume", {"spec.csi": None, "spec.local": {"path": "/a"}})
+    claim = example("PersistentVolumeClaim", {"spec.storageClassName": "acme-fast"})
+    state = MemoryCluster().append(*_told(*examples(), local, claim)).state
+    manifests = list(volume_manifests(state, list(state.pods.values()), ["acme-node"]))
+    assert {each.kind.name for each in MemoryCluster().apply(manifests)} == set(VOLUME_KIND_NAMES)
 
 
 def _paths(value: Any) -> Iterator[str]:
