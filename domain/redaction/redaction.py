@@ -81,6 +81,7 @@ _LEFT_OUT = frozenset(
         "workingDir",
     }
 )
+_RESOURCE = re.compile(r"[a-z]+(\.[a-z0-9.-]+)?")
 _WORDS = re.compile("[A-Za-z]+( and [a-z]+)*")
 
 _MAPS_OF_TEXTS = frozenset({"annotations", "labels", "matchLabels", "nodeSelector"})
@@ -477,7 +478,8 @@ def without_texts(payload: ev.Payload) -> ev.Payload:
         case ev.NotUnderstood():
             return replace(payload, error=REDACTED, kind=_word(payload.kind))
         case ev.NotWatched():
-            return payload
+            kinds = (kind if _RESOURCE.fullmatch(kind) else REDACTED for kind in payload.kinds)
+            return replace(payload, kinds=tuple(kinds))
         case ev.GroupAttempted() | ev.Advised():
             if isinstance(payload, ev.Advised):
                 payload = replace(payload, message=_hidden(payload.message))
