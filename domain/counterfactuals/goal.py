@@ -5,20 +5,31 @@ from typing import NamedTuple
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
+from ganger.domain.state.unread_claims import unread_for_devices
 
 
 class Goal(NamedTuple):
-    """The object that waits, and how many of its Pods are on nodes already."""
+    """The object that waits, and how many of its Pods are on nodes already.
+
+    `devices_were_read` is set in an observed cluster in which the devices of all its Pods can be judged.
+    """
 
     kind: str
     key: str
     bound: int
+    devices_were_read: bool
 
     def reached(self, state: State) -> bool:
         """Whether the Pod is bound, or the group has its minimum and more bound Pods than before.
 
-        A Pod which has a node but waits for a volume or a device does not count.
+        A Pod which has a node but waits for a volume or a device does not count. Neither does a Pod which
+        a change has made from a template that was not read: it is placed without its devices.
         """
+        return self._is_bound(state) and (
+            not self.devices_were_read or _are_devices_read(state, self.kind, self.key)
+        )
+
+    def _is_bound(self, state: State) -> bool:
         if self.kind == "Pod":
             pod = state.pods.get(self.key)
             return pod is not None and pod.bound_to is not None and not pod.terminal
@@ -42,4 +53,14 @@ def _bound_count(state: State, group: Group) -> int:
 
 def goal_for(state: State, kind: str, key: str) -> Goal:
     """The goal that the object, which waits in `state`, starts."""
-    return Goal(kind, key, 0 if kind == "Pod" else len(state.bound_below(kind, key)))
+    bound = 0 if kind == "Pod" else len(state.bound_below(kind, key))
+    return Goal(kind, key, bound, state.observed is not None and _are_devices_read(state, kind, key))
+
+
+def _are_devices_read(state: State, kind: str, key: str) -> bool:
+    if kind == "Pod":
+        pods = [state.pods[key]] if key in state.pods else []
+    else:
+        entity = state.entity_with(kind, key)
+        pods = [*state.bound_below(kind, key), *(() if entity is None else state.pending_of(entity))]
+    return not any(any(unread_for_devices(state, pod)) for pod in pods if pod.spec.entries)

@@ -2,17 +2,20 @@
 
 from collections.abc import Iterator
 from itertools import count
+from pathlib import Path
 
 import pytest
 
 from claiming import CLASSES, OWN_GPU, SLOW_DEVICE, using
 from devices import DRIVER, claim, device, gpus, pool, request, resource
 from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.kube.kinds import KINDS, PRIORITY_CLASS, RESOURCE_CLAIM_TEMPLATE
 from ganger.queries.trial_fork import help_for
 from ganger.store.engine import Store, open_store
 from ganger.testing.manifests import Manifest, group, node, pod
 from helping import starts
 from live_cluster import Live
+from observed import added, observed
 from volumes import claim as volume_claim
 from volumes import disk, gang, host, limit, user
 
@@ -129,3 +132,17 @@ def test_what_is_offered(
         live = refused()
         assert starts(live.cluster, live.clock, *GANG, proved)
         assert live.cluster.state.pods["default/g-0"].bound_to is not None
+
+
+def test_a_recreated_pod_needs_its_device_also_if_its_template_was_not_read(
+    store: Store, tmp_path: Path
+) -> None:
+    live = Live(store, "dumped")
+    live.apply(
+        *CLASSES, *ONE_GPU, *claiming(2)[:2], pod("g-1", group="g", cpu=7, resourceClaims=OWN_GPU)
+    ).settle()
+    read = (kind for kind in KINDS if kind not in (RESOURCE_CLAIM_TEMPLATE, PRIORITY_CLASS))
+    dump = added(*(each for kind in read for each in live.cluster.shown_all(kind)))
+    with observed(tmp_path, dump, listed=True) as cluster:
+        found = help_for(cluster, cluster.state, *GANG, now=cluster.state.at, budget=SearchBudget())
+    assert [proved.candidate.kind for proved in found.changes] == ["addNodes", "lowerMinimum"]
