@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 
 import numpy as np
 
-from ganger.domain.explaining.detail.attempt_again import TriedPod
+from ganger.domain.explaining.detail.turns import TriedPod
 from ganger.domain.explaining.explanation import (
     AlikeNodes,
     FreeRange,

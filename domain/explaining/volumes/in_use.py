@@ -2,7 +2,8 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes, VolumeObstacle, about
+from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
+from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes, about
 from ganger.domain.kube.wording import so_many
 from ganger.domain.nodes.plugins.claims.node_volume_limits import (
     attached,
@@ -12,7 +13,7 @@ from ganger.domain.nodes.plugins.claims.node_volume_limits import (
 from ganger.domain.nodes.plugins.claims.volume_restrictions import disk_conflicts
 
 
-def claims_in_use(waiting: PodWithVolumes) -> Iterator[VolumeObstacle]:
+def claims_in_use(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
     state = waiting.state
     for claim in (each for each in waiting.claims if each.is_for_one_pod):
         if users := state.claims.cluster.users.get(claim.key):
@@ -21,22 +22,22 @@ def claims_in_use(waiting: PodWithVolumes) -> Iterator[VolumeObstacle]:
                 claim, f"is ReadWriteOncePod, and Pod {user.key} on {user.node} uses it", user.subject
             )
             if waiting.pod.group is not None and user.spec.priority < waiting.pod.spec.priority:
-                yield VolumeObstacle("Kubernetes does not evict a Pod to free such a claim for a group")
+                yield ClaimObstacle("Kubernetes does not evict a Pod to free such a claim for a group")
         elif members := waiting.members_using(claim):
             yield about(claim, f"is ReadWriteOncePod, but {len(members) + 1} members use it")
 
 
-def disks_in_use(waiting: PodWithVolumes, node: str) -> Iterator[VolumeObstacle]:
+def disks_in_use(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle]:
     there = waiting.state.claims.cluster.pods_on.get(node, {})
     members = {each.key: each.spec.volumes for each in waiting.other_members() if each.spec.volumes}
     if conflicts := disk_conflicts(waiting.needs.disks, there) or disk_conflicts(
         waiting.needs.disks, members
     ):
         disk, user = min(conflicts)
-        yield VolumeObstacle(f"it cannot share a node with Pod {user}: both use {disk}", (f"Pod/{user}",))
+        yield ClaimObstacle(f"it cannot share a node with Pod {user}: both use {disk}", (f"Pod/{user}",))
 
 
-def limits_reached(waiting: PodWithVolumes, node: str) -> Iterator[VolumeObstacle]:
+def limits_reached(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle]:
     objects, subjects = waiting.state.volumes, (f"CSINode/{node}",)
     own = attached(objects, {waiting.pod.key: waiting.needs})
     for volume, claim in own.items():
@@ -56,4 +57,4 @@ def limits_reached(waiting: PodWithVolumes, node: str) -> Iterator[VolumeObstacl
         used = sum(volume.driver == driver for volume in there)
         limit = f"{node} can attach {so_many(limits[driver] or 0, 'volume')} of {driver} and has {used}"
         needs = f"it needs {new.count(driver)} more" + ("" if full else " after those of other members")
-        yield VolumeObstacle(f"{limit}, {needs}", subjects)
+        yield ClaimObstacle(f"{limit}, {needs}", subjects)

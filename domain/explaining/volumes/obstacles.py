@@ -2,9 +2,10 @@
 
 from collections.abc import Iterable
 
+from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
 from ganger.domain.explaining.volumes.in_use import claims_in_use, disks_in_use, limits_reached
 from ganger.domain.explaining.volumes.places import out_of_reach
-from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes, VolumeObstacle
+from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes
 from ganger.domain.explaining.volumes.unbound import unserved_claims, unusable_claims
 from ganger.domain.log.events import NodeReason, ShapeFinding
 from ganger.domain.nodes.plugins.claims.node_volume_limits import (
@@ -17,7 +18,7 @@ from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import judged_claimant
 
 
-def volume_obstacles(state: State, found: ShapeFinding) -> list[VolumeObstacle]:
+def volume_obstacles(state: State, found: ShapeFinding) -> list[ClaimObstacle]:
     """What is in the way for the first Pod of `found` that still waits, the most important first.
 
     Empty if no volume plugin has refused it. These plugins see only nodes that have room for the Pod.
@@ -35,7 +36,7 @@ def volume_obstacles(state: State, found: ShapeFinding) -> list[VolumeObstacle]:
     return list(dict.fromkeys(said))
 
 
-def _on_example_node(waiting: PodWithVolumes, reason: NodeReason) -> Iterable[VolumeObstacle]:
+def _on_example_node(waiting: PodWithVolumes, reason: NodeReason) -> Iterable[ClaimObstacle]:
     node = next((name for name in reason.examples if name in waiting.state.nodes), None)
     if node is None:
         return ()

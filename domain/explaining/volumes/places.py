@@ -6,8 +6,9 @@ from typing import NamedTuple
 import numpy as np
 
 from ganger.domain.errors import PluginError
+from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
 from ganger.domain.explaining.misfits.nearly_suitable import Suitability
-from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes, VolumeObstacle, subject_of
+from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes, subject_of
 from ganger.domain.kube.node_selectors import Term, term_text
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.wording import named, number_of, so_many
@@ -31,7 +32,7 @@ class _VolumePlace(NamedTuple):
     objects: tuple[str, ...]
 
 
-def out_of_reach(waiting: PodWithVolumes) -> Iterator[VolumeObstacle]:
+def out_of_reach(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
     """A sentence about the claims which allow only some nodes, if it has such claims."""
     columns = waiting.state.nodes.for_cycle().columns
     found = (place for claim in waiting.claims for place in _places(waiting.state.volumes, claim, columns))
@@ -42,7 +43,7 @@ def out_of_reach(waiting: PodWithVolumes) -> Iterator[VolumeObstacle]:
     for other in places[1:]:
         if nodes.any() and not (nodes := nodes & other.nodes).any():
             text = f"no node reaches all its volumes: {first.text}, {other.text}"
-            yield VolumeObstacle(text, first.objects + other.objects)
+            yield ClaimObstacle(text, first.objects + other.objects)
             return
     there = _obstacle_there(waiting, columns, nodes)
     yield there._replace(text=first.text + there.text, objects=first.objects + there.objects)
@@ -91,14 +92,14 @@ def _where(terms: Sequence[Term]) -> str:
     return f"on nodes with {named(dict.fromkeys(map(term_text, terms)))}"
 
 
-def _obstacle_there(waiting: PodWithVolumes, columns: NodeColumns, nodes: Mask) -> VolumeObstacle:
+def _obstacle_there(waiting: PodWithVolumes, columns: NodeColumns, nodes: Mask) -> ClaimObstacle:
     """The end of the sentence: what keeps the Pod off `nodes`. Empty if they have room for it."""
     if not nodes.any():
-        return VolumeObstacle(", and the cluster has no such node")
+        return ClaimObstacle(", and the cluster has no such node")
     try:
         suitable = Suitability(waiting.state, waiting.pod)
     except PluginError:  # a log can be read without the plugins that decided
-        return VolumeObstacle("")
+        return ClaimObstacle("")
     shape, allowed = waiting.pod.spec.shape, nodes & suitable.allowed
     if not allowed.any():
         node = columns.facts[int(nodes.argmax())]
@@ -106,20 +107,20 @@ def _obstacle_there(waiting: PodWithVolumes, columns: NodeColumns, nodes: Mask) 
             filter(None, (each.obstacle(node, shape) for each in NODE_FILTERS)), "is refused by a plugin"
         )
         start = "but" if nodes.sum() == 1 else "where it may use no node:"
-        return VolumeObstacle(f", {start} {node.name} {said}", (f"Node/{node.name}",))
+        return ClaimObstacle(f", {start} {node.name} {said}", (f"Node/{node.name}",))
     return _shortage(waiting, suitable, nodes)
 
 
-def _shortage(waiting: PodWithVolumes, suitable: Suitability, nodes: Mask) -> VolumeObstacle:
+def _shortage(waiting: PodWithVolumes, suitable: Suitability, nodes: Mask) -> ClaimObstacle:
     allowed, pod = nodes & suitable.allowed, waiting.pod
     no_node = "no node" if (allowed == nodes).all() else "no node that it may use"
     for resource, asked in sorted(pod.spec.shape.requests, key=lambda request: scarce_first(request[0])):
         if suitable.free(resource)[allowed].max() < int(asked):
             wanted = readable(resource, asked)
-            return VolumeObstacle(f", where {no_node} has {wanted} {resource} free", resource=resource)
+            return ClaimObstacle(f", where {no_node} has {wanted} {resource} free", resource=resource)
     room = suitable.room_on(allowed)
     if not room:
-        return VolumeObstacle(f", where {no_node} has room for all that it requests")
+        return ClaimObstacle(f", where {no_node} has room for all that it requests")
     if room <= len(waiting.other_members()):
-        return VolumeObstacle(f", where there is room for only {so_many(room, 'such Pod')}")
-    return VolumeObstacle("")
+        return ClaimObstacle(f", where there is room for only {so_many(room, 'such Pod')}")
+    return ClaimObstacle("")

@@ -1,19 +1,12 @@
-"""A refused Pod with volumes, and the form of what is said about it."""
+"""A refused Pod with volumes."""
 
 from typing import NamedTuple
 
+from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.volumes.needs import VolumeNeeds
-
-
-class VolumeObstacle(NamedTuple):
-    """A sentence, the subjects of the `objects` in it, and the `resource` that is short where a volume is."""
-
-    text: str
-    objects: tuple[str, ...] = ()
-    resource: str | None = None
 
 
 class PodWithVolumes(NamedTuple):
@@ -44,9 +37,9 @@ class PodWithVolumes(NamedTuple):
         ]
 
 
-def about(claim: VolumeClaimFacts, text: str, *more: str) -> VolumeObstacle:
+def about(claim: VolumeClaimFacts, text: str, *more: str) -> ClaimObstacle:
     """A sentence that begins with `claim` and goes on with `text`."""
-    return VolumeObstacle(f"PersistentVolumeClaim {claim.name} {text}", (subject_of(claim), *more))
+    return ClaimObstacle(f"PersistentVolumeClaim {claim.name} {text}", (subject_of(claim), *more))
 
 
 def subject_of(claim: VolumeClaimFacts) -> str:

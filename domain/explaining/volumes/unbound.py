@@ -2,7 +2,8 @@
 
 from collections.abc import Iterator, Sequence
 
-from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes, VolumeObstacle, about
+from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
+from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes, about
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.readable_amounts import readable_pair
 from ganger.domain.kube.resources import MEMORY
@@ -21,7 +22,7 @@ from ganger.domain.volumes.supply import (
 from ganger.domain.volumes.topology import reaches
 
 
-def unusable_claims(waiting: PodWithVolumes) -> Iterator[VolumeObstacle]:
+def unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
     """The claims for which the Pod is refused before any node is looked at."""
     objects, pod = waiting.state.volumes, waiting.pod
     for use in waiting.needs.claims:
@@ -32,7 +33,7 @@ def unusable_claims(waiting: PodWithVolumes) -> Iterator[VolumeObstacle]:
                 if use.ephemeral
                 else f"does not exist in namespace {pod.namespace}"
             )
-            yield VolumeObstacle(
+            yield ClaimObstacle(
                 f"PersistentVolumeClaim {key.partition('/')[2]} {missing}", (f"PersistentVolumeClaim/{key}",)
             )
         elif claim.phase == "Lost" or (claim.is_bound and objects.volume_of(claim) is None):
@@ -78,7 +79,7 @@ def _no_match(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
     return f"{start}, and no volume matches" + (f" ({flaws})" if flaws else "")
 
 
-def unserved_claims(waiting: PodWithVolumes, node: NodeFacts) -> Iterator[VolumeObstacle]:
+def unserved_claims(waiting: PodWithVolumes, node: NodeFacts) -> Iterator[ClaimObstacle]:
     """Why a claim that waits for its first consumer gets no volume on `node`, unless they are elsewhere."""
     objects = waiting.state.volumes
     claims = sorted(
@@ -107,9 +108,7 @@ def _too_little_storage(objects: VolumeObjects, claim: VolumeClaimFacts, node: N
     return f"requests {asked}, but StorageClass {name} {has} on {node.name}"
 
 
-def _taken_by_members(
-    waiting: PodWithVolumes, claims: Sequence[VolumeClaimFacts]
-) -> Iterator[VolumeObstacle]:
+def _taken_by_members(waiting: PodWithVolumes, claims: Sequence[VolumeClaimFacts]) -> Iterator[ClaimObstacle]:
     """The Pod alone would get its volumes. So what was chosen for earlier members is in the way."""
     for claim in claims if waiting.other_members() else ():
         free = available_volumes(waiting.state.volumes, claim.request)

@@ -1,0 +1,127 @@
+"""The Pods of an attempt in the order in which they are tried, each with the node usage that it finds."""
+
+from collections.abc import Collection, Iterator, Sequence
+from typing import NamedTuple
+
+from ganger.domain.errors import PluginError
+from ganger.domain.explaining.proofs.demand import branch_for, members_of
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.nodes.place import place
+from ganger.domain.scheduling.group_tree import (
+    GroupOutcome,
+    GroupStatus,
+    Placed,
+    give_up,
+    inside,
+    try_tree,
+)
+from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
+from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+
+
+class TriedPod(NamedTuple):
+    """One Pod of an attempt that is being scheduled. `usage` is the one at that moment, and changes later.
+
+    `where` is the domain of its groups, `node` the one it got or would have got.
+    """
+
+    pod: Pod
+    shape: PodShape
+    usage: NodeUsage
+    where: str | None
+    node: str | None
+
+
+def refused_turn(state: State, entity: Entity, among: Collection[str] = ()) -> TriedPod | None:
+    """The first Pod, of those `among` if any are given, which would not fit if `entity` were tried now.
+
+    None if there is none, or if `entity` cannot be tried.
+    """
+    if entity.hold is not None:
+        return None
+    try:
+        refused = (turn for turn in _turns_now(state, entity) if turn.node is None)
+        return next((turn for turn in refused if not among or turn.pod.key in among), None)
+    except PluginError:
+        return None
+
+
+def _turns_now(state: State, entity: Entity) -> Iterator[TriedPod]:
+    pods = [state.pods[entity.key]] if entity.is_pod else members_of(state, entity)
+    usage = usage_with_nominated(state, entity.priority, pods)
+    if not entity.is_pod:
+        trial = usage_with_nominated(state, entity.priority, pods)
+        outcome = try_tree(branch_for(state, entity), trial, lean=state.config.siblings == "lean")
+        # An outcome with an error does not say where the members before the error were placed.
+        if outcome.status is not GroupStatus.ERROR:
+            yield from turns_refused(outcome, usage, None)
+            return
+    for pod, shape in shaped(state, pods):
+        if not place(usage, shape, 1):
+            yield TriedPod(pod, shape, usage, None, None)
+
+
+def turns_placed(outcome: GroupOutcome, usage: NodeUsage) -> Iterator[TriedPod]:
+    """The Pods that were placed in a tree that started."""
+    domains = dict(_domains(outcome, ()))
+    for placed in outcome.placed:
+        inner, where = usage, None
+        for key, name in domains[f"{POD_GROUP}/{placed.pod.group}"]:
+            inner, where = inner.inside(key, name), name
+        yield TriedPod(placed.pod, placed.shape, inner, where, placed.node)
+        usage.assume(usage.columns.row[placed.node], placed.shape)
+
+
+_Domains = tuple[tuple[str, str], ...]
+"""Topology labels with the values that were chosen for a group and the groups above it, the root first."""
+
+
+def _domains(outcome: GroupOutcome, above: _Domains) -> Iterator[tuple[str, _Domains]]:
+    """The groups of a tree by subject, each with its topology domains."""
+    key = outcome.branch.group.topology_key
+    held = above if key is None or outcome.domain is None else (*above, (key, outcome.domain))
+    yield outcome.branch.group.subject, held
+    for child in outcome.children:
+        yield from _domains(child, held)
+
+
+def turns_refused(outcome: GroupOutcome, usage: NodeUsage, where: str | None) -> Iterator[TriedPod]:
+    """The Pods that were tried in a refused tree, or a part of it. `usage` is restored afterwards."""
+    inner = inside(outcome, usage)
+    if inner is not usage:
+        where = outcome.domain
+    if outcome.branch.is_leaf:
+        yield from _turns_of_leaf(outcome, inner, where)
+        return
+    kept: list[Placed] = []
+    for child in outcome.children:
+        yield from turns_refused(child, inner, where)
+        if child.succeeded:
+            kept += child.placed
+            _put(child.placed, inner)
+    give_up(kept, inner)
+
+
+def _turns_of_leaf(outcome: GroupOutcome, usage: NodeUsage, where: str | None) -> Iterator[TriedPod]:
+    for number, placed in enumerate(outcome.placed):
+        yield from _misfits(outcome, number, usage, where)
+        yield TriedPod(placed.pod, placed.shape, usage, where, placed.node)
+        _put([placed], usage)
+    yield from _misfits(outcome, len(outcome.placed), usage, where)
+    give_up(outcome.placed, usage)
+
+
+def _misfits(outcome: GroupOutcome, after: int, usage: NodeUsage, where: str | None) -> Iterator[TriedPod]:
+    """The Pods that did not fit on any node, tried after `after` others were placed."""
+    for misfit in outcome.misfits:
+        if misfit.after == after:
+            yield TriedPod(misfit.pods[0], misfit.shape, usage, where, None)
+
+
+def _put(placed: Sequence[Placed], usage: NodeUsage) -> None:
+    for each in placed:
+        usage.assume(usage.columns.row[each.node], each.shape)
