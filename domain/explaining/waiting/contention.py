@@ -1,8 +1,9 @@
 """Contention: which Pods have the nodes that a waiting entity could use, and what it lacks there."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
+from ganger.domain.explaining.detail.turns import refused_turn
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.nodes.eligibility import could_have
@@ -84,7 +85,7 @@ def contention_of(state: State, entity: Entity) -> Contention | None:
         return None
     shapes = state.asks_of(entity).shapes
     disabled = state.profile_for(state.pending_of(entity)).disabled_filters
-    nodes = [state.nodes.facts(name) for name in state.nodes.names()]
+    nodes = [state.nodes.facts(name) for name in _nodes_for_claims(state, entity)]
     usable = {node.name: node for node in nodes if any(could_have(node, shape, disabled) for shape in shapes)}
     used = {name: state.nodes.used(name) for name in usable}
     largest: dict[str, int] = {}
@@ -106,6 +107,16 @@ def contention_of(state: State, entity: Entity) -> Contention | None:
     return Contention(
         entity.name, entity_waits_since(state, entity), min(largest, key=scarcity), frozenset(usable)
     )
+
+
+def _nodes_for_claims(state: State, entity: Entity) -> Iterable[str]:
+    """The nodes on which the first refused Pod gets its volumes and devices. Room elsewhere is of no use."""
+    turn = refused_turn(state, entity) if state.has_claims(list(state.pending_of(entity))) else None
+    if turn is None or turn.usage.claims is None:
+        return state.nodes.names()
+    served = [name for row, name in enumerate(turn.usage.names) if turn.usage.claims.fits(turn.pod.key, row)]
+    # The turn may be in one topology domain. If claims are no obstacle there, the other domains count, too.
+    return served if len(served) < len(turn.usage) else state.nodes.names()
 
 
 def holders(state: State, contention: Contention) -> list[Occupants]:
