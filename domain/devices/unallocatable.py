@@ -30,10 +30,11 @@ class Unallocatable:
     """The first request which cannot be served together with those before it, or which ends in `error`.
 
     `alternatives` has one entry for an `exactly` request. The devices of incomplete and invalid pools, each
-    `driver/pool`, are not looked at.
+    `driver/pool`, are not looked at. `served` counts the requests before it.
     """
 
     claim: str
+    served: int
     alternatives: tuple[UnservedRequest, ...]
     incomplete_pools: tuple[str, ...]
     invalid_pools: tuple[str, ...]
@@ -53,6 +54,7 @@ def why_unallocatable(
         error, claim, requests, before = str(failure), failure.claim, (failure.request,), ()
     return Unallocatable(
         claim=claim.key,
+        served=search.reached,
         alternatives=tuple(
             _unserved(DevicePicks(objects, usage, before), claim, one, search.devices) for one in requests
         ),

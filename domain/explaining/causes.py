@@ -2,6 +2,8 @@
 
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from ganger.domain.explaining.explanation import Cause, CauseKind
 from ganger.domain.explaining.findings import names
 from ganger.domain.explaining.findings_by_group import FindingsByGroup, lacks_places_for_more
@@ -17,6 +19,8 @@ from ganger.domain.log.events import GroupFinding, ShapeFinding
 from ganger.domain.state.group_forest import Chain, Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
+
+_OF_CLAIMS = (CauseKind.VOLUMES, CauseKind.RESOURCE_CLAIMS)
 
 
 def cause_of_hold(question: Question, group: Group) -> Cause | None:
@@ -133,7 +137,7 @@ def _cause(state: State, found: FindingsByGroup, path: list[GroupFinding]) -> Ca
     if last.placements and best is not None:
         domain = best.domain
         text = domains_line(last, where=_inside(path[:-1])) + _where_others_run(state, last)
-        said = (text, *(misfit.reasons if misfit.kind is CauseKind.VOLUMES else ()))
+        said = (text, *(misfit.reasons if misfit.kind in _OF_CLAIMS else ()))
         misfit = WhyNoneFits(CauseKind.TOPOLOGY, said, resource=best.resource or misfit.resource)
     text, *more = misfit.clauses
     if not last.placements and (where := _inside(path)):
@@ -231,6 +235,15 @@ def cause_of_misfit(state: State, shape: ShapeFinding) -> Cause | None:
         pods=names(shape.pods),
         resource=misfit.resource,
     )
+
+
+def cause_of_failed_filter(state: State, shape: ShapeFinding) -> Cause | None:
+    """Why a filter has failed for the member in `shape`; None if only Kubernetes' text says why."""
+    cause, pod = cause_of_misfit(state, shape), state.pods.get(shape.pods[0])
+    if cause is None or pod is None or pod.group is None:
+        return None
+    groups = state.forest.chain(POD_GROUP, pod.group).groups
+    return replace(cause, path=tuple(each.subject for each in reversed(groups)))
 
 
 def _had(last: GroupFinding, pod: str) -> str:

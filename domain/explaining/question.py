@@ -6,6 +6,7 @@ from typing import NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from ganger.domain.explaining.devices.unusable_claims import cause_of_claim_gate
 from ganger.domain.explaining.explanation import Explanation, Gate, LogMoment, ObjectRef, Quorum, VerdictKind
 from ganger.domain.explaining.findings import RecordedAttempt, attempt_part, finding_of, preemption_part
 from ganger.domain.explaining.next_try import (
@@ -159,6 +160,7 @@ def in_queue(question: Question, explanation: Explanation, entity: Entity) -> Ex
         next_try=None if due is None else rfc3339_micro(due),
         woken_by=woken_by(state, entity),
         hold=None if hold is None else Gate(plugin=hold.plugin, text=hold.text),
+        cause=cause_of_claim_gate(state, entity),
         line=line_of(state, entity, now),
         attempt=None if question.attempt is None else attempt_part(question.attempt),
     )

@@ -4,7 +4,7 @@ from collections import Counter
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.causes import cause_of_hold, cause_of_refusal, held
+from ganger.domain.explaining.causes import cause_of_failed_filter, cause_of_hold, cause_of_refusal, held
 from ganger.domain.explaining.explanation import Cause, Explanation, Placement, TreeNode, VerdictKind
 from ganger.domain.explaining.findings_by_group import REFUSED_BY, FindingsByGroup, found_in
 from ganger.domain.explaining.members_that_differ import cause_of_error
@@ -24,7 +24,7 @@ def in_tree(question: Question, explanation: Explanation, group: Group) -> Expla
     """`explanation` with the tree of `group`, the domains in which groups did not fit, and the cause."""
     explanation = replace(explanation, tree=tree_part(question, group))
     if explanation.hold is not None:
-        return replace(explanation, cause=cause_of_hold(question, group))
+        return replace(explanation, cause=explanation.cause or cause_of_hold(question, group))
     rejected = explanation.verdict in (
         VerdictKind.UNSCHEDULABLE,
         VerdictKind.WAITING_ON_PREEMPTION,
@@ -43,6 +43,8 @@ def _cause_of_error(question: Question, explanation: Explanation) -> Cause | Non
     if entity is None or question.attempt is None or entity.verdict is not LastOutcome.ERROR:
         return None
     fault = question.attempt.findings.fault
+    if fault == Rule.FILTER.value:
+        return cause_of_failed_filter(question.state, question.attempt.findings.shapes[-1])
     return None if fault is None else cause_of_error(question.state, entity, Rule(fault))
 
 

@@ -106,6 +106,10 @@ class ClaimUsage:
         """An independent copy for a part of the nodes. It can undo only what is reserved from now on."""
         return ClaimUsage(part, {name: cycle.copy() for name, cycle in self._cycles.items()}, self.claimant)
 
+    def cycle_of(self, plugin: str) -> ClaimCycle[Any] | None:
+        """None if `plugin` is off."""
+        return self._cycles.get(plugin)
+
     def skip_idle_plugins(self, pods: Iterable[str]) -> None:
         """From now on, ask only the plugins that have something to check for one of `pods` now."""
         asked = {plugin for found in map(self._demands, pods) if isinstance(found, dict) for plugin in found}

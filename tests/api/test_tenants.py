@@ -17,6 +17,8 @@ from advising import Advising, refused
 from api_world import BOOK, CORE, PODS, Api
 from build import node, pod
 from claim_kinds import example
+from claim_users import GPU_NODE, gpu_user
+from devices import claim, request
 from ganger.api.auth.access import ACCESS, UserAccess
 from ganger.api.log_stream import Tail
 from ganger.api.tenants.answers import TenantFilter
@@ -155,6 +157,20 @@ def test_no_volume_and_no_device_names_the_claims_of_the_other_tenant(api: Api) 
     urls = [f"{BOOK}/log", f"{BOOK}/diff?from=1", f"{BOOK}/diff?from=9"]
     assert all("pvc-zzdata" in api.client.get(url, headers=ADMIN).text for url in urls)
     for url in (*urls, f"{OURS}/pods/acme-pod/why?level=3", "/ui/find?object=pvc-", "/ui/nodes/acme-node"):
+        _checked(api, secrets_of(api), "GET", url)
+
+
+def test_why_hides_which_pod_of_the_other_tenant_holds_a_device(api: Api) -> None:
+    metadata = {"name": "zzclaim", "namespace": THEIRS}
+    theirs = (
+        claim("", request(count=2)) | {"metadata": metadata},
+        gpu_user("zzholder", "zzclaim", namespace=THEIRS),
+    )
+    for manifests in ([*GPU_NODE, *theirs], [claim("x"), gpu_user("p", "x")]):
+        api.served.cluster.apply(manifests)
+        api.settle()
+    for url in (f"{OURS}/pods/p/why?level=3", "/ui/namespaces/default/pods/p"):
+        assert "zzholder holds 2 devices" in api.client.get(url, headers=ADMIN).text
         _checked(api, secrets_of(api), "GET", url)
 
 

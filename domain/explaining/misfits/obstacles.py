@@ -5,6 +5,7 @@ Each filter plugin has its own sentences.
 
 from collections.abc import Iterator
 
+from ganger.domain.explaining.devices.obstacles import device_obstacles
 from ganger.domain.explaining.volumes.obstacles import volume_obstacles
 from ganger.domain.log.events import ShapeFinding
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, PodOnNode
@@ -18,7 +19,8 @@ def obstacles(state: State, found: ShapeFinding) -> tuple[str, ...]:
     nodes."""
     filters = dict.fromkeys(reason.filter for reason in found.nodes)
     of_filters = (sentence for name in filters for sentence in of_filter(state, found, name))
-    return (*of_filters, *(each.text for each in volume_obstacles(state, found)))
+    of_claims = (*volume_obstacles(state, found), *device_obstacles(state, found))
+    return (*of_filters, *(each.text for each in of_claims))
 
 
 def of_filter(state: State, found: ShapeFinding, name: str) -> tuple[str, ...]:

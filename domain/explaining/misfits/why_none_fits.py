@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from ganger.domain.explaining.devices.obstacles import device_obstacles
 from ganger.domain.explaining.explanation import CauseKind
 from ganger.domain.explaining.misfits.nearly_suitable import (
     NearNode,
@@ -47,12 +48,13 @@ class WhyNoneFits(NamedTuple):
 
 def misfit_of(state: State, shape: ShapeFinding) -> WhyNoneFits:
     """Why the Pods of `shape` do not fit, with the current nodes."""
-    if volumes := volume_obstacles(state, shape)[:_SAID]:
+    devices = device_obstacles(state, shape)
+    if claims := devices + volume_obstacles(state, shape)[:_SAID]:
         return WhyNoneFits(
-            CauseKind.VOLUMES,
-            tuple(each.text for each in volumes),
-            resource=volumes[0].resource,
-            objects=tuple(dict.fromkeys(subject for each in volumes for subject in each.objects)),
+            CauseKind.RESOURCE_CLAIMS if devices else CauseKind.VOLUMES,
+            tuple(each.text for each in claims),
+            resource=claims[0].resource,
+            objects=tuple(dict.fromkeys(subject for each in claims for subject in each.objects)),
         )
     ranked = sorted(shape.nodes, key=lambda reason: _most_first(shape, reason))
     if not ranked:

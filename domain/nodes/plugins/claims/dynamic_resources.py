@@ -214,6 +214,7 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
 
 class DynamicResources(ClaimPlugin[DeviceDemand]):
     name = "DynamicResources"
+    cause = "resourceClaims"
     timeout = "device binding timeout"
 
     def pre_enqueue(self, pod: Claimant, cluster: ClaimCluster) -> str | None:

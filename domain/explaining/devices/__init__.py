@@ -1,0 +1,1 @@
+"""Which claim, request, selector and device keep a Pod off nodes."""

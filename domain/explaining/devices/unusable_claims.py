@@ -1,0 +1,60 @@
+"""ResourceClaims which keep a Pod off all nodes: they are missing, or their DeviceClass is."""
+
+from collections.abc import Iterator
+
+from ganger.domain.explaining.explanation import Cause, CauseKind
+from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
+from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
+from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+from ganger.domain.state.unread_claims import judged_claimant
+
+
+def cause_of_claim_gate(state: State, entity: Entity) -> Cause | None:
+    """The first Pod of `entity` with a missing claim; None unless that keeps `entity` out of the queue."""
+    if entity.hold is None or entity.hold.plugin != DynamicResources.name:
+        return None
+    for pod in state.pending_of(entity):
+        for found in _missing_claims(state, pod):
+            groups = () if pod.group is None else state.forest.chain(POD_GROUP, pod.group).groups
+            return Cause(
+                kind=CauseKind.RESOURCE_CLAIMS,
+                path=tuple(each.subject for each in reversed(groups)) or (pod.subject,),
+                text=found.text if entity.is_pod else f"{pod.name} cannot be tried: {found.text}",
+                objects=found.objects,
+                pods=(pod.name,),
+            )
+    return None
+
+
+def _missing_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
+    claimant = judged_claimant(state, pod)
+    names, missing = claimant.claim_names(), f"does not exist in namespace {pod.namespace}"
+    for entry in claimant.entries:
+        if name := names.get(entry.name):
+            if (claim := state.devices.claims.get(f"{pod.namespace}/{name}")) is None:
+                yield ClaimObstacle(f"ResourceClaim {name} {missing}")
+            elif claim.deleting:
+                yield about_claim(state, claim.key, "is being deleted")
+        elif entry.name not in names and f"{pod.namespace}/{entry.template}" not in state.devices.templates:
+            yield ClaimObstacle(f"ResourceClaimTemplate {entry.template} {missing}")
+
+
+def unusable_device_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
+    yield from _missing_claims(state, pod)
+    for name in filter(None, judged_claimant(state, pod).claim_names().values()):
+        claim = state.devices.claims.get(f"{pod.namespace}/{name}")
+        if claim is None or claim.allocation is not None:
+            continue
+        for request in (one for alternatives in claim.spec.requests for one in alternatives):
+            if request.device_class not in state.devices.classes:
+                text = f"(request {request.name}) needs DeviceClass {request.device_class}"
+                yield about_claim(state, claim.key, f"{text}, which does not exist")
+
+
+def about_claim(state: State, key: str, text: str) -> ClaimObstacle:
+    """A sentence that begins with a claim. The one for extended resources exists only after a decision."""
+    if key not in state.devices.claims:
+        return ClaimObstacle(f"the claim for its extended resources {text}")
+    return ClaimObstacle(f"ResourceClaim {key.partition('/')[2]} {text}", (f"ResourceClaim/{key}",))
