@@ -29,6 +29,7 @@ STYLES: Mapping[str, str] = {
     "SchedulingDisabled": "yellow",
     "SchedulingGated": "yellow",
     "Terminating": "yellow",
+    "WaitingOnBinding": "yellow",
     "WaitingOnPreemption": "yellow",
     "backoff": "yellow",
     "gated": "yellow",

@@ -78,7 +78,7 @@ def last_phases(log: EventLog, subject: str, until: int) -> Counter[str]:
 
 
 def _progress(subject: str, pods: Sequence[Pod]) -> JobProgress:
-    placed = [pod for pod in pods if pod.node is not None]
+    placed = [pod for pod in pods if pod.bound_to is not None]
     seen_to_end = all(pod.terminal and pod.revision > pod.arrival for pod in pods)
     return JobProgress(
         subject=subject,

@@ -24,6 +24,7 @@ _LEADS: Final[dict[VerdictKind, tuple[Tone, str]]] = {
     VerdictKind.GATED: ("held", "Held back"),
     VerdictKind.UNSCHEDULABLE: ("bad", "Cannot start"),
     VerdictKind.WAITING_ON_PREEMPTION: ("held", "Waits for preemption"),
+    VerdictKind.WAITING_ON_BINDING: ("held", "Decided, waiting for its volumes or devices"),
     VerdictKind.SCHEDULER_ERROR: ("bad", "The attempt failed"),
     VerdictKind.DELETED: ("plain", ""),
     VerdictKind.PRESENT: ("plain", ""),

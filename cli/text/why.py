@@ -122,8 +122,8 @@ def _members(quorum: Quorum) -> str:
     """How many members a group has, how many it needs, and how many run or fit."""
     created = _created(quorum)
     if quorum.ready is not UNSET:
-        return f"{created}, {quorum.ready} ready, {quorum.scheduled} running"
-    running = f"{created}, {quorum.scheduled} running"
+        return f"{created}, {quorum.ready} ready, {quorum.on_nodes}"
+    running = f"{created}, {quorum.on_nodes}"
     if quorum.placeable is None:
         return running
     more = " more" if quorum.scheduled else ""

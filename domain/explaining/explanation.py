@@ -39,6 +39,8 @@ class VerdictKind(enum.StrEnum):
     """Refused: it did not fit. For a node: it accepts no Pods."""
     WAITING_ON_PREEMPTION = "WaitingOnPreemption"
     """It waits for evicted Pods to end."""
+    WAITING_ON_BINDING = "WaitingOnBinding"
+    """Its nodes are decided, but a Pod is not bound until its volumes and devices are ready."""
     SCHEDULER_ERROR = "SchedulerError"
     """The attempt failed with an error, which free resources would not fix."""
     DELETED = "Deleted"
@@ -82,6 +84,7 @@ class Quorum(ExplanationPart, frozen=True, kw_only=True):
     `created` counts the members that exist and have not ended, `scheduled` those on nodes. `placeable` counts
     the others that fit in the last attempt, None if it was not refused. `missing` names what a gated group
     lacks. The members of a composite are the groups directly below it; `ready` of them have their own quorum.
+    Of the `scheduled` members, `assumed` still wait for volumes or devices.
     """
 
     policy: str
@@ -91,6 +94,13 @@ class Quorum(ExplanationPart, frozen=True, kw_only=True):
     placeable: int | None
     missing: tuple[str, ...]
     ready: int | UnsetType = UNSET
+    assumed: int | UnsetType = UNSET
+
+    @property
+    def on_nodes(self) -> str:
+        """`3 running`, or `1 running, 2 decided`."""
+        running = f"{self.scheduled - (self.assumed or 0)} running"
+        return f"{running}, {self.assumed} decided" if self.assumed else running
 
 
 class Attempt(ExplanationPart, frozen=True, kw_only=True):

@@ -19,6 +19,7 @@ from ganger.domain.explaining.question import (
     refused,
 )
 from ganger.domain.explaining.trees import in_tree
+from ganger.domain.explaining.waiting.assumed_pods import assumed_below, binding_note, members_on_nodes
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import number_of, pods_named, so_many
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
@@ -57,11 +58,11 @@ def _without_waiting(
     on_nodes, over = sum(len(each.pods) for each in explanation.bound), sum(ended[leaf] for leaf in leaves)
     if on_nodes or over:
         short = "" if over else below_minimum(state, group)
-        parts = [f"{so_many(on_nodes, 'member')} running{short}"] if on_nodes else []
+        parts = [f"{members_on_nodes(on_nodes, assumed_below(state, group))}{short}"] if on_nodes else []
         parts += [f"{over} finished"] if over else []
         return replace(
             explanation,
-            note=f"{', '.join(parts)}, none pending{_being_deleted(state, group)}{_deletion_note(group)}",
+            note=f"{', '.join(parts)}, none pending{_members_note(state, group)}{_deletion_note(group)}",
         )
     return replace(explanation, note=f"{_without_members(state, group)}{_deletion_note(group)}")
 
@@ -84,8 +85,8 @@ def _waiting(question: Question, explanation: Explanation, group: Group, entity:
         on_nodes = sum(len(each.pods) for each in explanation.bound)
         leaves = state.leaves_of(group.kind, group.key)
         waiting = sum(len(state.members_of(leaf).pending) for leaf in leaves)
-        running = f"{so_many(on_nodes, 'member')} running, {waiting} pending{_being_deleted(state, group)}"
-        stands = f"{running}; {stands}"
+        running = members_on_nodes(on_nodes, assumed_below(state, group))
+        stands = f"{running}, {waiting} pending{_members_note(state, group)}; {stands}"
     explanation = replace(
         in_queue(question, explanation, entity),
         summary=_summary(question, group, entity),
@@ -126,6 +127,12 @@ def below_minimum(state: State, group: Group) -> str:
     return f", {lacking} fewer than its minimum of {group.min_count}" if lacking > 0 else ""
 
 
+def _members_note(state: State, group: Group) -> str:
+    """What the first assumed member waits for, and which members are being deleted."""
+    waits = (f"; {pod.name} {binding_note(state, pod)}" for pod in assumed_below(state, group))
+    return next(waits, "") + _being_deleted(state, group)
+
+
 def _being_deleted(state: State, group: Group) -> str:
     """The members on nodes that are being deleted, as a note; empty if there are none."""
     leaving = [pod for pod in state.bound_below(group.kind, group.key) if pod.deletion is not None]
@@ -153,5 +160,5 @@ def _by_node(state: State, pods: Iterable[Pod]) -> tuple[OnNode, ...]:
 
 def _since(bound: Iterable[Pod]) -> str | None:
     """When the last one of the members on nodes was bound."""
-    moments = [pod.condition.since for pod in bound if pod.condition is not None]
+    moments = [pod.condition.since for pod in bound if pod.condition is not None and pod.assumed is None]
     return rfc3339_micro(max(moments)) if moments else None

@@ -14,6 +14,7 @@ from ganger.domain.explaining.findings import (
 from ganger.domain.explaining.next_try import next_step_of
 from ganger.domain.explaining.question import Question, in_queue, quorum_part, ref_of, refused
 from ganger.domain.explaining.trees import in_tree
+from ganger.domain.explaining.waiting.assumed_pods import binding_note
 from ganger.domain.kube.messages import GATED_MESSAGE, successfully_assigned
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.state.conditions import SCHEDULER_ERROR
@@ -47,6 +48,8 @@ def _explained(question: Question, explanation: Explanation, pod: Pod) -> Explan
     standing = state.stage_of(pod)
     if standing is PodStage.PENDING:
         return _waiting(question, explanation, pod)
+    if pod.key in state.assumed:
+        return _assumed(question, explanation, pod)
     if pod.node is not None:
         return _placed(question, explanation, pod)
     if standing is PodStage.ENDED:
@@ -76,6 +79,15 @@ def _placed(question: Question, explanation: Explanation, pod: Pod) -> Explanati
         attempt=None if attempt is None else attempt_part(attempt),
         bound=(OnNode(node=node, pods=names([pod.key])),),
         since=None if since is None else rfc3339_micro(since),
+    )
+
+
+def _assumed(question: Question, explanation: Explanation, pod: Pod) -> Explanation:
+    return replace(
+        _placed(question, explanation, pod),
+        verdict=VerdictKind.WAITING_ON_BINDING,
+        summary="",
+        note=f"the scheduler chose {pod.node}; it {binding_note(question.state, pod)}{_deletion_note(pod)}",
     )
 
 

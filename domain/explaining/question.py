@@ -18,6 +18,7 @@ from ganger.domain.explaining.next_try import (
     woken_by,
 )
 from ganger.domain.explaining.proofs.feasibility import feasibility
+from ganger.domain.explaining.waiting.assumed_pods import assumed_below
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import PodEvicted
 from ganger.domain.state.group_forest import Flaw, Tree
@@ -84,7 +85,17 @@ def quorum_part(question: Question, group: Group) -> Quorum:
         placeable=placeable,
         missing=lacking,
         ready=UNSET if group.kind == POD_GROUP else _ready_below(state, group),
+        assumed=_assumed(state, group) or UNSET,
     )
+
+
+def _assumed(state: State, group: Group) -> int:
+    """How many of the members on nodes wait to be bound."""
+    pods = assumed_below(state, group)
+    if group.kind == POD_GROUP or not pods:
+        return len(pods)
+    children = state.forest.tree(group).children
+    return sum(is_started(state, child) for child in children if assumed_below(state, child.group))
 
 
 def _has_ended(state: State, group: Group) -> bool:
@@ -126,6 +137,8 @@ def group_verdict(
     leaves = state.leaves_of(group.kind, group.key)
     bound = any(state.members_of(leaf).bound for leaf in leaves)
     if entity is None:
+        if assumed_below(state, group):
+            return VerdictKind.WAITING_ON_BINDING
         return VerdictKind.SCHEDULED if bound or any(ended[leaf] for leaf in leaves) else VerdictKind.GATED
     if bound:
         return VerdictKind.PARTLY_SCHEDULED

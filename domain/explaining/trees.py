@@ -124,6 +124,8 @@ def _reason(
             return held(question, group)
         case VerdictKind.PENDING:
             return "not tried yet"
+        case VerdictKind.WAITING_ON_BINDING:
+            return "decided, waiting for its volumes or devices"
         case VerdictKind.SCHEDULED:
             return "running" if quorum_part(question, group).scheduled else "finished"
         case _:

@@ -92,7 +92,8 @@ def _looks(explanation: Explanation, again: RepeatedAttempt, *, every_node: bool
     that was placed, the first of each shape.
     """
     wanted = _wanted(explanation)
-    placed = explanation.verdict is VerdictKind.SCHEDULED and explanation.object.kind != "Pod"
+    decided = explanation.verdict in (VerdictKind.SCHEDULED, VerdictKind.WAITING_ON_BINDING)
+    placed = decided and explanation.object.kind != "Pod"
     seen: set[PodShape] = set()
     for turn in again.turns():
         if placed:

@@ -1,0 +1,78 @@
+"""All answers about Pods with volumes and devices agree with the State."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from api_world import Api
+from build import group
+from claim_users import GPU_NODE, delayed_class, disk_claim, disk_user
+from cli_world import Ganger
+from ganger.domain.state.objects import Pod
+from ganger.replay.scenarios import read_scenario, run_scenario
+from ganger.store.engine import Store
+
+STORAGE = Path(__file__).parent.parent / "storage"
+SPREAD = """
+    claims/binding-conditions claims/composite-lacks-a-device claims/gang-claim-and-volume-refused
+    claims/gang-selector-error claims/gang-shares-a-claim-node-too-small claims/no-rack-with-devices
+    claims/preemption-frees-no-device volumes/disks-on-different-nodes volumes/gang-meets-limit
+""".split()
+
+
+@pytest.mark.parametrize("scenario", SPREAD)
+def test_all_answers_at_the_end_of_a_scenario(
+    api: Api,
+    sqlite_store: Store,
+    capsys: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
+    scenario: str,
+) -> None:
+    run_scenario(sqlite_store, read_scenario(STORAGE / "conformance" / f"{scenario}.yaml"), "default")
+    monkeypatch.setenv("GANGER_STORE", str(sqlite_store.engine.url.database))
+    api.served.cluster.refresh()
+    ganger, state = Ganger(capsys, monkeypatch), api.served.cluster.state
+    assert state.pods
+    for record in (
+        *state.pods.values(),
+        *state.groups.values(),
+        *state.groups_of("CompositePodGroup").values(),
+    ):
+        kind, namespace, name = record.subject.lower().split("/")
+        path = f"/namespaces/{namespace}/{kind}s/{name}"
+        answers = [api.get(f"/ganger/v1{path}/why?level={level}") for level in (1, 2, 3)]
+        assert all(each["cause"] == answers[0]["cause"] for each in answers)
+        for command in (("why", "--level=3"), ("describe",), ("history",)):
+            assert ganger(*command, f"{kind}/{name}", "-n", namespace).out
+        assert api.client.get(f"/ui{path}").status_code == 200
+        node_map = api.get(f"/ganger/v1{path}/map")
+        if isinstance(record, Pod):
+            _check_pod(record, answers[0])
+        if kind == "podgroup" and answers[0]["proof"] == "infeasible" and answers[0]["tree"] is None:
+            assert node_map["fit"] < node_map["needed"]
+
+
+def _check_pod(pod: Pod, answer: dict[str, Any]) -> None:
+    assert (answer["verdict"] == "Scheduled") is (pod.bound_to is not None)
+    if any(
+        text in answer["summary"] for text in ("cannot allocate", "resourceclaim not", "CEL runtime error")
+    ):
+        assert "claim " in answer["cause"]["text"].lower()
+
+
+def test_a_gang_which_waits_for_its_volume_has_not_started(api: Api) -> None:
+    gang = group("g", 1), disk_user("p", "x", group="g")
+    api.served.cluster.apply([*GPU_NODE, delayed_class("broken"), disk_claim("x", "broken"), *gang])
+    api.settle()
+    for path in ("/namespaces/default/pods/p", "/namespaces/default/podgroups/g"):
+        answer = api.get(f"/ganger/v1{path}/why")
+        assert (answer["verdict"], answer["summary"], answer["quorum"]["assumed"]) == (
+            "WaitingOnBinding",
+            "",
+            1,
+        )
+        assert "waits for broken.example.com to make a volume for PersistentVolumeClaim x" in answer["note"]
+        page = api.client.get(f"/ui{path}").text
+        assert "Decided, waiting for its volumes or devices" in page
+        assert not [text for text in ("1 running", "runs 1", "so far") if text in page]
