@@ -54,9 +54,13 @@ def room_on_nodes(state: State, needed: NeededPods) -> dict[str, RoomOnNode]:
 def _room(
     usage: NodeUsage, counts: Mapping[PodShape, int], shape: PodShape
 ) -> Iterator[tuple[str, RoomOnNode]]:
+    # A Pod which is placed has its claims. Then the filters say nothing about a further Pod.
+    unplaced = None if shape.claimant is None else evaluate(usage, shape)
     placed = Counter(row for each, count in counts.items() for row in place(usage, each, count))
-    evaluation, total = evaluate(usage, shape), sum(counts.values())
+    evaluation, total = unplaced or evaluate(usage, shape), sum(counts.values())
     more = (usage.capacity(shape, slice(None), limit=counts[shape]) * evaluation.feasible).tolist()
+    if unplaced is not None:
+        more = [0 if placed[row] else min(each, 1) for row, each in enumerate(more)]
     has_rules = topology_counts(usage, shape) is not None  # then the filters speak for one more Pod only
     for row, node in enumerate(usage.columns.facts):
         takes = min(placed[row] + (min(more[row], 1) if has_rules else more[row]), total)
