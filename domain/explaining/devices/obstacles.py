@@ -39,11 +39,12 @@ _MOST_REASONS = 2
 
 def device_obstacles(state: State, found: ShapeFinding) -> list[ClaimObstacle]:
     """What is in the way for the first Pod of `found` that still waits; empty if devices are not."""
-    if found.nodes and all(reason.filter != DynamicResources.name for reason in found.nodes):
-        return []
     pods = (state.pods[key] for key in found.pods if key in state.pods)
     pod = next((pod for pod in pods if state.entity_of(pod) is not None), None)
-    if pod is None or not state.has_claims([pod]) or (entity := state.entity_of(pod)) is None:
+    if pod is None or (entity := state.entity_of(pod)) is None:
+        return []
+    claimant = judged_claimant(state, pod)
+    if not (claimant.entries or claimant.extended):
         return []
     if unusable := list(unusable_device_claims(state, pod)):
         return unusable
@@ -68,12 +69,19 @@ class _DeviceRefusal:
     def obstacles(self) -> Iterator[ClaimObstacle]:
         if self._evaluation.failed:
             yield from islice(self._errors(), 1)
+        elif self._evaluation.prefilter is None and (refused := self._refused()):
+            yield from self._allocated_elsewhere(refused)
+            yield from self._unallocatable(refused)
+            yield from islice(self._refused_by_other_filters(), _MOST_REASONS)
+
+    def _refused(self) -> list[NodeFacts]:
+        """The nodes which the plugin has refused. If it saw none: all nodes, if it would refuse them all."""
         for verdict in self._evaluation.verdicts:
             if verdict.filter == DynamicResources.name and verdict.refused.any():
-                refused = list(compress(self._nodes, verdict.refused))
-                yield from self._allocated_elsewhere(refused)
-                yield from self._unallocatable(refused)
-                yield from islice(self._refused_by_other_filters(), _MOST_REASONS)
+                return list(compress(self._nodes, verdict.refused))
+        demand = self._cycle.pre_filter(self._pod)
+        nowhere = demand is not None and all(self._cycle.filter(demand, node).reasons for node in self._nodes)
+        return list(self._nodes) if nowhere else []
 
     def _causes(self, nodes: list[NodeFacts]) -> Iterator[tuple[str, Unallocatable]]:
         return ((node.name, cause) for node in nodes if (cause := self._cycle.why_not(self._pod, node)))

@@ -48,14 +48,21 @@ class WhyNoneFits(NamedTuple):
 
 def misfit_of(state: State, shape: ShapeFinding) -> WhyNoneFits:
     """Why the Pods of `shape` do not fit, with the current nodes."""
-    devices = device_obstacles(state, shape)
-    if claims := devices + volume_obstacles(state, shape)[:_SAID]:
-        return WhyNoneFits(
-            CauseKind.RESOURCE_CLAIMS if devices else CauseKind.VOLUMES,
-            tuple(each.text for each in claims),
-            resource=claims[0].resource,
-            objects=tuple(dict.fromkeys(subject for each in claims for subject in each.objects)),
-        )
+    devices, volumes = device_obstacles(state, shape), volume_obstacles(state, shape)[:_SAID]
+    by_devices = not shape.nodes or any(_kind(each) is CauseKind.RESOURCE_CLAIMS for each in shape.nodes)
+    if devices and by_devices:
+        found, claims = WhyNoneFits(CauseKind.RESOURCE_CLAIMS, ()), devices + volumes
+    elif volumes:
+        found, claims = WhyNoneFits(CauseKind.VOLUMES, (), resource=volumes[0].resource), volumes + devices
+    else:
+        found, claims = _without_claims(state, shape), devices
+    objects = (*found.objects, *(subject for each in claims for subject in each.objects))
+    return found._replace(
+        reasons=(*found.reasons, *(each.text for each in claims)), objects=tuple(dict.fromkeys(objects))
+    )
+
+
+def _without_claims(state: State, shape: ShapeFinding) -> WhyNoneFits:
     ranked = sorted(shape.nodes, key=lambda reason: _most_first(shape, reason))
     if not ranked:
         return WhyNoneFits(CauseKind.PLUGIN, (shape.message,))

@@ -8,6 +8,7 @@ from books import MemoryCluster
 from claim_users import GPU_CLASS, GPU_NODE, TEMPLATE, gpu_user
 from devices import DRIVER, claim, device, gpus, holding, model_is, pool, request
 from ganger.domain.explaining.explanation import Cause, CauseKind
+from ganger.domain.explaining.node_map.mapping import node_map
 from ganger.queries.wait import wait_in
 from ganger.testing.manifests import Manifest, composite, group, node, pod, priority_class, within
 
@@ -121,3 +122,20 @@ def test_cpu_is_held_only_where_the_devices_are(count: int, expected: list[str])
     wait = wait_in(state, state.pods["default/p"])
     assert wait is not None
     assert [each.subject for each in wait.holders] == expected
+
+
+@pytest.mark.parametrize("count", [1, 2])
+def test_devices_are_named_beside_cpu_only_if_they_are_short_too(count: int) -> None:
+    cluster = MemoryCluster(*GPU_NODE, TEMPLATE, gpu_user("first", cpu="4")).settle()
+    cluster.apply([claim("x", request(count=count)), gpu_user("p", "x", cpu="1")])
+    cause = cause_of(cluster, "Pod/default/p")
+    assert cause.kind is CauseKind.RESOURCES
+    assert ("Pod default/first holds 1 device on n1" in cause.text) is (count == 2)
+
+
+def test_a_node_of_the_map_takes_no_more_pods_than_it_has_devices() -> None:
+    members = (gpu_user(name, group="g") for name in "abc")
+    cluster = MemoryCluster(*GPU_NODE, TEMPLATE, group("g", 3), *members)
+    cluster.settle().apply([pool(gpus(3)), group("g", 4), gpu_user("d", group="g")])
+    found = node_map(cluster.state, cluster.why("PodGroup/default/g"))
+    assert [each.takes for domain in found.domains for each in domain.nodes] == [3]
