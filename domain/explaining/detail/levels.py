@@ -11,12 +11,12 @@ from msgspec.structs import replace
 from ganger.domain.explaining.causes import cause_of_refusal
 from ganger.domain.explaining.detail.attempt_again import (
     RepeatedAttempt,
-    TriedPod,
     lean_could_help,
     nothing_more_fits,
 )
 from ganger.domain.explaining.detail.node_verdicts import look
 from ganger.domain.explaining.detail.preemption_candidates import in_detail
+from ganger.domain.explaining.detail.turns import TriedPod
 from ganger.domain.explaining.explanation import Explanation, NodeOverview, Preemption, VerdictKind, title
 from ganger.domain.explaining.findings import preemption_part, shapes_part
 from ganger.domain.explaining.findings_by_group import found_in

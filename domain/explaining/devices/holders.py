@@ -37,7 +37,7 @@ def devices_in_use(
 def _held(state: State, pod: Pod, claims: Iterable[str], devices: str) -> Iterator[ClaimObstacle]:
     priorities: dict[str, int | None] = {}
     for key in claims:
-        users = {
+        users: dict[str, int | None] = {
             user.subject: user.spec.priority if isinstance(user, Pod) else user.priority
             for user in _consumers(state, state.devices.claims[key])
         }
