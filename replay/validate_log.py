@@ -50,7 +50,7 @@ from ganger.domain.log.events import (
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import PodStage
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import decode_state, encode_state
+from ganger.domain.state.snapshot_codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.queries.history import attempt_in
 from ganger.replay.decide_again import read_attempt
@@ -84,7 +84,8 @@ def _state_at(start: Start) -> State:
     body = start.state.state
     try:
         state = decode_state(body)
-        whole = encode_state(state) == body
+        # An older format can be read, but not written.
+        whole = start.state.format != FORMAT or encode_state(state) == body
         waiting = {
             state.entity_name(pod) for pod in state.pods.values() if state.stage_of(pod) is PodStage.PENDING
         }

@@ -20,6 +20,7 @@ from cli_world import MemoryCluster
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.hash_chain import GENESIS, chain
+from ganger.domain.state.snapshot_codec import FORMAT
 from ganger.testing.manifests import budget, configuration, leaf, priority_class, within
 from odd_input import NOT_THERE, ganger, no_settings, paths
 
@@ -210,3 +211,12 @@ def test_it_can_be_read_as_it_was(events: Events) -> None:
         assert ganger("log", "import", "log").code == 0
         assert ganger("replay").code == 0
         assert {event["type"] for event in events} >= {"PodEvicted", "PodNominated", "CompositePodGroupAdded"}
+
+
+@pytest.mark.parametrize("number", range(9, FORMAT))
+def test_a_window_that_an_earlier_release_exported_is_replayed(number: int, tmp_path: Path) -> None:
+    """Before FORMAT is raised, export a window with `log export --since` and put it beside this file."""
+    file = Path(__file__).with_name(f"window-of-format-{number}.jsonl")
+    with chdir(tmp_path):
+        assert ganger("log", "import", str(file)).code == 0
+        assert ganger("replay").code == 0
