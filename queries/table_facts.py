@@ -58,7 +58,7 @@ def group_facts(quorum: "Quorum | None", verdict: str, lane: str | None) -> Grou
     """The facts about a group that has this `quorum`."""
     return GroupFacts(
         created=0 if quorum is None else quorum.created,
-        bound=0 if quorum is None else quorum.scheduled,
+        bound=0 if quorum is None else quorum.scheduled - (quorum.assumed or 0),
         status=str(verdict),
         lane=lane or "",
         ready=0 if quorum is None else quorum.ready or 0,

@@ -76,3 +76,11 @@ def test_a_gang_which_waits_for_its_volume_has_not_started(api: Api) -> None:
         page = api.client.get(f"/ui{path}").text
         assert "Decided, waiting for its volumes or devices" in page
         assert not [text for text in ("1 running", "runs 1", "so far") if text in page]
+    table = api.client.get(
+        "/apis/scheduling.k8s.io/v1beta1/podgroups",
+        headers={"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"},
+    ).json()
+    row = dict(
+        zip((each["name"] for each in table["columnDefinitions"]), table["rows"][0]["cells"], strict=True)
+    )
+    assert (int(row["Created"]), int(row["Bound"])) == (1, 0)
