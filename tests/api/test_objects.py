@@ -300,12 +300,12 @@ def test_numbers_are_exact(api: Api) -> None:
 
 
 def test_what_admission_warns_of_is_a_header(api: Api) -> None:
-    reply = api.client.post(PODS, json=pod("p", resourceClaims=[{"name": "gpu"}]))
+    reply = api.client.post(PODS, json=pod("p", runtimeClassName="x"))
     assert reply.status_code == 201
     (warning,) = reply.headers.get_list("warning")
     assert warning.startswith('299 - "')
     assert warning.endswith('"')
-    assert "spec.resourceClaims" in warning
+    assert "spec.runtimeClassName" in warning
 
 
 def test_a_dry_run_admits_and_changes_nothing(api: Api) -> None:
