@@ -193,5 +193,5 @@ def test_a_description_is_of_the_pod_that_there_is(
 
 
 def test_what_can_be_got_is_told_in_full(book: MemoryCluster, ganger: Ganger) -> None:
-    assert ganger.error("get", "evnts").endswith("poddisruptionbudgets, events)")
-    assert ganger.error("describe", "evnts", "x").endswith("poddisruptionbudgets)")
+    assert ganger.error("get", "evnts").endswith("resourceclaims, events)")
+    assert ganger.error("describe", "evnts", "x").endswith("resourceclaims)")

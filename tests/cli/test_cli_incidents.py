@@ -75,7 +75,7 @@ def test_a_record_of_the_simulator_is_imported_as_it_is(folder: Path, ganger: Ga
     (folder / "record.jsonl").write_text(RECORD)
     result = ganger("log", "import", "record.jsonl")
     assert result.code == 0
-    assert "skipped: 1 PersistentVolume;" in result.err
+    assert "read 1 Node, 1 PersistentVolume, 1 Pod;" in result.err
     assert "Pending" in ganger.out("get", "pod", "p")
     (folder / "live.yaml").write_text(ganger.out("get", "nodes,pods", "-o", "yaml"))
     assert ganger("--cluster", "live", "log", "import", "live.yaml").code == 0
