@@ -102,7 +102,7 @@ def with_all(body: msgspec.Raw, written: dict[str, Any]) -> msgspec.Raw:
 def check_name(name: str) -> str:
     """`name`, which can come from free text such as an annotation. Raises ValueError if no index takes it."""
     if "\0" in name or len(name) > _LONGEST_NAME:
-        raise ValueError(f"the name of a group must have at most {_LONGEST_NAME} characters, and no NUL")
+        raise ValueError(f"a name must have at most {_LONGEST_NAME} characters, and no NUL")
     return name
 
 
@@ -112,12 +112,13 @@ def conditions_in(manifest: dict[str, Any]) -> list[KeptCondition]:
 
 
 def key_in(source: Source) -> str:
-    """The key of an object that may not be readable, as far as it has one."""
+    """The key of an object that may not be readable, as far as it has one and an index takes it."""
     try:
         metadata = read_as(source, _Named).metadata
     except (msgspec.DecodeError, RecursionError, UnicodeError):
         return ""
-    return "/".join(str(part) for part in (metadata.namespace, metadata.name) if part)
+    key = "/".join(str(part) for part in (metadata.namespace, metadata.name) if part)
+    return key.replace("\0", "?")[:_LONGEST_NAME]
 
 
 def digest_of(body: bytes | msgspec.Raw) -> bytes:

@@ -237,8 +237,8 @@ class Observer:
 
     def _pod(self, seen: Observation, at: int) -> Generator[Payload, None, str]:
         pod: KeptPod = seen.pod or read_as(seen.object, KeptPod)
-        key, uid = pod.metadata.key, pod.metadata.uid
-        node = intern(pod.spec.node_name) if pod.spec.node_name else None
+        key, uid = check_name(pod.metadata.key), pod.metadata.uid
+        node = intern(check_name(pod.spec.node_name)) if pod.spec.node_name else None
         known = self._known.get((POD.name, key))
         if known is not None and known.uid != uid:
             yield from self._forget(POD, key)
@@ -289,6 +289,7 @@ class Observer:
         """The key in the log of the group of `pod`. Tells of a gang that has no object."""
         namespace, own = pod.metadata.namespace, pod.spec.scheduling_group
         if own is not None and own.pod_group_name:
+            check_name(own.pod_group_name)
             yield from self._drop_unnamed(self._members.drop_pod(key))
             return f"{namespace}/{own.pod_group_name}"
         names = [(adapter, check_name(name)) for adapter in ADAPTERS if (name := adapter.gang_of(pod))]
@@ -389,6 +390,8 @@ class Observer:
 
     def _gang(self, seen: Observation, adapter: Adapter, at: int) -> Generator[Payload, None, str]:
         metadata: KeptMetadata = read_as(seen.object, KeptObject).metadata
+        if not metadata.namespace:
+            raise ValueError("metadata.namespace: Required value")
         gang = adapter.gang(metadata, whole(seen.object))
         original = canonical(as_written(seen.object)).decode() if self._keeps_all else None
         yield from self._put_gang(adapter.system, _Gang(metadata, gang, seen.api_group, original))

@@ -175,3 +175,18 @@ def test_a_log_of_odd_objects_can_be_read(data: st.DataObject) -> None:
         assert SECRET not in imported.out + imported.err
         assert SECRET not in Path("copy").read_text()
         assert ganger("--cluster", "again", "log", "import", "copy").code == 0
+
+
+@pytest.mark.parametrize(
+    ("field", "value"), [("namespace", None), ("namespace", "a\0"), ("name", "a\0")], ids=repr
+)
+def test_an_object_with_an_odd_key_does_not_refuse_its_file(
+    field: str, value: str | None, tmp_path: Path
+) -> None:
+    for number in range(len(cluster())):
+        objects = cluster()
+        objects[number]["metadata"][field] = value
+        with chdir(tmp_path):
+            Path("objects").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+            imported = ganger("--cluster", f"c{number}", "log", "import", "objects")
+        assert imported.code == 0, (objects[number], imported)
