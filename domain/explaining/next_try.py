@@ -9,6 +9,7 @@ from ganger.domain.explaining.uncounted_members import uncounted
 from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import named, number_of, so_many
+from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Members, Pod
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
 from ganger.domain.state.state import State
@@ -63,7 +64,7 @@ def _freed_by(state: State, entity: Entity) -> tuple[str, ...]:
         return ("CompositePodGroupDeleted",) if known else (f"{entity.kind}Added",)
     if entity.hold.plugin == "GangScheduling":
         return ("PodAdded", "PodGroupUpdated", *_CHILDREN_OF[entity.kind])
-    if entity.hold.plugin == "DynamicResources":
+    if entity.hold.plugin == DynamicResources.name:
         return ("ResourceClaimAdded", "ResourceClaimTemplateAdded", "PodUpdated", "PodDeleted")
     return ("PodUpdated", "PodDeleted")
 
