@@ -85,6 +85,7 @@ def history(
     that existed in it, or came with its end.
     """
     subject = f"{kind.name}/{key}"
+    cluster.read_beginning()
     gaps = () if cluster.state.observed is None else _gap_entries(cluster, subject, since, until)
     later_gaps = [entry for entry in gaps if entry.position > after]
     if since is not None:

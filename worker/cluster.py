@@ -185,6 +185,11 @@ class Cluster:
             self._move_on(events)
             return events
 
+    def read_beginning(self) -> None:
+        """`refresh` if the log was empty so far: its first event says whether the cluster is observed."""
+        if self.position == 0:
+            self.refresh()
+
     def state_at(self, position: int) -> State:
         """A new State for `position`. Raises Expired if the log does not contain it."""
         head, begins = self.log.head().position, self.log.begins_after()
