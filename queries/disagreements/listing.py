@@ -68,6 +68,7 @@ def disagreements(
 
     Raises BadRequest if ganger is the scheduler of the cluster.
     """
+    cluster.refresh()
     if not cluster.is_observed:
         raise BadRequest(
             f"cluster {cluster.log.stream!r} has no other scheduler to compare with: use a cluster of"

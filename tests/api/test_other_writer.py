@@ -1,0 +1,48 @@
+"""A server answers with what another process has appended, whichever request comes first."""
+
+import pytest
+
+from advising import Advising, refused
+from api_world import BOOK, Api
+from build import group, node, pod
+from ganger.store.engine import Store
+from ganger.worker.cluster import Cluster
+
+PAGES = ("", "/decisions", "/pods", "/find?object=late", "/namespaces/default/podgroups/late", "/nodes/late")
+
+
+def _urls(api: Api) -> list[str]:
+    """The pages, and all routes of objects and questions in OpenAPI."""
+    values = {"namespace": "default", "name": "late", "position": 1, "group": "policy", "version": "v1"}
+    return [
+        *(f"/ui{page}" for page in PAGES),
+        f"{BOOK}/diff?from=1",
+        f"{BOOK}/timeline?object=PodGroup/default/late",
+        f"{BOOK}/namespaces/default/pods/late/why?at={api.served.cluster.log.head().position}",
+        *(
+            route.format(kind="pods" if "{namespace}" in route else "nodes", **values)
+            for route, operations in api.app.openapi()["paths"].items()
+            if "get" in operations and route.startswith(("/api", BOOK))
+        ),
+    ]
+
+
+@pytest.mark.parametrize("known", [0, 1], ids=["from an empty log", "from the first event"])
+@pytest.mark.parametrize("observed", [True, False], ids=["recorded", "simulated"])
+def test_no_answer_is_behind_the_log(api: Api, sqlite_store: Store, observed: bool, known: int) -> None:
+    member = pod("late", cpu="100", group="late")
+    if observed:
+        Advising(sqlite_store, node("late"), group("late", 1)).see(refused(member), refused(pod("fits")))
+    else:
+        writer = Cluster.open(sqlite_store, "default", clock=api.clock)
+        writer.apply([node("late")])
+        writer.apply([group("late", 1), member])
+    cluster, behind = api.served.cluster, []
+    for url in _urls(api):
+        cluster._state = cluster.state_at(known)
+        first = api.client.get(url)
+        assert first.status_code < 500, url
+        cluster.refresh()
+        if first.text != api.client.get(url).text:
+            behind.append(url)
+    assert behind == []
