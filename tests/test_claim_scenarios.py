@@ -23,7 +23,7 @@ TIES = ("random-0122", "random-0239")
 """Two nodes have the same score. kube-scheduler takes any of them, and ganger the first by name."""
 
 TORN = "random-0246"
-"""Its gang shares a claim. kube-scheduler failed to bind two members, and placed them again one by one."""
+"""Its gang shares a claim. kube-scheduler probably failed to bind two members, and placed them again."""
 
 
 @pytest.fixture(scope="module")
