@@ -3,7 +3,6 @@
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
-from ganger.domain.explaining.detail.turns import refused_turn
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.nodes.eligibility import could_have
@@ -111,7 +110,11 @@ def contention_of(state: State, entity: Entity) -> Contention | None:
 
 def _nodes_for_claims(state: State, entity: Entity) -> Iterable[str]:
     """The nodes on which the first refused Pod gets its volumes and devices. Room elsewhere is of no use."""
-    turn = refused_turn(state, entity) if state.has_claims(list(state.pending_of(entity))) else None
+    if not state.has_claims(list(state.pending_of(entity))):
+        return state.nodes.names()
+    from ganger.domain.explaining.detail.turns import refused_turn  # `queue` starts without the cycle
+
+    turn = refused_turn(state, entity)
     if turn is None or turn.usage.claims is None:
         return state.nodes.names()
     served = [name for row, name in enumerate(turn.usage.names) if turn.usage.claims.fits(turn.pod.key, row)]
