@@ -7,7 +7,6 @@ from msgspec import UNSET
 
 from ganger.domain.explaining.explanation import Attempt, Figures, Preemption, Reason, Shape
 from ganger.domain.explaining.misfits.nearly_suitable import FreeAmounts, Suitability, suitability
-from ganger.domain.explaining.misfits.obstacles import obstacles
 from ganger.domain.explaining.topology_domains import domain_of
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import quantity_of
@@ -53,6 +52,8 @@ def finding_of(recorded: RecordedAttempt | None, group: str | None) -> GroupFind
 
 def shapes_part(state: State, shapes: Iterable[ShapeFinding]) -> tuple[Shape, ...]:
     """The Pods that did not fit, by shape, and which properties of the nodes in `state` rule them out."""
+    from ganger.domain.explaining.misfits.obstacles import obstacles  # `history` starts without the cycle
+
     return tuple(
         Shape(
             pods=names(shape.pods),
