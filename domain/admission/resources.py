@@ -89,7 +89,7 @@ def _wrong_for_containers(name: str) -> tuple[str, ...]:
             wrong.append("must be a standard resource type or fully qualified")
         if name not in _CONTAINER_RESOURCES and not name.startswith(_HUGE_PAGES):
             wrong.append("must be a standard resource for containers")
-    elif not _is_native(name) and not _is_extended(name):
+    elif not is_native(name) and not _is_extended(name):
         wrong.append("doesn't follow extended resource name standard")
     return tuple(wrong)
 
@@ -110,7 +110,7 @@ def _wrong_amount(name: str, amount: str) -> tuple[str, ...]:
 
 
 def _over_limit(path: str, name: str, request: str, limit: str | None) -> list[FieldError]:
-    overcommitted = _is_native(name) and not name.startswith(_HUGE_PAGES)
+    overcommitted = is_native(name) and not name.startswith(_HUGE_PAGES)
     if limit is None:
         if overcommitted:
             return []
@@ -129,11 +129,11 @@ def _asks_for_huge_pages_alone(asked: set[str]) -> bool:
     return not asked & {"cpu", "memory"} and any(name.startswith(_HUGE_PAGES) for name in asked)
 
 
-def _is_native(name: str) -> bool:
+def is_native(name: str) -> bool:
     return "/" not in name or "kubernetes.io/" in name
 
 
 def _is_extended(name: str) -> bool:
-    if _is_native(name) or name.startswith("requests."):
+    if is_native(name) or name.startswith("requests."):
         return False
     return not names.qualified(f"requests.{name}")

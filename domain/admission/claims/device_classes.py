@@ -13,6 +13,7 @@ from ganger.domain.admission.api_types.resource import (
     OpaqueDeviceConfiguration,
 )
 from ganger.domain.admission.claims.checks import Faults, at_most, driver_name, items_at
+from ganger.domain.admission.resources import is_native
 from ganger.domain.devices.cel.errors import SelectorCompileError
 from ganger.domain.devices.cel.selector import MAX_BYTES, compile_selector
 
@@ -27,7 +28,7 @@ def device_class_faults(made: DeviceClass) -> Faults:
     for at, config in items_at("spec.config", spec.config):
         yield from opaque_faults(f"{at}.opaque", config.opaque)
     name = spec.extended_resource_name
-    if name is not None and ("/" not in name or "kubernetes.io/" in name or names.qualified(name)):
+    if name is not None and (is_native(name) or names.qualified(name)):
         yield faults.invalid("spec.extendedResourceName", name, "must be a valid extended resource name")
 
 
