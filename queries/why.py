@@ -54,7 +54,7 @@ def why(
     log has no such object up to there, Expired if the log does not reach `position`, and from level 2 on
     PluginError if a plugin of another package is enabled and cannot be used.
     """
-    cluster.refresh()
+    cluster.read_beginning()
     if cluster.state.observed is not None:
         from ganger.queries.gaps import naming_gaps, not_watched_at
         from ganger.queries.observed_why import why_observed
@@ -71,6 +71,7 @@ def why(
         wait = past.wait(kind, key) if level else None
     else:
         with cluster.lock:
+            cluster.refresh()
             state = cluster.state
             past = PastCluster(cluster, state, cluster.clock.now() if now is None else now)
             explanation = past.why(kind, key)
@@ -91,6 +92,7 @@ def why(
 
 def _copy_of_present(cluster: Cluster) -> State:
     with cluster.lock:
+        cluster.refresh()
         return cluster.state.copy()
 
 
