@@ -421,3 +421,4 @@ def test_nothing_of_a_request_becomes_markup(api: Api, path: str) -> None:
     assert reply.status_code in ((200,) if "find" in path else (400, 404))
     assert not Page(reply.text).tags & {"b", "img"}
     assert "<script>" not in reply.text
+    assert all(' src="/ui/scripts/' in tag for tag in re.findall("<script[^>]*>", reply.text, re.IGNORECASE))

@@ -16,6 +16,7 @@ RECORD = (
     '{"time":"2026-01-01T00:00:01Z","event":"Add","resource":{"apiVersion":"v1","kind":"Pod",'
     '"metadata":{"name":"p","namespace":"default"},"spec":{"containers":[{"name":"c","image":"i"}]}}}\n'
     '{"time":"2026-01-01T00:00:09Z","event":"Add","resource":{"kind":"PersistentVolume","metadata":{"name":"v"}}}\n'
+    '{"time":"2026-01-01T00:00:09Z","event":"Add","resource":{"kind":"Service","metadata":{"name":"s"}}}\n'
 )
 
 
@@ -76,6 +77,7 @@ def test_a_record_of_the_simulator_is_imported_as_it_is(folder: Path, ganger: Ga
     result = ganger("log", "import", "record.jsonl")
     assert result.code == 0
     assert "read 1 Node, 1 PersistentVolume, 1 Pod;" in result.err
+    assert "skipped: 1 Service;" in result.err
     assert "Pending" in ganger.out("get", "pod", "p")
     (folder / "live.yaml").write_text(ganger.out("get", "nodes,pods", "-o", "yaml"))
     assert ganger("--cluster", "live", "log", "import", "live.yaml").code == 0
