@@ -45,7 +45,8 @@ class Reader:
         self._versions = versions
         self._upcasters = upcasters
         self._payloads = payloads
-        self._typed = {name: _line_decoder(payload) for name, payload in payloads.items()}
+        self._typed: dict[str, Callable[[bytes], _Line]] = {}
+        """The decoders of the types that were read so far. Most logs have few of the types."""
 
     def event(self, kind: str, line: bytes) -> Event:
         """The event of a line of type `kind`.
@@ -54,7 +55,9 @@ class Reader:
         """
         decode = self._typed.get(kind)
         if decode is None:
-            raise CorruptLog(f"unknown event type {kind!r}", position=_position(line))
+            if kind not in self._payloads:
+                raise CorruptLog(f"unknown event type {kind!r}", position=_position(line))
+            decode = self._typed[kind] = _line_decoder(self._payloads[kind])
         try:
             read = decode(line)
         except msgspec.DecodeError as error:
