@@ -22,6 +22,7 @@ from ganger.domain.devices.obstacles import (
 )
 from ganger.domain.devices.resource_claims import DeviceRequest, ResourceClaimFacts
 from ganger.domain.devices.resource_slices import PoolId
+from ganger.domain.devices.selection import selector_answer
 from ganger.domain.devices.shares import consumption
 from ganger.domain.kube.quantities import parse_quantity, quantity_like
 from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, tolerated
@@ -85,7 +86,7 @@ class DevicePicks:
         device_class = self._objects.classes[pick.request.device_class]
         for owner, selectors in ((device_class.name, device_class.selectors), (None, pick.request.selectors)):
             for index, expression in enumerate(selectors):
-                if (answer := pick.device.answer(expression)) is not True:
+                if (answer := selector_answer(expression, pick.device)) is not True:
                     return NotSelected(owner, index, expression, answer or None)
         return None
 

@@ -7,6 +7,7 @@ from ganger.domain.devices import obstacles as kinds
 from ganger.domain.devices.cel.errors import SelectorCompileError
 from ganger.domain.devices.cel.selector import compile_selector
 from ganger.domain.devices.device import Device
+from ganger.domain.devices.selection import selector_view
 from ganger.domain.devices.unallocatable import UnservedRequest
 from ganger.domain.kube.wording import named, number_of, so_many
 
@@ -73,7 +74,7 @@ def selector_result(device: Device, why: kinds.NotSelected) -> str:
     """The part of the selector which decides, and the values of `device` that it reads."""
     owner = f" of DeviceClass {why.device_class}" if why.device_class else ""
     try:
-        mismatch = compile_selector(why.expression).mismatch(device.view)
+        mismatch = compile_selector(why.expression).mismatch(selector_view(device))
     except SelectorCompileError:  # only in an observed cluster, whose objects skip admission
         return f"selector #{why.index}{owner} does not compile"
     assert mismatch is not None, "the selector has not accepted the device"

@@ -1,0 +1,31 @@
+"""Whether a selector matches a device."""
+
+from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError
+from ganger.domain.devices.cel.selector import compile_selector
+from ganger.domain.devices.cel.view import DeviceView, device_view
+from ganger.domain.devices.device import Device
+
+_KEPT_ANSWERS = 32
+
+
+def selector_answer(expression: str, device: Device) -> bool | str:
+    """Whether the selector `expression` matches, or the text of its error."""
+    answer = device.answers.get(expression)
+    if answer is None:
+        if len(device.answers) >= _KEPT_ANSWERS:
+            device.answers.clear()
+        answer = device.answers[expression] = _evaluate(expression, device)
+    return answer
+
+
+def _evaluate(expression: str, device: Device) -> bool | str:
+    try:
+        return compile_selector(expression).matches(selector_view(device))
+    except SelectorCompileError as error:
+        return f"CEL compile error: {error}"
+    except SelectorRuntimeError as error:
+        return f"CEL runtime error: {error}"
+
+
+def selector_view(device: Device) -> DeviceView:
+    return device_view(device.id.driver, device.manifest)
