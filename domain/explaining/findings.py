@@ -7,6 +7,7 @@ from msgspec import UNSET
 
 from ganger.domain.explaining.explanation import Attempt, Figures, Preemption, Reason, Shape
 from ganger.domain.explaining.misfits.nearly_suitable import FreeAmounts, Suitability, suitability
+from ganger.domain.explaining.misfits.obstacles import obstacles
 from ganger.domain.explaining.topology_domains import domain_of
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import quantity_of
@@ -52,8 +53,6 @@ def finding_of(recorded: RecordedAttempt | None, group: str | None) -> GroupFind
 
 def shapes_part(state: State, shapes: Iterable[ShapeFinding]) -> tuple[Shape, ...]:
     """The Pods that did not fit, by shape, and which properties of the nodes in `state` rule them out."""
-    from ganger.domain.explaining.misfits.obstacles import obstacles  # `history` starts without the cycle
-
     return tuple(
         Shape(
             pods=names(shape.pods),
@@ -67,30 +66,6 @@ def shapes_part(state: State, shapes: Iterable[ShapeFinding]) -> tuple[Shape, ..
         )
         for shape in shapes
     )
-
-
-def shape_outcomes(findings: GroupAttempted, pod: str) -> str:
-    """What happened to the member with the key `pod` in a refused attempt of its group."""
-    for group in findings.groups:
-        fitted, untried = given_up(group)
-        if pod in fitted:
-            return "it fits, but its group was not scheduled"
-        if pod in untried:
-            return "it was not tried: its group could no longer reach its minimum"
-        if pod in group.untried and group.placed:
-            return "its group fits, but the parent group was not scheduled"
-    return "it does not fit on any node"
-
-
-def given_up(group: GroupFinding) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """The members of a refused `group` that fit, and those that were not tried, by key.
-
-    Both are empty if a group above was refused and only some of the members fit: the log does not say which.
-    If none remained, all were tried.
-    """
-    if group.fitted or not group.placed:
-        return group.fitted, group.untried if group.remaining else ()
-    return (group.untried, ()) if group.placed == len(group.untried) else ((), ())
 
 
 def preemption_part(recorded: RecordedAttempt) -> Preemption | None:
