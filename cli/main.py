@@ -199,6 +199,8 @@ def kubectl_plugin() -> None:
 def main(program: str = "ganger") -> None:
     """Run the command line of this process."""
     gc.set_threshold(_GARBAGE_LIMIT)
+    # ganger uses no linear algebra. numpy would start a thread for it on each core, which waits in a loop.
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     _open_what_is_closed()
     if isinstance(sys.stdout, TextIOWrapper):
         codecs.register_error(_ESCAPED, _escaped)

@@ -57,6 +57,8 @@ def existing(cluster: "Cluster", targets: Iterable[NamedObject]) -> list[tuple[K
 def _kind_of_gang(name: str) -> Kind | None:
     """The kind that `name` means, None for a workload. As kubectl prints them, gangs of other systems have
     names such as `podgroup.scheduling.volcano.sh`."""
+    if "." not in name:
+        return known_kind(name)
     from ganger.live.foreign.registry import adapter_for
 
     short, _, group = name.lower().partition(".")

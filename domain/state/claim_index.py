@@ -6,7 +6,6 @@ from typing import Any
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.kube.profile import Profile
 from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
-from ganger.domain.nodes.plugins.registry import claim_plugins
 from ganger.domain.state.queue import Hold, Lane
 from ganger.domain.volumes.needs import VolumeNeeds
 from ganger.domain.volumes.objects import VolumeObjects
@@ -39,6 +38,8 @@ class ClaimIndex:
         return sorted(self._pending.get(claim, ()))
 
     def add_pending(self, pod: Claimant, profile: Profile) -> None:
+        from ganger.domain.nodes.plugins.registry import claim_plugins  # many folds need no plugins
+
         self._named_by[pod.key] = tuple(dict.fromkeys(claims_named_by(pod)))
         for claim in self._named_by[pod.key]:
             self._pending.setdefault(claim, {})[pod.key] = None

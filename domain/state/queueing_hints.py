@@ -19,7 +19,8 @@ Sources: the hints of kube-scheduler 1.37's plugins; for groups
 docs/decisions/0008-no-attempt-without-a-reason.md.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
+from functools import cache
 
 from msgspec.structs import replace
 
@@ -34,7 +35,6 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_affinity import Peer, near, spread_over
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS
-from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.state.objects import Pod, SchedulingSpec
 from ganger.domain.state.queue import Asks, ChangeKind, Entity, WakeCondition
 from ganger.domain.state.state import State
@@ -260,7 +260,14 @@ def _node_changed(state: State, before: NodeFacts | None, after: NodeFacts, posi
 
 def _could(state: State, node: NodeFacts, shape: PodShape) -> bool:
     """Whether a Pod of `shape` could be on `node` if the node were empty, by one of the profiles."""
-    return could_have(node, shape, state.config.disabled_somewhere)
+    return _hint_of_filters()(node, shape, state.config.disabled_somewhere)
+
+
+@cache
+def _hint_of_filters() -> Callable[[NodeFacts, PodShape, Container[str]], bool]:
+    from ganger.domain.nodes.eligibility import could_have  # many folds need no plugins
+
+    return could_have
 
 
 def _any_could_have(state: State, node: NodeFacts | None, wake_condition: WakeCondition) -> bool:

@@ -239,6 +239,8 @@ UNREAD = {
     "hypothesis",
     "alembic",
     "jsonpatch",
+    "ganger.domain.devices.cel.compiler",
+    "ganger.live.foreign",
     "sqlalchemy.dialects.postgresql",
 }
 """What no command needs that reads an SQLite file of today."""
@@ -248,6 +250,8 @@ DECIDING = {
     "ganger.domain.scheduling.cycle",
     "ganger.domain.scheduling.preemption",
 }
+PLUGINS = {"ganger.domain.nodes.plugins.registry", "ganger.domain.devices.cel"}
+EXPLAINING = {"ganger.domain.explaining.explanation"}
 
 
 @pytest.mark.parametrize(
@@ -258,7 +262,7 @@ DECIDING = {
             UNREAD | {"sqlalchemy", "numpy", "rich", "yaml", "msgspec"},
             id="version",
         ),
-        pytest.param(["get", "pods"], UNREAD | DECIDING | {"rich", "yaml"}, id="get"),
+        pytest.param(["get", "pods"], UNREAD | DECIDING | PLUGINS | EXPLAINING | {"rich", "yaml"}, id="get"),
         pytest.param(["queue"], UNREAD | DECIDING | {"yaml"}, id="queue"),
         pytest.param(["history", "pod", "held"], UNREAD | DECIDING, id="history"),
         pytest.param(
@@ -283,6 +287,18 @@ def test_little_is_loaded_for_little(book: MemoryCluster, words: list[str], spar
     )
 
     assert not spared & set(done.stdout.splitlines()[-1].split())
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="counts the threads in /proc")
+def test_a_command_that_reads_starts_no_threads(book: MemoryCluster) -> None:
+    counting = (
+        "import atexit, os; atexit.register(lambda: print(len(os.listdir('/proc/self/task'))));"
+        "from ganger.cli.main import main; main()"
+    )
+
+    printed = subprocess.check_output([sys.executable, "-c", counting, "get", "pods"], env=environment())
+
+    assert printed.splitlines()[-1] == b"1"
 
 
 def test_serve_and_its_clients(folder: Path) -> None:
