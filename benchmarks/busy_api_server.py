@@ -40,30 +40,38 @@ class BusyApiServer(ThreadingHTTPServer):
         self.pods, self.nodes, self.jobs = pods, pods // PODS_A_NODE, jobs
         self.busy, self.closed = Event(), Event()
         self.decoding_s = 0.0
-        """The cpu that msgspec took to decode the listed Pods into dictionaries, one by one."""
+        """The cpu that msgspec took to decode the Pods that were sent into dictionaries, one by one."""
         self.created: SimpleQueue[tuple[str, float]] = SimpleQueue()
         """The key of the first Pod of each Job, and when it was due to be sent."""
 
     def listed(self) -> Iterator[bytes]:
         for start in range(0, self.pods, 100):
             part = [listed_pod(number, self.nodes) for number in range(start, min(start + 100, self.pods))]
-            began = time.thread_time()
-            for pod in part:
-                msgspec.json.decode(pod)
-            self.decoding_s += time.thread_time() - began
+            self._decode(part)
             yield b"".join(_line(b"ADDED", pod) for pod in part)
 
     def changes(self) -> Iterator[bytes]:
         self.busy.wait()
-        began = time.monotonic()
+        began, sent = time.monotonic(), []
         for count, (job, stage, index) in enumerate(product(range(self.jobs), LIFE, range(JOB))):
             number, due = self.pods + job * JOB + index, began + count / RATE
             time.sleep(max(0, due - time.monotonic()))
             if (stage, index) == (CREATED, 0):
                 self.created.put(("/".join(name_of(number)), due))
             change = {CREATED: b"ADDED", DELETED: b"DELETED"}.get(stage, b"MODIFIED")
-            yield _line(change, listed_pod(number, self.nodes, stage, count + 2))
+            sent.append(listed_pod(number, self.nodes, stage, count + 2))
+            yield _line(change, sent[-1])
+            if len(sent) == JOB * len(LIFE):
+                self._decode(sent)
+                sent.clear()
         yield _line(b"ADDED", listed_pod(self.pods + self.jobs * JOB, self.nodes, CREATED, 2**40))
+
+    def _decode(self, pods: Iterable[bytes]) -> None:
+        """The reference is measured while the recorder works, since the speed of a machine changes."""
+        began = time.thread_time()
+        for pod in pods:
+            msgspec.json.decode(pod)
+        self.decoding_s += time.thread_time() - began
 
 
 class _Handler(BaseHTTPRequestHandler):

@@ -48,12 +48,12 @@ def measure() -> list[Row]:
     with recording(PODS, JOBS) as run:
         sync = run.first_sync("P32")
         reader = Cluster.open(run.log.store, run.log.stream, clock=SystemClock())
-        cpu, size = run.cpu_s(), run.log_bytes()
+        cpu, size, decoding = run.cpu_s(), run.log_bytes(), run.server.decoding_s
         run.server.busy.set()
         logged = max(run.next_delay_s() for _ in range(JOBS))
         waiting = run.wait_for_jobs()
-        event_s = (run.cpu_s() - cpu) / (JOBS * JOB * len(LIFE))
-        event = event_s / (run.server.decoding_s / PODS)
+        cpu, decoding = run.cpu_s() - cpu, run.server.decoding_s - decoding
+        event, event_s = cpu / decoding, cpu / (JOBS * JOB * len(LIFE))
         life = (run.log_bytes() - size) / (JOBS * JOB) / 1000
         asked = _why_s(reader, waiting)
     delay = logged + asked
