@@ -2,7 +2,6 @@
 
 import hashlib
 from collections.abc import Callable, Mapping, Sequence
-from operator import ge
 from typing import NamedTuple, Protocol
 
 import msgspec
@@ -37,14 +36,16 @@ class EventBatch(msgspec.Struct, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         if (self.guard is None) != (self.snapshot_position is None):
             raise ValueError("guard and snapshot_position must be given together")
-        for draft in self.drafts:
-            if any(map(ge, draft.subjects, draft.subjects[1:])):
-                raise ValueError(f"subjects must be sorted, without duplicates: {draft.subjects}")
-            for subject in draft.subjects:
+        for subjects in {draft.subjects: None for draft in self.drafts}:
+            before = None
+            for subject in subjects:
+                if before is not None and before >= subject:
+                    raise ValueError(f"subjects must be sorted, without duplicates: {subjects}")
                 if "\0" in subject or not has_encoding(subject):
                     raise ValueError(
                         f"a subject must be text without NUL, since PostgreSQL cannot store NUL: {subject!r}"
                     )
+                before = subject
 
 
 class Appended(NamedTuple):

@@ -3,6 +3,7 @@
 import json
 import sqlite3
 from collections.abc import Sequence
+from itertools import chain
 from typing import Any
 
 from sqlalchemy import URL, Connection, Engine, create_engine, event
@@ -21,6 +22,9 @@ WAL_LIMIT = 64 << 20
 
 BUSY_TIMEOUT_S = 5.0
 """How long to wait for another writer; a URL's `?timeout=` overrides it."""
+
+_ROWS_A_STATEMENT = 32
+"""One statement for so many rows takes half the time of one for each, and yields to other threads once."""
 
 _BEGIN = "ganger_begin"
 """Execution option: the statement that begins a transaction, empty for none."""
@@ -116,23 +120,12 @@ class SQLite:
         return {row.subject: row.id for row in rows}
 
     def write(self, connection: Connection, rows: Rows) -> None:
-        run = connection.exec_driver_sql
         after = rows.after
-        if rows.objects:
-            run("INSERT INTO objects (stream_id, subject, id) VALUES (?, ?, ?)", list(rows.objects))
-        if rows.events:
-            run(
-                "INSERT INTO events (stream_id, position, type, at_us, line, hash) VALUES (?, ?, ?, ?, ?, ?)",
-                packed(rows.events),
-            )
-        if rows.subjects:
-            run("INSERT INTO subjects (stream_id, object_id, position) VALUES (?, ?, ?)", list(rows.subjects))
-        if rows.keys:
-            run(
-                'INSERT INTO idempotency (stream_id, "key", "first", "last", digest) VALUES (?, ?, ?, ?, ?)',
-                list(rows.keys),
-            )
-        run(
+        _insert(connection, "objects (stream_id, subject, id)", rows.objects)
+        _insert(connection, "events (stream_id, position, type, at_us, line, hash)", packed(rows.events))
+        _insert(connection, "subjects (stream_id, object_id, position)", rows.subjects)
+        _insert(connection, 'idempotency (stream_id, "key", "first", "last", digest)', rows.keys)
+        connection.exec_driver_sql(
             "UPDATE streams SET position = ?, hash = ?, at_us = ?, objects = ? WHERE id = ?",
             (after.position, after.hash, after.at_us, after.objects, after.id),
         )
@@ -165,6 +158,18 @@ def prepare_file(engine: Engine) -> None:
     with engine.execution_options(**{_BEGIN: ""}).connect() as connection:
         connection.exec_driver_sql(f"PRAGMA page_size = {PAGE_SIZE}")
         connection.exec_driver_sql("PRAGMA journal_mode = WAL")
+
+
+def _insert(connection: Connection, into: str, rows: Sequence[tuple[object, ...]]) -> None:
+    if not rows:
+        return
+    marks, size = f"({', '.join('?' * len(rows[0]))})", _ROWS_A_STATEMENT
+    parts = [tuple(chain(*rows[end - size : end])) for end in range(size, len(rows) + 1, size)]
+    for count, values in ((size, parts), (1, list(rows[len(parts) * size :]))):
+        if values:  # OR FAIL needs no journal for the statement: an error rolls back the whole transaction
+            connection.exec_driver_sql(
+                f"INSERT OR FAIL INTO {into} VALUES {', '.join([marks] * count)}", values
+            )
 
 
 def _begin(connection: Connection) -> None:

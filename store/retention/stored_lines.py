@@ -29,7 +29,8 @@ _line: Final = itemgetter(StoredEvent._fields.index("line"))
 def packed(rows: Sequence[EventRow]) -> list[EventRow]:
     """`rows` as they are stored."""
     return [
-        (*row[:4], _zstd().compress(row[4]), row[5]) if row[4].startswith(_OBSERVED) else row for row in rows
+        (stream, position, kind, at, _zstd().compress(line) if line.startswith(_OBSERVED) else line, digest)
+        for stream, position, kind, at, line, digest in rows
     ]
 
 
