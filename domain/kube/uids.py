@@ -1,21 +1,16 @@
 """Uids in little memory: a canonical UUID is kept as its 16 bytes, any other text as it is."""
 
+import re
 from functools import lru_cache
 from typing import TypeAlias
 
 KeptUid: TypeAlias = bytes | str
 
-_LENGTH = len("00000000-0000-0000-0000-000000000000")
+_is_canonical = re.compile("[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}").fullmatch
 
 
 def kept_uid(uid: str) -> KeptUid:
-    if len(uid) != _LENGTH:
-        return uid
-    try:
-        kept = bytes.fromhex(uid.replace("-", ""))
-    except ValueError:
-        return uid
-    return kept if uid_text(kept) == uid else uid
+    return bytes.fromhex(uid.replace("-", "")) if _is_canonical(uid) else uid
 
 
 @lru_cache(maxsize=1024)

@@ -809,10 +809,10 @@ def subjects(payload: Payload) -> tuple[str, ...]:
     An attempt concerns its entity and its groups, not each of their members.
     """
     match payload:
-        case PodBound() | PodNominated() | PodEvicted() | BindingFailed() | PodPlaced() | PodAssumed():
-            return _pod_subjects(payload.pod, payload.group, payload.node)
-        case PodAdded() | PodUpdated() | PodDeleted():
+        case PodUpdated() | PodAdded() | PodDeleted():
             return _pod_subjects(payload.key, payload.group, payload.node)
+        case PodBound() | PodPlaced() | PodNominated() | PodEvicted() | BindingFailed() | PodAssumed():
+            return _pod_subjects(payload.pod, payload.group, payload.node)
         case GroupAttempted():
             return tuple(sorted({payload.entity, *(finding.group for finding in payload.groups)}))
         case Advised():

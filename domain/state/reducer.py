@@ -155,7 +155,8 @@ def _pod_added(state: State, added: ev.PodAdded, position: int, at: int) -> None
         _recheck_nominated(state, node, position, by=pod)
     if _is_running(pod):
         hints.unit_gained_pod(state, pod, position)
-    _update_entity(state, pod, position, at)
+    if pod.node is None or pod.group is not None:
+        _update_entity(state, pod, position, at)
 
 
 def _pod_updated(state: State, updated: ev.PodUpdated, position: int, at: int) -> None:
@@ -493,6 +494,8 @@ def _ask_hints(
 def _recheck_nominated(state: State, node: str | None, position: int, *, by: Pod | None = None) -> None:
     """Try the entities again that are nominated to `node`: another Pod, perhaps nominated itself (`by`), has
     taken some of what is free there."""
+    if not state.nominated:
+        return
     taker = None if by is None else state.entity_name(by)
     for key in state.nominated:
         pod = state.pods[key]
