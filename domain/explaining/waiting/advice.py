@@ -6,11 +6,13 @@ It follows from the State and the time alone, so a replay can make it again. The
 from msgspec.structs import replace
 
 from ganger.domain.explaining.next_try import missing_below
+from ganger.domain.kube.resources import PODS
 from ganger.domain.log import events as ev
 from ganger.domain.log.scheduler_version import SCHEDULER
+from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.filter import evaluate, fits
 from ganger.domain.scheduling.cycle import decide_for
-from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity, Lane
 from ganger.domain.state.state import State
@@ -46,10 +48,12 @@ def advice_on_binding(state: State, pod: Pod, node: str, now: int) -> ev.Advised
 
     Nominated Pods reserve nothing here: the other scheduler may have dropped their nominations.
     """
+    if node not in state.nodes or _plainly_fits(state, pod, node):
+        return None
     usage = state.nodes.for_cycle(state.profile_for([pod]))
-    row = usage.columns.row.get(node)
+    row = usage.columns.row[node]
     ((_, shape),) = shaped(state, [pod])
-    if row is None or fits(usage, shape, row):
+    if fits(usage, shape, row):
         return None
     found = evaluate(usage, shape)
     reasons = (text for verdict in found.verdicts for text, nodes in verdict.reasons.items() if nodes[row])
@@ -58,6 +62,19 @@ def advice_on_binding(state: State, pod: Pod, node: str, now: int) -> ev.Advised
         agreement=ev.DIFFERS,
         binding=ev.PodAndNode(node=node, pod=pod.key),
         message=found.prefilter or ", ".join(sorted(reasons)),
+    )
+
+
+def _plainly_fits(state: State, pod: Pod, node: str) -> bool:
+    """Whether `pod` fits by a look at `node` alone. That spares most bindings the columns of all nodes."""
+    shape, pods = pod.spec.shape, (pod,)
+    reads_more = shape.host_ports or pod_rules_apply(state, pods) or state.has_claims(pods)
+    if reads_more or state.config.added_plugins:
+        return False
+    facts, used = state.nodes.facts(node), state.nodes.used(node)
+    return could_have(facts, shape) and all(
+        used.get(resource, 0) + int(amount) <= int(facts.allocatable.get(resource, 0))
+        for resource, amount in ((PODS, 1), *shape.requests)
     )
 
 
