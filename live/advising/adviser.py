@@ -2,8 +2,8 @@
 
 import hashlib
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
-from typing import Final, TypeVar
+from collections.abc import Iterator, Sequence
+from typing import Final
 
 from ganger.domain.explaining.waiting.advice import advice_on
 from ganger.domain.kube.times import SECOND
@@ -22,8 +22,6 @@ TURN_US: Final = SECOND // 10
 
 MOST_UNSEEN: Final = 20_000
 """If it is more events behind, the adviser skips them and begins again as after a list."""
-
-_Item = TypeVar("_Item")
 
 
 class Adviser:
@@ -53,8 +51,8 @@ class Adviser:
         end = self._cluster.clock.now() + TURN_US
         try:
             found = [
-                *scheduler.follow(self._taken(self._unseen, end)),
-                *self._on_listed(scheduler, self._taken(self._listed, end)),
+                *self._on_unseen(scheduler, end),
+                *self._on_listed(scheduler, end),
                 *self._on_incomplete(scheduler.state),
             ]
             return [advice for advice in found if self._is_news(advice, scheduler.state)]
@@ -80,14 +78,17 @@ class Adviser:
         self._looked = self._began, self._cluster.clock.now()
         return scheduler
 
-    def _taken(self, waiting: deque[_Item], end: int) -> Iterator[_Item]:
-        while waiting and self._cluster.clock.now() < end:
-            yield waiting.popleft()
+    def _on_unseen(self, scheduler: SecondScheduler, end: int) -> Iterator[Advised]:
+        for advice in scheduler.follow(self._unseen.popleft() for _ in range(len(self._unseen))):
+            if advice is not None:
+                yield advice
+            if self._cluster.clock.now() >= end:
+                return
 
-    def _on_listed(self, scheduler: SecondScheduler, names: Iterable[str]) -> Iterator[Advised]:
+    def _on_listed(self, scheduler: SecondScheduler, end: int) -> Iterator[Advised]:
         """Advice on refusals from before the beginning that have none yet."""
-        for name in names:
-            entity = scheduler.state.queue.entities.get(name)
+        while self._listed and self._cluster.clock.now() < end:
+            entity = scheduler.state.queue.entities.get(self._listed.popleft())
             if entity is None or entity.snapshot > self._began or self._last(entity.name, entity.snapshot):
                 continue
             if (advice := scheduler.on_listed(entity.name)) is not None:

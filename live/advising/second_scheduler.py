@@ -9,6 +9,7 @@ first. A verdict belongs to a new attempt if its object has had one already, if 
 """
 
 from collections.abc import Iterable, Iterator
+from itertools import groupby
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -16,7 +17,7 @@ from msgspec.structs import replace
 from ganger.domain.explaining.waiting.advice import advice_on, advice_on_binding, with_not_judged
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.state.objects import DISRUPTION_TARGET
+from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
@@ -45,19 +46,16 @@ class SecondScheduler:
         self._attempts: dict[str, _ToldAttempt] = {}
         """The recent ones by entity, the oldest first."""
 
-    def follow(self, events: Iterable[ev.Event]) -> Iterator[ev.Advised]:
-        """Fold `events`, which follow the State. The advice on their refusals and refused bindings."""
-        for event in events:
-            match event.payload:
-                case ev.PodPlaced(pod=key, node=node) | ev.PodUpdated(key=key, node=str(node)):
-                    advice = self._on_binding(key, node, event.at)
-                case _:
-                    advice = None
-            fold(self.state, (event,))
-            if isinstance(event.payload, ev.VerdictObserved):
-                advice = self._on_verdict(event.payload)
-            if advice is not None:
-                yield advice
+    def follow(self, events: Iterable[ev.Event]) -> Iterator[ev.Advised | None]:
+        """Fold `events`, which follow the State. For each verdict and binding its advice, if it has any.
+
+        The caller can stop after each of these: no later event has been taken by then.
+        """
+        for is_judged, run in groupby(events, self._is_judged):
+            if is_judged:
+                yield from map(self._judge, run)
+            else:
+                fold(self.state, run)
 
     def refused(self) -> list[str]:
         """The names of the entities that their scheduler has refused, and that still wait."""
@@ -69,9 +67,23 @@ class SecondScheduler:
         advice = None if entity is None or not entity.rejected else self._on_refusal(entity)
         return None if advice is None else replace(advice, listed=True)
 
-    def _on_binding(self, key: str, node: str, at: int) -> ev.Advised | None:
-        pod = self.state.pods[key]
-        advice = advice_on_binding(self.state, pod, node, at) if pod.node is None else None
+    def _is_judged(self, event: ev.Event) -> bool:
+        payload = event.payload
+        if isinstance(payload, ev.PodUpdated):
+            return payload.node is not None and self.state.pods[payload.key].node is None
+        return isinstance(payload, (ev.PodPlaced, ev.VerdictObserved))
+
+    def _judge(self, event: ev.Event) -> ev.Advised | None:
+        match event.payload:
+            case ev.PodPlaced(pod=key, node=node) | ev.PodUpdated(key=key, node=str(node)):
+                advice = self._on_binding(self.state.pods[key], node, event.at)
+            case _:
+                advice = None
+        fold(self.state, (event,))
+        return self._on_verdict(event.payload) if isinstance(event.payload, ev.VerdictObserved) else advice
+
+    def _on_binding(self, pod: Pod, node: str, at: int) -> ev.Advised | None:
+        advice = advice_on_binding(self.state, pod, node, at)
         if advice is None:
             return None
         group = self.state.groups.get(pod.group or "")

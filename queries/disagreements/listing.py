@@ -116,7 +116,7 @@ def _advice_now(cluster: Cluster) -> Iterator[Advised]:
         return
     scheduler = SecondScheduler(cluster, first_state(cluster.log))
     events = (CURRENT.event(stored.type, stored.line) for stored in cluster.log.read())
-    yield from scheduler.follow(events)
+    yield from filter(None, scheduler.follow(events))
 
 
 def _confirmed(cluster: Cluster, advice: Advised) -> SchedulerDisagreement | None:
