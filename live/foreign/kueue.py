@@ -101,11 +101,14 @@ class Kueue(Adapter):
         return group or (pod.metadata.annotations or {}).get("kueue.x-k8s.io/workload")
 
     def owners_of(self, pod: KeptPod) -> Iterable[str]:
-        """The Pod itself, its job, or the JobSet of that."""
-        yield pod.metadata.uid
-        yield from (intern(owner.uid) for owner in pod.metadata.owner_references or () if owner.controller)
-        jobset = (pod.metadata.labels or {}).get("jobset.sigs.k8s.io/jobset-uid")
-        if jobset:
+        """The Pod itself if Kueue manages it, its job, or the JobSet of that."""
+        labels = pod.metadata.labels or {}
+        if "kueue.x-k8s.io/managed" in labels:
+            yield pod.metadata.uid
+        for owner in pod.metadata.owner_references or ():
+            if owner.controller:
+                yield intern(owner.uid)
+        if jobset := labels.get("jobset.sigs.k8s.io/jobset-uid"):
             yield jobset
 
     def implied_by(self, pod: KeptPod) -> ForeignGang | None:

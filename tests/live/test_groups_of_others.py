@@ -192,7 +192,7 @@ def owned_by(uid: str) -> Manifest:
         pytest.param(
             {**owned_by("job"), "labels": {"jobset.sigs.k8s.io/jobset-uid": "owner"}}, id="of a JobSet"
         ),
-        pytest.param({"uid": "owner"}, id="alone"),
+        pytest.param({"uid": "owner", "labels": {"kueue.x-k8s.io/managed": "true"}}, id="alone"),
     ],
 )
 @pytest.mark.parametrize("pods_first", [False, True])
