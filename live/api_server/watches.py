@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from http import HTTPStatus
-from typing import Final, Literal, NamedTuple
+from typing import Final, Literal
 
 import msgspec
 
@@ -18,7 +18,7 @@ WATCH_LIST_TIMEOUT_S: Final = 600
 _END_OF_LIST: Final = "k8s.io/initial-events-end"
 
 
-class WatchEvent(NamedTuple):
+class WatchEvent(msgspec.Struct, frozen=True, gc=False):
     """A change and its resourceVersion; `seen` is None for a bookmark. `size` is in bytes."""
 
     version: str

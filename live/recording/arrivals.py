@@ -3,6 +3,8 @@
 from collections.abc import Sequence
 from typing import NamedTuple, TypeAlias
 
+import msgspec
+
 from ganger.domain.log.events import GapCause
 from ganger.live.api_server.lists import Collection
 from ganger.live.observer import Observation
@@ -37,7 +39,7 @@ class Scope(NamedTuple):
         return self.resource.partition(".")[2]
 
 
-class Changed(NamedTuple):
+class Changed(msgspec.Struct, frozen=True, gc=False):
     """A watch has reached `version`, by a change of `size` bytes or by a bookmark (None)."""
 
     scope: Scope

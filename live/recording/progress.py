@@ -66,9 +66,10 @@ class Figures:
         scope = arrival.scope
         kind = self.kinds[scope.resource]
         match arrival:
-            case Changed(seen=seen):
+            case Changed():
                 self.bytes_read += arrival.size
-                self.add_objects(scope, 0 if seen is None else _MORE_OBJECTS[seen.change])
+                if arrival.seen is not None and (more := _MORE_OBJECTS[arrival.seen.change]):
+                    self.add_objects(scope, more)
             case ListBegan():
                 kind.listing = True
                 kind.lists += 1

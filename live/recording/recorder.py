@@ -48,7 +48,7 @@ HEARTBEAT_US: Final = 10 * SECOND
 PAUSED_US: Final = 10 * SECOND
 """A turn of the loop that takes so long is a gap: the machine has slept, for example."""
 BUSY: Final = 20
-BUSY_TICK_S: Final = 0.1
+BUSY_TICK_S: Final = 0.25
 """After a turn with BUSY arrivals, the next one collects for so long: a commit costs as much as they do."""
 RETRY_S: Final = 0.5
 
@@ -104,7 +104,7 @@ class Recorder:
         self._stopped = Flag()
         self._seen: list[Observation] = []
         self._has_list_part = False
-        self._versions: dict[str, str] = {}
+        self._versions: dict[Scope, str] = {}
         self._facts: list[NotWatched] = []
         self._problems: set[str] = set()
         self._committed_at = self._awake_at = self._now()
@@ -133,8 +133,13 @@ class Recorder:
         self._tick_s = BUSY_TICK_S if len(arrivals) >= BUSY else TICK_S
         self._note_delay("paused", PAUSED_US)
         for arrival in arrivals:
-            self._advice.note(arrival)
-            self._accept(arrival)
+            if isinstance(arrival, Changed):
+                self._versions[arrival.scope] = arrival.version
+                if arrival.seen is not None:
+                    self._seen.append(arrival.seen)
+            else:
+                self._advice.note(arrival)
+                self._accept(arrival)
         self._facts += self._gaps.due(self._now())
         if self._seen or self._versions or self._facts or self._now() - self._committed_at >= HEARTBEAT_US:
             self._flush()
@@ -142,16 +147,12 @@ class Recorder:
         self._count(arrivals, oldest)
         self._warn()
 
-    def _accept(self, arrival: Arrival) -> None:
+    def _accept(self, arrival: ListBegan | ListPart | ListEnded | WatchBegan | WatchBroke) -> None:
         scope = arrival.scope
         match arrival:
-            case Changed():
-                self._versions[scope.name] = arrival.version
-                if arrival.seen is not None:
-                    self._seen.append(arrival.seen)
             case ListBegan():
                 # After half a list, a watch from the old version would undo what the list has said.
-                self._versions[scope.name] = ""
+                self._versions[scope] = ""
                 self._flush()
                 self._writer.begin_list(scope.api_group, scope.kind, scope.namespace)
             case ListPart():
@@ -177,7 +178,8 @@ class Recorder:
             self._resources.discard(scope.resource)
 
     def _flush(self) -> None:
-        seen, versions, facts = self._seen, self._versions, self._facts
+        seen, facts = self._seen, self._facts
+        versions = {scope.name: version for scope, version in self._versions.items()}
         self._seen, self._versions, self._facts = [], {}, []
         listing, self._has_list_part = self._has_list_part, False
         self._commit(lambda: self._writer.write(seen, versions, facts, listing=listing))

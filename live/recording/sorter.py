@@ -8,12 +8,24 @@ The order across kinds is a help, not a promise: the fold accepts any. The order
 """
 
 import time
+from bisect import bisect_right
 from collections.abc import Callable
-from threading import Condition
-from typing import Final, NamedTuple
+from operator import attrgetter
+from threading import Condition, Lock
+from typing import Final
+
+import msgspec
 
 from ganger.live.api_server.watches import number_of_version
-from ganger.live.recording.arrivals import Arrival, Changed, ListBegan, ListEnded, ListPart, Scope, WatchBroke
+from ganger.live.recording.arrivals import (
+    Arrival,
+    Changed,
+    ListEnded,
+    ListPart,
+    Scope,
+    WatchBegan,
+    WatchBroke,
+)
 
 HOLD_S: Final = 0.2
 TICK_S: Final = 0.05
@@ -22,11 +34,13 @@ MOST_BYTES: Final = 8 << 20
 """With so much in the sorter, the readers wait, and by TCP so does the API server."""
 
 _OVERHEAD_BYTES: Final = 500
+_version: Final = attrgetter("version")
 
 
-class _Held(NamedTuple):
+class _Held(msgspec.Struct, frozen=True, gc=False):
     version: int
     since_s: float
+    size: int
     arrival: Arrival
 
 
@@ -35,7 +49,8 @@ class Sorter:
 
     def __init__(self, now_s: Callable[[], float] = time.monotonic) -> None:
         self._now_s = now_s
-        self._changed = Condition()
+        self._lock = Lock()
+        self._changed = Condition(self._lock)
         self._held: list[_Held] = []
         self._ready: list[_Held] = []
         self._shown: dict[Scope, int] = {}
@@ -44,15 +59,12 @@ class Sorter:
 
     def put(self, arrival: Arrival) -> None:
         """Add an arrival; waits while the sorter is full. After `close` it is dropped."""
-        # The thread that takes also starts the reflectors. It would wait for itself.
-        may_wait = not (isinstance(arrival, WatchBroke) and arrival.cause == "listing")
-        with self._changed:
-            while may_wait and self._is_full() and not self._closed:
+        with self._lock:
+            while self._is_full() and _may_wait(arrival) and not self._closed:
                 self._changed.wait()
             if self._closed:
                 return
             self._add(arrival)
-            self._bytes += _size_of(arrival)
             if self._is_full():
                 self._changed.notify_all()
 
@@ -69,7 +81,7 @@ class Sorter:
                 overdue = [each.version for each in self._held if each.since_s <= old]
                 self._release(max([min(self._shown.values(), default=0), *overdue]))
             taken, self._ready = self._ready, []
-            self._bytes -= sum(_size_of(each.arrival) for each in taken)
+            self._bytes -= sum(each.size for each in taken)
             self._changed.notify_all()
         oldest = {each.arrival.scope.resource: each.since_s for each in reversed(taken)}
         return [each.arrival for each in taken], oldest
@@ -84,25 +96,30 @@ class Sorter:
         return self._bytes >= MOST_BYTES
 
     def _add(self, arrival: Arrival) -> None:
-        scope = arrival.scope
-        if isinstance(arrival, ListBegan | ListPart | ListEnded):
+        scope, size = arrival.scope, _OVERHEAD_BYTES
+        if isinstance(arrival, Changed):
+            size += arrival.size
+            self._shown[scope] = version = max(number_of_version(arrival.version), self._shown.get(scope, 0))
+            self._held.append(_Held(version, self._now_s(), size, arrival))
+        elif isinstance(arrival, WatchBegan | WatchBroke):
+            self._held.append(_Held(self._shown.setdefault(scope, 0), self._now_s(), size, arrival))
+        else:
             # A list has no place among versions, and those of a restored cluster begin lower.
+            size += arrival.size if isinstance(arrival, ListPart) else 0
             self._release()
-            self._ready.append(_Held(0, self._now_s(), arrival))
+            self._ready.append(_Held(0, self._now_s(), size, arrival))
             self._shown.pop(scope, None)
             if isinstance(arrival, ListEnded) and arrival.version:
                 self._shown[scope] = number_of_version(arrival.version)
-            return
-        reached = number_of_version(arrival.version) if isinstance(arrival, Changed) else 0
-        self._shown[scope] = version = max(reached, self._shown.get(scope, 0))
-        self._held.append(_Held(version, self._now_s(), arrival))
+        self._bytes += size
 
     def _release(self, until: int | None = None) -> None:
-        self._held.sort(key=lambda each: each.version)
-        due = sum(until is None or each.version <= until for each in self._held)
+        self._held.sort(key=_version)
+        due = len(self._held) if until is None else bisect_right(self._held, until, key=_version)
         self._ready += self._held[:due]
         del self._held[:due]
 
 
-def _size_of(arrival: Arrival) -> int:
-    return _OVERHEAD_BYTES + (arrival.size if isinstance(arrival, Changed | ListPart) else 0)
+def _may_wait(arrival: Arrival) -> bool:
+    """The thread that takes also starts the reflectors. It would wait for itself."""
+    return not (isinstance(arrival, WatchBroke) and arrival.cause == "listing")
