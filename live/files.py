@@ -199,7 +199,7 @@ def _listed(
     """The objects of a list as kubectl prints it, each with its heading."""
     place = f"{name}, document 1, line 1"
     found = [
-        (seen._replace(object=text), place)
+        (msgspec.structs.replace(seen, object=text), place)
         for heading, text in objects
         if (seen := _observation("ADDED", heading, place, tally)) is not None
     ]

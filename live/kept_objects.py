@@ -74,9 +74,9 @@ class KeptMetadata(Kept, kw_only=True):
     uid: str = ""
 
     def __post_init__(self) -> None:
-        if self.annotations is not None:
-            kept = {key: self.annotations[key] for key in self.annotations.keys() & COUNTED_ANNOTATIONS}
-            self.annotations = kept or None
+        if (annotations := self.annotations) is not None:
+            counted = COUNTED_ANNOTATIONS.intersection(annotations)
+            self.annotations = {key: annotations[key] for key in counted} if counted else None
         if not self.uid:
             self.uid = self.key
 

@@ -3,6 +3,8 @@
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from ganger.live.files import Moment, Source
 from ganger.live.observer import turn_of
 from ganger.live.outlines import outline_of
@@ -40,7 +42,7 @@ def two_lists(first: Sequence[Source], second: Sequence[Source]) -> TwoLists:
         for moment in old:
             yield Moment(before, moment.seen, moment.place)
         for moment in gone:
-            yield Moment(later, moment.seen._replace(change="DELETED"), moment.place)
+            yield Moment(later, replace(moment.seen, change="DELETED"), moment.place)
         for moment in new:
             yield Moment(later, moment.seen, moment.place)
 

@@ -117,7 +117,11 @@ def key_in(source: Source) -> str:
         metadata = read_as(source, _Named).metadata
     except (msgspec.DecodeError, RecursionError, UnicodeError):
         return ""
-    key = "/".join(str(part) for part in (metadata.namespace, metadata.name) if part)
+    return indexable("/".join(str(part) for part in (metadata.namespace, metadata.name) if part))
+
+
+def indexable(key: str) -> str:
+    """`key`, as far as an index takes it."""
     return key.replace("\0", "?")[:_LONGEST_NAME]
 
 

@@ -32,7 +32,7 @@ from ganger.domain.log.events import (
     PodUpdated,
     VerdictObserved,
 )
-from ganger.domain.state.objects import POD_SCHEDULED
+from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.live.foreign.adapter import Adapter, ForeignGang
 from ganger.live.foreign.groups import MadeGroup, groups_of
 from ganger.live.foreign.registry import ADAPTERS, adapter_for, said_in
@@ -49,7 +49,7 @@ from ganger.live.kept_objects import (
     Source,
     whole,
 )
-from ganger.live.memberships import KUBERNETES, Memberships, Naming, also_called
+from ganger.live.memberships import KUBERNETES, Memberships, Naming, also_called, namings_of
 from ganger.live.observed_manifests import (
     GROUP_KINDS,
     as_written,
@@ -57,12 +57,13 @@ from ganger.live.observed_manifests import (
     check_readable,
     conditions_in,
     digest_of,
+    indexable,
     key_in,
     manifest_of,
     read_as,
     with_all,
 )
-from ganger.live.observed_pods import checked_manifest, status_of, template_of
+from ganger.live.observed_pods import EncodedPod, status_of
 from ganger.live.verdicts import Verdict, verdicts_of_group, verdicts_of_pod
 
 Change = Literal["ADDED", "MODIFIED", "DELETED"]
@@ -84,7 +85,7 @@ UNREADABLE: Final = (
 _BY_GROUP: Final = {(kind.group, kind.name): kind for kind in KINDS}
 
 
-class Observation(NamedTuple):
+class Observation(msgspec.Struct, frozen=True, gc=False):
     """An object as it was after a change, or before it was deleted; `api_group` is empty for the core API."""
 
     change: Change
@@ -221,7 +222,7 @@ class Observer:
 
     def _deleted(self, seen: Observation, kind: Kind | None) -> Generator[Payload, None, str]:
         """Only the name is read, so that an object which cannot be read any more goes, too."""
-        key = key_in(seen.object)
+        key = key_in(seen.object) if seen.pod is None else indexable(seen.pod.metadata.key)
         if kind is None:
             self._events.pop((seen.api_group, seen.kind, key))
             if (adapter := adapter_for(seen.api_group, seen.kind)) is not None:
@@ -243,7 +244,7 @@ class Observer:
         if known is not None and known.uid != uid:
             yield from self._forget(POD, key)
             known = None
-        verdicts = list(verdicts_of_pod(pod))
+        verdicts = list(verdicts_of_pod(pod)) if pod.status.conditions else None
         body, digest = self._new_manifest(seen, pod, known)
         group = None if known is None else known.group
         if body is not None or (group is not None and self._members.system_of(group) is None):
@@ -261,7 +262,7 @@ class Observer:
             yield from self._set_priority(group, now.priority)
         if verdicts:
             yield from self._add_verdicts(POD.name, key, verdicts, at)
-        if uid in self._early:
+        if self._early.get(uid):
             yield from self._add_early_event(POD.name, key, at)
         return key
 
@@ -269,21 +270,27 @@ class Observer:
         self, seen: Observation, pod: KeptPod, known: Known | None
     ) -> tuple[msgspec.Raw | None, bytes]:
         """The manifest for the log, None if the last one is still true; the digest that shows a change."""
-        template = template_of(pod)
+        if known is not None and known.phase in TERMINAL_PHASES and self._stays_ended(pod, known):
+            return None, known.body
+        encoded = EncodedPod(pod)
         written = as_written(seen.object) if self._keeps_all else None
         if written is None:
-            digest = digest_of(canonical((pod.metadata, pod.spec.scheduling_group)) + template)
+            digest = encoded.digest
         else:
             digest = digest_of(canonical({**written, "spec": {**written.get("spec", {}), "nodeName": ""}}))
         if any(made := (pod.status.resource_claim_statuses, pod.status.extended_resource_claim_status)):
             digest = digest_of(digest + canonical(made))
         if known is not None and known.body == digest and known.node in (None, pod.spec.node_name):
             return None, digest
-        body = checked_manifest(pod, template)
+        body = encoded.checked_manifest()
         if written is not None:
             body = with_all(body, written)
             self._manifests.check(POD.name, pod.metadata.key, body)
         return body, digest
+
+    def _stays_ended(self, pod: KeptPod, known: Known) -> bool:
+        """Scheduling reads nothing of a Pod that has ended, such as the removal of its finalizers."""
+        return not self._keeps_all and (pod.status.phase, pod.spec.node_name) == (known.phase, known.node)
 
     def _group_of(self, pod: KeptPod, key: str) -> Generator[Payload, None, str | None]:
         """The key in the log of the group of `pod`. Tells of a gang that has no object."""
@@ -292,16 +299,14 @@ class Observer:
             check_name(own.pod_group_name)
             yield from self._drop_unnamed(self._members.drop_pod(key))
             return f"{namespace}/{own.pod_group_name}"
-        names = [(adapter, check_name(name)) for adapter in ADAPTERS if (name := adapter.gang_of(pod))]
-        named_by = [Naming(adapter.system, f"{namespace}/{name}") for adapter, name in names]
-        named_by += [Naming(each.system, uid, owner=True) for each in ADAPTERS for uid in each.owners_of(pod)]
-        unnamed = self._members.add_pod(key, tuple(named_by))
+        named_by = namings_of(pod)
+        unnamed = self._members.add_pod(key, named_by)
         if unnamed:
             yield from self._drop_unnamed(unnamed)
         group = self._members.gang_of(key)
         if group is None or self._members.system_of(group) is not None:
             return group
-        adapter, name = names[0]
+        adapter, name = next((each, name) for each in ADAPTERS if (name := each.gang_of(pod)))
         gang = adapter.implied_by(pod)
         if gang is not None:
             created, uid = pod.metadata.creation_timestamp, pod.metadata.uid

@@ -10,6 +10,7 @@ from sys import intern
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from ganger.domain.devices.claim_entries import claim_entries, generated_claims
 from ganger.domain.errors import CorruptLog
@@ -42,10 +43,6 @@ _WHOLE_SECONDS = re.compile(r"[0-9]{1,10}")
 
 _MOST_DEVICES = 2**63 - 1
 _REMEMBERED_SPECS = 4096
-_GROUP = b'"schedulingGroup":{'
-"""The start of the only part of a spec that differs between groups of one template."""
-
-_NODE = b'"nodeName":'
 _NO_CLAIMS = GroupClaims()
 _NO_LABELS = msgspec.Raw(b"{}")
 
@@ -83,10 +80,10 @@ class ObservedStatus(msgspec.Struct, gc=False, rename="camel"):
 
 
 class PodManifest(msgspec.Struct, gc=False):
-    """A Pod as stored, with its spec still in bytes."""
+    """A Pod as stored, with the fields of its spec still in bytes."""
 
     metadata: Metadata
-    spec: msgspec.Raw = msgspec.Raw(b"{}")
+    spec: dict[str, msgspec.Raw] = {}
     status: ObservedStatus = msgspec.field(default_factory=ObservedStatus)
 
 
@@ -96,11 +93,7 @@ class ObjectManifest(msgspec.Struct, gc=False):
     metadata: Metadata
 
 
-class _SpecNode(msgspec.Struct, gc=False, rename="camel"):
-    node_name: msgspec.Raw = msgspec.Raw()
-
-
-_decode_node = msgspec.json.Decoder(_SpecNode).decode
+_encode = msgspec.json.Encoder().encode
 _decode_pod = msgspec.json.Decoder(PodManifest).decode
 _decode_object = msgspec.json.Decoder(ObjectManifest).decode
 _decode_status = msgspec.json.Decoder(ObservedStatus).decode
@@ -207,41 +200,36 @@ class Specs:
         self._shapes: dict[PodShape, PodShape] = {}
         self._peers: dict[Peer, Peer] = {}
         self._specs: dict[SchedulingSpec, SchedulingSpec] = {}
-        self._by_bytes: dict[bytes, SchedulingSpec] = {}
+        self._by_bytes: dict[tuple[bytes, str, bytes], SchedulingSpec] = {}
         self._by_template: dict[bytes, SchedulingSpec] = {}
         self._labels: dict[tuple[str, str], tuple[str, str]] = {}
 
     def read(self, manifest: PodManifest) -> SchedulingSpec:
         """The spec of a Pod. The key of the cache is its bytes without the names of its group and node."""
-        metadata = manifest.metadata
-        template = bytes(manifest.spec)
-        if _NODE in template and (node := bytes(_decode_node(template).node_name)):
-            template = template.replace(_NODE + node, _NODE, 1)
-        group = template.find(_GROUP)
-        if group >= 0:
-            template = template[:group] + template[template.index(b"}", group) :]
-        key = b"%b %b %b" % (metadata.namespace.encode(), metadata.labels, template)
+        metadata, fields = manifest.metadata, manifest.spec.copy()
+        fields.pop("nodeName", None)
+        fields.pop("schedulingGroup", None)
+        template = _encode(fields)
+        key = template, metadata.namespace, bytes(metadata.labels)
         spec = self._by_bytes.get(key)
         if spec is None:
             if len(self._by_bytes) >= _REMEMBERED_SPECS:
                 self._forget()
-            spec = self._by_bytes[key] = self._with_new_labels(manifest, template)
+            spec = self._by_bytes[key] = self._labeled(template, metadata.namespace, read_labels(metadata))
         return spec
 
-    def _with_new_labels(self, manifest: PodManifest, template: bytes) -> SchedulingSpec:
+    def _labeled(self, template: bytes, namespace: str, labels: dict[str, str]) -> SchedulingSpec:
         """Pods of Indexed Jobs and StatefulSets differ in a label. That changes their shape only if they have
         rules about other Pods."""
-        namespace, labels = manifest.metadata.namespace, read_labels(manifest.metadata)
         alike = self._by_template.get(template)
         if alike is None:
-            plain = _plain(manifest.spec)
-            spec = self.shared(_pod_spec(plain, namespace, labels))
-            if spec.peer.terms is None and not plain.get("topologySpreadConstraints"):
-                self._by_template[template] = spec
-            return spec
+            alike = self._by_template[template] = self.shared(read_template(template))
+        if alike.shape.peer is not None:
+            return self.shared(_pod_spec(_plain(template), namespace, labels))
         pairs = sorted(labels.items())
         peer = Peer(namespace=intern(namespace), labels=tuple(map(self._labels.setdefault, pairs, pairs)))
-        return self.shared(msgspec.structs.replace(alike, peer=peer))
+        spec = replace(alike, peer=self._peers.setdefault(peer, peer))
+        return self._specs.setdefault(spec, spec)
 
     def shared(self, spec: SchedulingSpec) -> SchedulingSpec:
         """The first spec that was equal to `spec`, with the first equal shape and peer."""
@@ -249,7 +237,7 @@ class Specs:
         if known is None:
             shape = self._shapes.setdefault(spec.shape, spec.shape)
             peer = self._peers.setdefault(spec.peer, spec.peer)
-            known = msgspec.structs.replace(spec, shape=shape, peer=peer)
+            known = replace(spec, shape=shape, peer=peer)
             self._specs[known] = known
         return known
 
@@ -264,6 +252,11 @@ class Specs:
             self._labels,
         ):
             known.clear()
+
+
+def read_template(template: bytes) -> SchedulingSpec:
+    """What the `spec` in `template` says for a Pod without namespace and labels."""
+    return _pod_spec(_plain(template), "", {})
 
 
 def read_labels(metadata: Metadata) -> dict[str, str]:
@@ -305,6 +298,6 @@ def _extended_requests(spec: dict[str, Any]) -> Iterator[ContainerRequest]:
                 yield ContainerRequest(container.get("name") or "", place, rank, name, amount, ends_early)
 
 
-def _plain(raw: msgspec.Raw) -> dict[str, Any]:
+def _plain(raw: msgspec.Raw | bytes) -> dict[str, Any]:
     body: dict[str, Any] = msgspec.json.decode(raw)
     return body

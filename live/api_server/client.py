@@ -19,6 +19,7 @@ from email.utils import parsedate_to_datetime
 from functools import partial
 from http import HTTPStatus
 from http.client import HTTPException, HTTPResponse, IncompleteRead
+from itertools import filterfalse
 from threading import Event
 from typing import Final, NamedTuple, TypeVar
 from urllib.parse import urlencode, urlsplit
@@ -145,7 +146,7 @@ class ApiClient:
     def stream(
         self, path: str, query: Mapping[str, str | int], *, in_bursts: bool = False
     ) -> Iterator[bytes]:
-        """The whole lines of the answer to a GET, as they come. Returns when the answer has begun.
+        """The lines of the answer to a GET with their ends, as they come. Returns when the answer has begun.
 
         With `in_bursts`, a line can be some hundredths of a second late, which saves cpu.
         Raises as `get`, then Unreachable or Silent. Call `close` after reading only some of the lines.
@@ -159,8 +160,9 @@ class ApiClient:
                 if in_bursts:
                     response.fp = io.BufferedReader(Bursts(response.fp), _PIECE_BYTES)
                 while piece := response.read1(_PIECE_BYTES):
-                    *lines, rest = (rest + piece).split(b"\n")
-                    yield from filter(None, lines)
+                    lines = io.BytesIO(rest + piece).readlines()  # five times as fast as `split`
+                    rest = b"" if piece.endswith(b"\n") else lines.pop()
+                    yield from filterfalse(bytes.isspace, lines)
         except TimeoutError as error:
             raise Silent(f"{self.who} has stopped sending: check the proxies on the way") from error
         except (OSError, HTTPException, ValueError) as error:

@@ -9,10 +9,11 @@ from typing import Any
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from ganger.domain.errors import Forbidden
 from ganger.domain.log.envelope import canonical
-from ganger.domain.log.events import PodAdded
+from ganger.domain.log.events import Keep, PodAdded
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state import reducer
 from ganger.domain.state.snapshot_codec import encode_state
@@ -105,7 +106,7 @@ def test_nothing_is_remembered_of_objects_that_are_gone(path: Path, data: st.Dat
         list(observer.observe(each, NOW))
     for each in there:
         list(observer.observe(each, NOW))
-        list(observer.observe(each._replace(change="DELETED"), NOW))
+        list(observer.observe(replace(each, change="DELETED"), NOW))
     assert len(memory) == 0
 
 
@@ -129,7 +130,7 @@ def test_a_list_deletes_only_what_it_lacks_in_its_namespace(log: EventLog) -> No
     writer.begin_list("", "Pod", "a")
     assert told(writer.write([*_pods("a/stays"), UNREADABLE], {})) == ["NotUnderstood a/bad"]
     assert told(writer.end_list("", "Pod", "a", {})) == ["PodDeleted a/goes"]
-    assert told(writer.write([UNREADABLE._replace(change="DELETED")], {})) == ["PodDeleted a/bad"]
+    assert told(writer.write([replace(UNREADABLE, change="DELETED")], {})) == ["PodDeleted a/bad"]
 
 
 def test_a_list_of_one_system_leaves_the_gangs_of_others(log: EventLog) -> None:
@@ -283,3 +284,31 @@ def test_of_clusters_that_begin_at_once_one_gets_the_log(log: EventLog) -> None:
     with ThreadPoolExecutor() as pool:
         begun = [pool.submit(writer_of, log, identity) for identity in "abcd"]
     assert sorted(type(each.exception()).__name__ for each in begun) == [*["Forbidden"] * 3, "NoneType"]
+
+
+@pytest.mark.parametrize(
+    ("keep", "before", "after", "is_told"),
+    [
+        ("scheduling", "Running", "Running", True),
+        ("scheduling", "Running", "Failed", True),
+        ("scheduling", "Failed", "Failed", False),
+        ("scheduling", "Succeeded", "Succeeded", False),
+        ("scheduling", "Failed", "Running", True),
+        ("all", "Succeeded", "Succeeded", True),
+    ],
+)
+def test_the_manifest_of_a_pod_is_followed_until_it_has_ended(
+    keep: Keep, before: str, after: str, is_told: bool
+) -> None:
+    observer = Observer(keep=keep)
+    first = listed_pod("a/p", {"nodeName": "n"}) | {"status": {"phase": before}}
+    second = listed_pod("a/p", {"nodeName": "n"}, labels={"new": "label"}) | {"status": {"phase": after}}
+    assert list(observer.observe(seen(first), NOW))
+    assert (b'"new":"label"' in canonical([*observer.observe(seen(second), NOW)])) == is_told
+    assert list(observer.observe(seen(second, "DELETED"), NOW))
+
+
+def test_a_journal_of_an_earlier_version_still_knows_its_pod() -> None:
+    page = b'{"known":[[["Pod","a/p"],["uid-p","pVSZVYxJKIg=",[],"a/g","n",0,"Pending",null]]]}'
+    pod = listed_pod("a/p", {"nodeName": "n", "schedulingGroup": {"podGroupName": "g"}})
+    assert list(Observer(Journal([page])).observe(seen(pod), NOW)) == []

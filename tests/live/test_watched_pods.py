@@ -1,29 +1,90 @@
 """A Pod that is read in one pass gives the same events as one that is read step by step."""
 
 import json
+from collections.abc import Iterable
+from typing import Any
 
 import pytest
 
-from ganger.domain.log.events import Keep
+from ganger.domain.log.envelope import canonical
+from ganger.domain.log.events import Keep, NotUnderstood, Payload, PodAdded
 from ganger.live.api_server.watched_pods import pod_in
 from ganger.live.observer import Observation, Observer
+from observed import FOREIGN, RECORDINGS, read_changes
+from record_writing import listed_pod
 from scripted_api_server import recorded_body
 
-LINE = b'{"type":"ADDED","object":{"metadata":{"name":"a","resourceVersion":"7"}}}'
+LINE = b'{"type":"ADDED","object":{"metadata":{"name":"a","resourceVersion":"7"}}}\n'
 
 
-@pytest.mark.parametrize("keep", ["scheduling", "all"])
-def test_the_events_are_the_same(keep: Keep) -> None:
+def _line(change: str, pod: dict[str, Any]) -> bytes:
+    versioned = pod | {"metadata": {"resourceVersion": "7"} | pod["metadata"]}
+    return json.dumps({"type": change, "object": versioned}, separators=(",", ":")).encode() + b"\n"
+
+
+def _told_both_ways(lines: Iterable[bytes], keep: Keep = "scheduling") -> list[Payload]:
     fast, plain = Observer(keep=keep), Observer(keep=keep)
-    lines = [line for line in recorded_body("watch/watch-list").splitlines() if b"BOOKMARK" not in line]
-    assert lines
+    told = []
     for line in lines:
         sent, found = json.loads(line), pod_in(line)
         assert found is not None
         version, seen = found
         assert version == sent["object"]["metadata"]["resourceVersion"]
-        expected = list(plain.observe(Observation(sent["type"], "", "Pod", sent["object"]), 1))
+        listed = Observation(sent["type"], "", "Pod", sent["object"])
+        expected = list(plain.observe(listed, 1))
         assert list(fast.observe(seen, 1)) == expected
+        assert list(fast.observe(listed, 1)) == [], "a list after a watch tells nothing again"
+        told += expected
+    return told
+
+
+@pytest.mark.parametrize("keep", ["scheduling", "all"])
+def test_the_events_are_the_same(keep: Keep) -> None:
+    lines = recorded_body("watch/watch-list").splitlines(keepends=True)
+    assert _told_both_ways((line for line in lines if b"BOOKMARK" not in line), keep)
+
+
+def test_the_verdicts_of_all_recordings_are_the_same() -> None:
+    told = _told_both_ways(
+        _line(each["type"], each["object"])
+        for path in sorted([*RECORDINGS.glob("*.jsonl"), *FOREIGN.rglob("*.jsonl*")])
+        for each in read_changes(path)
+        if each.get("object", {}).get("kind") == "Pod"
+    )
+    assert {"PodScheduled", "DisruptionTarget"} <= {getattr(each, "condition", "") for each in told}
+
+
+def test_parts_in_bytes_become_canonical_and_lose_what_is_not_kept() -> None:
+    container = {"name": "c", "ports": [{"name": "hidden", "containerPort": 1}], "resources": {"hidden": 1}}
+    spec = {
+        "tolerations": [{"operator": "Exists", "key": "k"}],
+        "schedulingGroup": {"podGroupName": "g"},
+        "nodeName": "n",
+        "containers": [container],
+        "initContainers": [container],
+        "affinity": None,
+    }
+    (added,) = _told_both_ways([_line("ADDED", listed_pod("a/p", spec))])
+    assert isinstance(added, PodAdded)
+    manifest = bytes(added.object)
+    assert manifest == canonical(json.loads(manifest))
+    assert json.loads(manifest)["spec"].keys() == spec.keys() - {"affinity"}
+    assert b"hidden" not in manifest
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [
+        {"affinity": []},
+        {"tolerations": [1]},
+        {"containers": [{"ports": [{"hostPort": "x"}]}]},
+        {"containers": [{"resources": {"requests": {"cpu": "x"}}}]},
+    ],
+    ids=str,
+)
+def test_parts_in_bytes_are_checked(spec: dict[str, Any]) -> None:
+    (refusal,) = _told_both_ways([_line("ADDED", listed_pod("a/p", spec))])
+    assert isinstance(refusal, NotUnderstood)
 
 
 @pytest.mark.parametrize(
