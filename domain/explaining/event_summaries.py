@@ -7,7 +7,7 @@ from msgspec import UNSET
 
 from ganger.domain.devices.allocations import allocation_of
 from ganger.domain.explaining.changed_fields import binding_fields
-from ganger.domain.explaining.member_outcomes import shape_outcomes
+from ganger.domain.explaining.misfits.member_outcomes import shape_outcomes
 from ganger.domain.explaining.waiting.not_watched import gap_sentence
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.wording import named, number_of, so_many

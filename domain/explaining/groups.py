@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from ganger.domain.explaining.eviction import eviction_part
 from ganger.domain.explaining.explanation import Explanation, OnNode
 from ganger.domain.explaining.findings import attempt_part, finding_of, names, shapes_part
-from ganger.domain.explaining.member_outcomes import given_up
+from ganger.domain.explaining.misfits.member_outcomes import given_up
 from ganger.domain.explaining.next_try import next_step_of
 from ganger.domain.explaining.question import (
     Question,

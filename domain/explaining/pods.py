@@ -10,7 +10,7 @@ from ganger.domain.explaining.findings import (
     names,
     shapes_part,
 )
-from ganger.domain.explaining.member_outcomes import shape_outcomes
+from ganger.domain.explaining.misfits.member_outcomes import shape_outcomes
 from ganger.domain.explaining.next_try import next_step_of
 from ganger.domain.explaining.question import Question, in_queue, quorum_part, ref_of, refused
 from ganger.domain.explaining.trees import in_tree
