@@ -25,6 +25,7 @@ from ganger.domain.kube.kinds import (
     STORAGE_CLASS,
 )
 from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.domain.log.events import KindListed
 from ganger.live.audit_logs import AuditLog, is_audit_log, opened_audit_log
 from ganger.live.observer import Change, Observation, is_read
 from ganger.live.saved_lists import saved_list
@@ -82,6 +83,7 @@ class Source:
     moments: Iterator[Moment]
     lacks: Sequence[str] = ()
     cluster: str = ""
+    listed: Sequence[KindListed] = ()
 
 
 class _Watched(msgspec.Struct, frozen=True):

@@ -45,6 +45,8 @@ def follow(cluster: Cluster, clock: VirtualClock, sources: Sequence[Source]) -> 
             unread += [payload for payload in payloads if isinstance(payload, NotUnderstood)]
             if payloads:
                 cluster.append_observed(payloads)
+    if listed := [fact for source in sources for fact in source.listed]:
+        cluster.append_observed(listed)
     return unread
 
 

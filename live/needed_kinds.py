@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from ganger.domain.kube.kinds import (
+    CLAIM_KINDS,
     KINDS,
     NAMESPACE,
     NODE,
@@ -23,6 +24,8 @@ GROUPS: Final = frozenset(kind.group for kind in KINDS) | {
     group for adapter in ADAPTERS for group, _ in adapter.kinds
 }
 """The API groups that needed kinds are in."""
+
+CLAIM_RESOURCES: Final = frozenset(kind.resource for kind in CLAIM_KINDS)
 
 _READ: Final = {(kind.group, kind.name): kind.versions for kind in KINDS}
 

@@ -139,6 +139,7 @@ def concerns(state: State, event: ev.Event) -> list[tuple[str, str]]:
             | ev.Advised()
             | ev.NotUnderstood()
             | ev.NotWatched()
+            | ev.KindListed()
         ):
             found = []
         case fact:

@@ -18,6 +18,7 @@ from ganger.domain.log.events import (
     DevicesDeallocated,
     Event,
     GroupAttempted,
+    KindListed,
     NodeAdded,
     NodeDeleted,
     NotUnderstood,
@@ -193,6 +194,7 @@ class OutcomeTracker:
                     | Advised()
                     | NotUnderstood()
                     | NotWatched()
+                    | KindListed()
                 ):
                     pass
 

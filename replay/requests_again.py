@@ -123,6 +123,7 @@ def _ask(batch: Batch, state: State, payload: Payload) -> bool:
             | ev.Advised()
             | ev.NotUnderstood()
             | ev.NotWatched()
+            | ev.KindListed()
         ):
             return False  # observed in another cluster, not requested
         case unknown:

@@ -30,6 +30,7 @@ from ganger.domain.log.events import (
     DevicesDeallocated,
     Event,
     GroupAttempted,
+    KindListed,
     NotUnderstood,
     NotWatched,
     PodAdded,
@@ -190,6 +191,7 @@ class _Validation:
                 | Advised()
                 | NotUnderstood()
                 | NotWatched()
+                | KindListed()
             ):
                 pass
             case unknown:
@@ -258,6 +260,7 @@ def _attempt_before(event: Event, envelope: Envelope) -> int | None:
             | Advised()
             | NotUnderstood()
             | NotWatched()
+            | KindListed()
         ):
             return None
         case unknown:

@@ -61,6 +61,8 @@ def summary_of(
             return f"{payload.scheduler} says{_of(kind, key, subject)}: {told}"
         case ev.ClusterObserved():
             return "the log begins to follow a cluster"
+        case ev.KindListed():
+            return f"each {payload.kind} of {'a namespace' if payload.namespace else 'the cluster'} was read"
         case ev.NotWatched():
             return gap_sentence(payload)
         case ev.NotUnderstood():

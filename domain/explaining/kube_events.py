@@ -24,6 +24,7 @@ from ganger.domain.log.events import (
     DevicesDeallocated,
     Event,
     GroupAttempted,
+    KindListed,
     NotUnderstood,
     NotWatched,
     PodAdded,
@@ -165,7 +166,9 @@ def occurrences(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
         case VerdictObserved(subject=subject, message=message, status="False"):
             if (pod := world.pod(subject.removeprefix("Pod/"))) is not None:
                 yield Occurrence(position, at, pod, FAILED, cut(message))
-        case VerdictObserved() | ClusterObserved() | Advised() | NotUnderstood() | NotWatched():
+        case (
+            VerdictObserved() | ClusterObserved() | Advised() | NotUnderstood() | NotWatched() | KindListed()
+        ):
             return
 
 
@@ -318,7 +321,7 @@ class OnePod:
                     self._refused = None
             case Added() | Updated() | Deleted() | SchedulerConfigured():
                 return
-            case ClusterObserved() | Advised() | NotUnderstood() | NotWatched():
+            case ClusterObserved() | Advised() | NotUnderstood() | NotWatched() | KindListed():
                 return
 
     def _tried(self, findings: GroupAttempted, position: int) -> None:

@@ -688,11 +688,21 @@ class NotWatched(Fact, frozen=True, kw_only=True):
     until: int | None = None
 
 
+class KindListed(Fact, frozen=True, kw_only=True):
+    """An API server has listed all objects of `kind`: those in `namespace`, or all if that is empty.
+
+    So one that the log lacks does not exist. Written only for the kinds of volumes and devices.
+    """
+
+    kind: str
+    namespace: str = ""
+
+
 CLUSTER = "Cluster"
 """The subject of events about an observed cluster as a whole."""
 
 ObservedPayload: TypeAlias = (
-    ClusterObserved | PodPlaced | VerdictObserved | NotUnderstood | NotWatched | Advised
+    ClusterObserved | PodPlaced | VerdictObserved | NotUnderstood | NotWatched | KindListed | Advised
 )
 VolumePayload: TypeAlias = (
     PersistentVolumeAdded
@@ -820,7 +830,7 @@ def subjects(payload: Payload) -> tuple[str, ...]:
             return tuple(sorted({*lists, payload.entity, *(finding.group for finding in payload.groups)}))
         case SchedulerConfigured():
             return ("Scheduler",)
-        case ClusterObserved() | NotWatched():
+        case ClusterObserved() | NotWatched() | KindListed():
             return (CLUSTER,)
         case VerdictObserved(group=str(group)):
             return tuple(sorted({payload.subject, f"PodGroup/{group}"}))

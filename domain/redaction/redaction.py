@@ -200,6 +200,8 @@ class Redactor:
                 }
             case ev.NotWatched():
                 changed = {}
+            case ev.KindListed():
+                changed = {"namespace": self.name(payload.namespace) if payload.namespace else ""}
             case ev.NotUnderstood():
                 changed = {"key": self._key(payload.kind, payload.key)}
             case ev.Added() | ev.Updated() | ev.Deleted():
@@ -477,6 +479,8 @@ def without_texts(payload: ev.Payload) -> ev.Payload:
             return replace(payload, lacks=tuple(map(_hidden, payload.lacks)), source=_word(payload.source))
         case ev.NotUnderstood():
             return replace(payload, error=REDACTED, kind=_word(payload.kind))
+        case ev.KindListed():
+            return replace(payload, kind=_word(payload.kind))
         case ev.NotWatched():
             kinds = (kind if _RESOURCE.fullmatch(kind) else REDACTED for kind in payload.kinds)
             return replace(payload, kinds=tuple(kinds))

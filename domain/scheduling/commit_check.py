@@ -42,7 +42,12 @@ def still_holds(decision: "Decision", event: ev.Event, state: State) -> bool:
         case ev.PodNominated() | ev.PodEvicted() | ev.BindingFailed() | ev.PodPlaced() as changed:
             return not _concerns(decision, changed.pod, changed.group, changed.node)
         case (
-            ev.ClusterObserved() | ev.VerdictObserved() | ev.Advised() | ev.NotUnderstood() | ev.NotWatched()
+            ev.ClusterObserved()
+            | ev.VerdictObserved()
+            | ev.Advised()
+            | ev.NotUnderstood()
+            | ev.NotWatched()
+            | ev.KindListed()
         ):
             return False  # nothing is decided for a cluster that another scheduler runs
         case (
@@ -141,6 +146,7 @@ def _brings_rules(payload: ev.Payload, state: State) -> bool:
             | ev.Advised()
             | ev.NotUnderstood()
             | ev.NotWatched()
+            | ev.KindListed()
         ):
             return False
         case unknown:
@@ -174,6 +180,7 @@ def _matters_to_rules(payload: ev.Payload) -> bool:
             | ev.Advised()
             | ev.NotUnderstood()
             | ev.NotWatched()
+            | ev.KindListed()
         ):
             return False
         case unknown:

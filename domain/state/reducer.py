@@ -800,6 +800,10 @@ def _not_watched(state: State, gap: ev.NotWatched, position: int, _: int) -> Non
     """A gap changes nothing; answers read it from the log."""
 
 
+def _kind_listed(state: State, listed: ev.KindListed, position: int, _: int) -> None:
+    state.listed.add((listed.kind, listed.namespace))
+
+
 def _configured(state: State, config: ev.SchedulerConfigured, position: int, at: int) -> None:
     before = [(pod, state.stage_of(pod)) for pod in state.pods.values()]
     for pod, _ in before:
@@ -972,6 +976,7 @@ REDUCERS: Mapping[type[ev.Fact], _Reducer] = {
     ev.VerdictObserved: _verdict_observed,
     ev.NotUnderstood: _not_understood,
     ev.NotWatched: _not_watched,
+    ev.KindListed: _kind_listed,
 }
 """The reducer of each type of event, called with State, payload, position and time. A test checks that none
 is missing."""

@@ -19,13 +19,13 @@ from ganger.domain.state.snapshot_columns import GroupColumns, PodColumns, SpecC
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import Specs
 
-FORMAT = 10
+FORMAT = 11
 """The version of the encoded form. Snapshots with another version are not used."""
 
-READABLE = (7, 8, 9, FORMAT)
-"""The versions in which a window of a log may begin. Version 9 has no volumes and claims. Version 8 also has
-no observed clusters. Version 7 also has no `absent` nodes, nor which deletions were observed: Pods on
-nodes that were missing then stay."""
+READABLE = (7, 8, 9, 10, FORMAT)
+"""The versions in which a window of a log may begin. Version 10 has no `listed` kinds. Version 9 also has no
+volumes and claims. Version 8 also has no observed clusters. Version 7 also has no `absent` nodes, nor which
+deletions were observed: Pods on nodes that were missing then stay."""
 
 
 class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
@@ -49,6 +49,7 @@ class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
     observed: ClusterObserved | None = None
     specs: SpecColumns | None = None
     """The values of `pods.specs`. Up to version 9 they are in that column."""
+    listed: list[tuple[str, str]] = []
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -91,6 +92,7 @@ def _image_of(state: State) -> _EncodedState:
         last_changes=state.queue.last_changes,
         absent=dict(sorted(state.absent.items())),
         observed=state.observed,
+        listed=sorted(state.listed),
     )
 
 
@@ -115,7 +117,7 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimI
         raise CorruptLog(f"a state of format {image.format}, not {FORMAT}")
     state = State()
     state.position, state.at, state.config = image.position, image.at, image.config
-    state.observed = image.observed
+    state.observed, state.listed = image.observed, set(image.listed)
     state.specs = specs
     state.nodes.pods_on_nodes.namespaces.update(image.namespaces)
     state.load_groups((*composites, *groups))

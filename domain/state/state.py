@@ -66,6 +66,8 @@ class State:
         self.at = 0
         self.config = SchedulerConfigured()
         self.observed: ClusterObserved | None = None
+        self.listed: set[tuple[str, str]] = set()
+        """The kind and the namespace of each KindListed."""
         """What the log follows if that is a cluster which another scheduler runs."""
         self.pods: dict[str, Pod] = {}
         self.groups: dict[str, Group] = {}

@@ -2,6 +2,7 @@
 
 A dump does not say what it leaves out. So an object that the State lacks may well exist. Then the cycle
 leaves out the volumes or the devices of the Pod. A refusal is still true, but room for it proves nothing.
+Only the list of an API server is known to be complete.
 """
 
 from collections.abc import Iterator
@@ -74,8 +75,12 @@ def unread_for_devices(state: State, pod: Pod) -> Iterator[Kind]:
 
 
 def never_read(state: State, *kinds: Kind) -> list[Kind]:
-    """Those of `kinds` of which the State has never had an object."""
-    return [kind for kind in kinds if kind.name not in state.other_objects]
+    """Those of `kinds` which were not listed, and of which the State has never had an object."""
+    return [kind for kind in kinds if kind.name not in state.other_objects and not _is_listed(state, kind)]
+
+
+def _is_listed(state: State, kind: Kind, namespace: str = "") -> bool:
+    return (kind.name, "") in state.listed or (kind.name, namespace) in state.listed
 
 
 def _may_be_unread(state: State, pod: Pod, kind: Kind, key: str) -> bool:
@@ -84,10 +89,12 @@ def _may_be_unread(state: State, pod: Pod, kind: Kind, key: str) -> bool:
     Another object of its kind and namespace shows that those were read. It must be older than the Pod, since
     a newer one may have been added in a fork.
     """
+    namespace, _, name = key.rpartition("/")
+    if _is_listed(state, kind, namespace):
+        return False
     if never_read(state, kind):
         return True
     objects = state.other_objects[kind.name]
-    namespace, _, name = key.rpartition("/")
     is_reported = pod.condition is not None and f'"{name}" not found' in pod.condition.message
     if key in objects or not objects or is_reported:
         return False

@@ -7,7 +7,8 @@ from http import HTTPStatus
 from pathlib import Path
 from typing import Final
 
-from ganger.domain.kube.kinds import CLAIM_KINDS, Kind
+from ganger.domain.kube.kinds import Kind
+from ganger.domain.log.events import KindListed
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.discovery import served_kinds
 from ganger.live.api_server.errors import RequestRefused
@@ -17,12 +18,10 @@ from ganger.live.api_server.lists import Collection, Page, objects_of, page_of
 from ganger.live.api_server.service_account import service_account
 from ganger.live.files import Moment, Source, Tally
 from ganger.live.foreign.registry import adapter_for
-from ganger.live.needed_kinds import GROUPS, needed_kinds
+from ganger.live.needed_kinds import CLAIM_RESOURCES, GROUPS, needed_kinds
 
 SOURCE: Final = "api"
 """The kind of source in ClusterObserved."""
-
-_OF_CLAIMS: Final = frozenset(kind.resource for kind in CLAIM_KINDS)
 
 
 def find_access(
@@ -70,7 +69,12 @@ def open_cluster(
         needed = needed_kinds(served_kinds(client, GROUPS))
         begun, lacks = _begun(client, needed, namespace or access.namespace)
         moments = _moments(client, begun, tally or Tally())
-        yield Source(SOURCE, moments, lacks, cluster=uid_of_cluster(client))
+        listed = [
+            KindListed(kind=each.kind.name, namespace=each.namespace or "")
+            for each, _ in begun
+            if each.kind.resource in CLAIM_RESOURCES
+        ]
+        yield Source(SOURCE, moments, lacks, cluster=uid_of_cluster(client), listed=listed)
 
 
 def _begun(
@@ -87,7 +91,7 @@ def _begun(
         try:
             page = _allowed(client, Collection(kind))
         except RequestRefused as error:
-            if adapter_for(kind.group, kind.name) is None and kind.resource not in _OF_CLAIMS:
+            if adapter_for(kind.group, kind.name) is None and kind.resource not in CLAIM_RESOURCES:
                 raise
             lacks.append(f"{kind.resource} could not be read: {error}")  # a webhook of theirs may be down
             continue
@@ -125,8 +129,8 @@ def _allowed(client: ApiClient, collection: Collection) -> Page | None:
 
 def _lacks(read_in: Mapping[Kind, str | None]) -> Iterator[str]:
     """A sentence for each kind that was read in one namespace or in none. Volumes and devices share one."""
-    yield from (_lack(kind, place) for kind, place in read_in.items() if kind.resource not in _OF_CLAIMS)
-    if resources := ", ".join(kind.resource for kind in read_in if kind.resource in _OF_CLAIMS):
+    yield from (_lack(kind, place) for kind, place in read_in.items() if kind.resource not in CLAIM_RESOURCES)
+    if resources := ", ".join(kind.resource for kind in read_in if kind.resource in CLAIM_RESOURCES):
         yield f"not all volumes and devices could be read. Missing in a ClusterRole: `list` on {resources}"
 
 

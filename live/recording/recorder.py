@@ -14,13 +14,14 @@ from typing import Final
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event, GapCause, NotUnderstood, NotWatched
+from ganger.domain.log.events import Event, GapCause, KindListed, NotUnderstood, NotWatched
 from ganger.live.advising.unread_objects import SOME_NAMESPACES
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import RequestRefused
 from ganger.live.api_server.identity import uid_of_cluster
 from ganger.live.api_server.lists import Collection
 from ganger.live.api_server.watches import newest_version
+from ganger.live.needed_kinds import CLAIM_RESOURCES
 from ganger.live.observer import Observation
 from ganger.live.recording.advising import RecorderAdvice
 from ganger.live.recording.arrivals import (
@@ -105,7 +106,7 @@ class Recorder:
         self._seen: list[Observation] = []
         self._has_list_part = False
         self._versions: dict[Scope, str] = {}
-        self._facts: list[NotWatched] = []
+        self._facts: list[NotWatched | KindListed] = []
         self._problems: set[str] = set()
         self._committed_at = self._awake_at = self._now()
 
@@ -173,6 +174,8 @@ class Recorder:
         )
         if version:
             self._gaps.listed(scope, self._now())
+            if scope.resource in CLAIM_RESOURCES:
+                self._facts.append(KindListed(kind=scope.kind, namespace=scope.namespace or ""))
         else:
             self._gaps.watched(scope, self._now())
             self._resources.discard(scope.resource)

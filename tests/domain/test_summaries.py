@@ -167,6 +167,7 @@ CASES = [
         "pods, nodes have not been watched since 1970-01-01T00:00:00Z: the recorder did not run",
         id="NotWatched",
     ),
+    pytest.param(ev.KindListed(kind="CSINode"), POD, "each CSINode of the cluster was read", id="KindListed"),
     pytest.param(
         ev.Advised(
             agreement=ev.DIFFERS,

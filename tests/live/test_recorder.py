@@ -11,14 +11,24 @@ import pytest
 from advising import refused
 from build import group, node, pod
 from changing_api_server import ChangingApiServer
+from claim_users import disk_user, gpu_user
 from ganger.domain.errors import NotFound
-from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, POD_GROUP
+from ganger.domain.kube.kinds import (
+    CLAIM_KINDS,
+    NAMESPACE,
+    NODE,
+    PERSISTENT_VOLUME_CLAIM,
+    POD,
+    POD_GROUP,
+    RESOURCE_CLAIM,
+)
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, NotWatched
 from ganger.domain.state.snapshot_codec import decode_state
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import RequestRefused
-from ganger.live.api_server.opening import find_access
+from ganger.live.api_server.opening import find_access, open_cluster
+from ganger.live.following import follow
 from ganger.live.recording.recorder import OtherNamespaces, Recorder
 from ganger.live.recording.resources import RESOURCES
 from ganger.queries.gaps import gaps_between
@@ -27,7 +37,7 @@ from ganger.queries.why import why
 from ganger.store.engine import Store
 from ganger.store.errors import ConnectionLost, StoreFull
 from ganger.store.snapshots import Snapshots
-from ganger.worker.clocks import SystemClock
+from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
 from growing import wait_for
 from scripted_api_server import write_kubeconfig
@@ -260,3 +270,26 @@ def test_a_list_has_one_snapshot_at_its_end(recording: Recording, monkeypatch: p
 
     with recording.running():
         assert saved == {0, 4}
+
+
+@pytest.mark.parametrize("how", ["list", "record", "record of a namespace"])
+@pytest.mark.parametrize("allowed", [True, False])
+def test_a_claim_does_not_exist_if_its_kind_was_listed_without_it(
+    recording: Recording, tmp_path: Path, how: str, allowed: bool
+) -> None:
+    cluster, server = recording.cluster, recording.server
+    server.kinds += CLAIM_KINDS
+    server.forbidden |= set() if allowed else {PERSISTENT_VOLUME_CLAIM, RESOURCE_CLAIM}
+    server.put(POD, disk_user("disk", "typo"))
+    server.put(POD, gpu_user("gpu", "typo"))
+    if how == "list":
+        with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url)) as source:
+            follow(cluster, VirtualClock(0), [source])
+    else:
+        with recording.running(*(["default"] if "namespace" in how else [])):
+            recording.until_pods("a", "disk", "gpu")
+
+    for name in ("disk", "gpu"):
+        finding = why(cluster, POD, f"default/{name}").finding
+        assert ("typo" in finding, "cannot tell" in finding) == (allowed, not allowed), finding
+    assert cluster.state.copy().listed == cluster.state.listed
