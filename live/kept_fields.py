@@ -46,6 +46,9 @@ _KEPT: Final[Mapping[kinds.Kind, _Fields]] = {
         spec=_fields(f"{_OF_VOLUME} resources selector volumeName"),
         status=_fields("accessModes capacity phase"),
     ),
+    kinds.VOLUME_ATTACHMENT: _fields(
+        spec=_fields("attacher nodeName", source=_fields("persistentVolumeName")), status=_fields("attached")
+    ),
     kinds.DEVICE_CLASS: _fields(spec=_fields("extendedResourceName selectors")),
     kinds.RESOURCE_SLICE: _fields("spec"),
     kinds.DEVICE_TAINT_RULE: _fields("spec"),

@@ -239,6 +239,14 @@ _COLUMNS: Final[Mapping[str, Sequence[tuple[Header, Cell]]]] = {
         _column("StorageClass", _field("storageClassName"), wide=True),
         _column("Capacity", _field("capacity"), wide=True),
     ),
+    "VolumeAttachment": (
+        _NAME,
+        _column("Attacher", _field("spec", "attacher")),
+        _column("PV", _field("spec", "source", "persistentVolumeName")),
+        _column("Node", _field("spec", "nodeName")),
+        _column("Attached", _field("status", "attached", otherwise="false")),
+        _AGE,
+    ),
     "DeviceClass": (_NAME, _AGE),
     "ResourceSlice": (
         _NAME,

@@ -25,6 +25,12 @@ metadata: {name: acme-node}
 spec: {drivers: [{name: disk.acme.com, nodeID: hunter2, allocatable: {count: 8}}]}
 ---
 apiVersion: storage.k8s.io/v1
+kind: VolumeAttachment
+metadata: {name: acme-attachment}
+spec: {attacher: disk.acme.com, nodeName: acme-node, source: {persistentVolumeName: acme-old}}
+status: {attached: true, attachmentMetadata: {token: hunter2}, detachError: {message: hunter2}}
+---
+apiVersion: storage.k8s.io/v1
 kind: CSIStorageCapacity
 metadata: {name: acme-room, namespace: default}
 storageClassName: acme-fast

@@ -77,5 +77,11 @@ def limit(name: str, count: int) -> Manifest:
     )
 
 
+def attachment(name: str, on: str) -> Manifest:
+    """That of the volume of `disk(name)`."""
+    spec = {"attacher": DRIVER, "nodeName": on, "source": {"persistentVolumeName": f"pv-{name}"}}
+    return storage("VolumeAttachment", f"csi-{name}", spec=spec)
+
+
 def with_metadata(manifest: Manifest, **fields: Any) -> Manifest:
     return {**manifest, "metadata": {**manifest["metadata"], **fields}}

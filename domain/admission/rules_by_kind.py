@@ -216,6 +216,9 @@ RULES: Mapping[str, Rules[Any]] = {
         csi.capacity_faults,
         csi.capacity_change_faults,
     ),
+    **_rules_of(
+        kinds.VOLUME_ATTACHMENT, storage.VolumeAttachment, csi.attachment_faults, csi.attachment_change_faults
+    ),
     **_rules_of(kinds.DEVICE_CLASS, resource.DeviceClass, device_classes.device_class_faults),
     **_rules_of(kinds.RESOURCE_SLICE, resource.ResourceSlice, slices.slice_faults, slices.change_faults),
     **_rules_of(kinds.DEVICE_TAINT_RULE, resource.DeviceTaintRule, device_taints.rule_faults),

@@ -104,6 +104,9 @@ CSI_DRIVER = Kind(name="CSIDriver", group=STORAGE, versions=("v1",), plural="csi
 CSI_STORAGE_CAPACITY = Kind(
     name="CSIStorageCapacity", group=STORAGE, versions=("v1",), plural="csistoragecapacities"
 )
+VOLUME_ATTACHMENT = Kind(
+    name="VolumeAttachment", group=STORAGE, versions=("v1",), plural="volumeattachments", namespaced=False
+)
 DEVICE_CLASS = Kind(
     name="DeviceClass", group=RESOURCE, versions=("v1",), plural="deviceclasses", namespaced=False
 )
@@ -125,6 +128,7 @@ VOLUME_KINDS = (
     CSI_STORAGE_CAPACITY,
     PERSISTENT_VOLUME,
     PERSISTENT_VOLUME_CLAIM,
+    VOLUME_ATTACHMENT,
 )
 DEVICE_KINDS = (DEVICE_CLASS, RESOURCE_SLICE, DEVICE_TAINT_RULE, RESOURCE_CLAIM_TEMPLATE, RESOURCE_CLAIM)
 CLAIM_KINDS = (*VOLUME_KINDS, *DEVICE_KINDS)

@@ -210,6 +210,18 @@ class CSINodeDeleted(Deleted, frozen=True):
     """A CSINode was deleted."""
 
 
+class VolumeAttachmentAdded(Added, frozen=True):
+    """A VolumeAttachment was created."""
+
+
+class VolumeAttachmentUpdated(Updated, frozen=True):
+    """A VolumeAttachment changed."""
+
+
+class VolumeAttachmentDeleted(Deleted, frozen=True):
+    """A VolumeAttachment was deleted."""
+
+
 class CSIDriverAdded(Added, frozen=True):
     """A CSIDriver was created."""
 
@@ -717,6 +729,9 @@ VolumePayload: TypeAlias = (
     | CSINodeAdded
     | CSINodeUpdated
     | CSINodeDeleted
+    | VolumeAttachmentAdded
+    | VolumeAttachmentUpdated
+    | VolumeAttachmentDeleted
     | CSIDriverAdded
     | CSIDriverUpdated
     | CSIDriverDeleted

@@ -47,7 +47,7 @@ WELL_KNOWN: Final = frozenset(
 )
 
 FOR_DRIVERS: Final = frozenset(
-    "config data mountOptions networkData options parameters volumeAttributes".split()
+    "attachmentMetadata config data mountOptions networkData options parameters volumeAttributes".split()
 )
 
 STAY_IN_VOLUMES: Final = frozenset(

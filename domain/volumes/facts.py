@@ -121,6 +121,14 @@ class CapacityFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     largest_volume: int
 
 
+class AttachmentFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """A VolumeAttachment. `volume` is the name of a PersistentVolume, and empty for an inline disk."""
+
+    driver: str
+    node: str
+    volume: str
+
+
 def claim_facts(key: str, manifest: Json) -> VolumeClaimFacts:
     metadata, spec = _part(manifest, "metadata"), _part(manifest, "spec")
     annotations = _part(metadata, "annotations")
@@ -195,6 +203,15 @@ def capacity_facts(manifest: Json) -> CapacityFacts:
         topology=label_selector_of(manifest.get("nodeTopology")),
         capacity=_size(capacity),
         largest_volume=_size(capacity if largest is None else largest),
+    )
+
+
+def attachment_facts(manifest: Json) -> AttachmentFacts:
+    spec = _part(manifest, "spec")
+    return AttachmentFacts(
+        driver=spec.get("attacher") or "",
+        node=spec.get("nodeName") or "",
+        volume=_part(spec, "source").get("persistentVolumeName") or "",
     )
 
 

@@ -5,6 +5,7 @@ from collections.abc import Callable, Hashable, Mapping
 from typing import Any, TypeAlias, TypeVar
 
 from ganger.domain.volumes.facts import (
+    AttachmentFacts,
     CapacityFacts,
     CsiDriverFacts,
     CsiNodeFacts,
@@ -12,6 +13,7 @@ from ganger.domain.volumes.facts import (
     StorageClassFacts,
     VolumeClaimFacts,
     VolumeFacts,
+    attachment_facts,
     capacity_facts,
     claim_facts,
     csi_driver_facts,
@@ -21,7 +23,13 @@ from ganger.domain.volumes.facts import (
 )
 
 StorageFacts: TypeAlias = (
-    VolumeFacts | VolumeClaimFacts | StorageClassFacts | CsiNodeFacts | CsiDriverFacts | CapacityFacts
+    VolumeFacts
+    | VolumeClaimFacts
+    | StorageClassFacts
+    | CsiNodeFacts
+    | CsiDriverFacts
+    | CapacityFacts
+    | AttachmentFacts
 )
 
 _READERS: dict[str, Callable[[str, Json], StorageFacts]] = {
@@ -31,6 +39,7 @@ _READERS: dict[str, Callable[[str, Json], StorageFacts]] = {
     "CSINode": lambda _, manifest: csi_node_facts(manifest),
     "CSIDriver": lambda _, manifest: csi_driver_facts(manifest),
     "CSIStorageCapacity": lambda _, manifest: capacity_facts(manifest),
+    "VolumeAttachment": lambda _, manifest: attachment_facts(manifest),
 }
 
 VOLUME_KIND_NAMES = tuple(_READERS)
@@ -41,7 +50,7 @@ T = TypeVar("T")
 
 
 class VolumeObjects:
-    """Facts by key, for each of the six kinds; mutable, owned by one State.
+    """Facts by key, for each kind; mutable, owned by one State.
 
     No answer depends on the order in which they were put.
     """
@@ -54,6 +63,7 @@ class VolumeObjects:
         self.csi_nodes: dict[str, CsiNodeFacts] = self._tables["CSINode"]
         self.drivers: dict[str, CsiDriverFacts] = self._tables["CSIDriver"]
         self.capacities: dict[str, CapacityFacts] = self._tables["CSIStorageCapacity"]
+        self.attachments: dict[str, AttachmentFacts] = self._tables["VolumeAttachment"]
         self.handles: Counter[tuple[str, str]] = Counter()
         """How many volumes have each driver and handle."""
         self._by_claim: dict[str | None, dict[str, VolumeFacts]] = {}
@@ -91,6 +101,10 @@ class VolumeObjects:
         """The CSI drivers of a node, each with its largest number of volumes, if it has one."""
         return self.csi_nodes[node].limits if node in self.csi_nodes else {}
 
+    def attachments_on(self, node: str) -> Mapping[str, AttachmentFacts]:
+        """The VolumeAttachments of a node, sorted by name."""
+        return self.remembered("VolumeAttachment", _attachments_by_node).get(node, {})
+
     def class_of(self, claim: VolumeClaimFacts) -> StorageClassFacts | None:
         return self.classes.get(claim.request.storage_class)
 
@@ -120,3 +134,10 @@ class VolumeObjects:
         copy._by_claim = {claim: volumes.copy() for claim, volumes in self._by_claim.items()}
         copy.handles = self.handles.copy()
         return copy
+
+
+def _attachments_by_node(objects: VolumeObjects) -> dict[str, dict[str, AttachmentFacts]]:
+    by_node: dict[str, dict[str, AttachmentFacts]] = {}
+    for name, attachment in sorted(objects.attachments.items()):
+        by_node.setdefault(attachment.node, {})[name] = attachment
+    return by_node

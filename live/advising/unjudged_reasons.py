@@ -8,6 +8,7 @@ from ganger.domain.kube.kinds import (
     CSI_NODE,
     CSI_STORAGE_CAPACITY,
     DEVICE_KINDS,
+    VOLUME_ATTACHMENT,
     VOLUME_KINDS,
     Kind,
 )
@@ -59,7 +60,7 @@ _OF_VOLUMES = (
     "node(s) had volume node affinity conflict",
     'persistentvolumeclaim "',
 )
-"""The limit of a node is not among them: it also counts VolumeAttachments, which ganger does not read."""
+"""The limit of a node is not among them: kube-scheduler also counts in-tree disks, and ganger does not."""
 
 _OF_DEVICES = (
     dynamic_resources.CANNOT_ALLOCATE,
@@ -68,7 +69,7 @@ _OF_DEVICES = (
 )
 
 _KINDS_BEHIND = {
-    node_volume_limits.TOO_MANY: (CSI_NODE,),
+    node_volume_limits.TOO_MANY: (CSI_NODE, VOLUME_ATTACHMENT),
     volume_binding.NO_STORAGE: (CSI_DRIVER, CSI_STORAGE_CAPACITY),
     "CSI driver is not installed": (CSI_DRIVER, CSI_NODE),
 }

@@ -39,6 +39,8 @@ def volume_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) 
     volumes = [claim.volume for claim in claims if claim.volume is not None]
     volumes += [volume.name for claim in claims for volume in objects.volumes_naming(claim.key)]
     volumes += [volume.name for volume in objects.volumes_naming(None) if volume.storage_class in unbound]
+    attachments = [name for node in nodes for name in objects.attachments_on(node)]
+    volumes += [objects.attachments[name].volume for name in attachments]
     capacities = (key for key, each in objects.capacities.items() if each.storage_class in unbound)
     yield from _plain(state, kinds.CSI_DRIVER, objects.drivers)
     yield from _plain(state, kinds.CSI_NODE, nodes)
@@ -46,6 +48,7 @@ def volume_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) 
     yield from _plain(state, kinds.STORAGE_CLASS, unbound)
     yield from _plain(state, kinds.PERSISTENT_VOLUME, volumes)
     yield from _plain(state, kinds.PERSISTENT_VOLUME_CLAIM, (claim.key for claim in claims))
+    yield from _plain(state, kinds.VOLUME_ATTACHMENT, attachments)
 
 
 def device_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) -> Iterator[Manifest]:

@@ -14,6 +14,7 @@ ROWS = {
     "sc": "(default) disk.acme.com Delete WaitForFirstConsumer false AGE",
     "csidrivers": "true false true hunter2 false Persistent AGE",
     "csinodes": "1 AGE",
+    "volumeattachments": "disk.acme.com acme-old acme-node true AGE",
     "resourceslices": "acme-node gpu.example.com acme-pool AGE 3",
     "resourceclaim/acme-gpu": "allocated,reserved AGE acme-pool/acme-1",
 }

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+import volumes
 from claim_users import GPU_NODE, delayed_class, disk_claim, disk_user, gpu_user
 from devices import Manifest, claim, holding
 from ganger.cli.text.whatif import render_whatif
@@ -18,6 +19,7 @@ from ganger.queries.disagreements.listing import disagreements
 from ganger.queries.why import why
 from ganger.replay.whatif import whatif
 from ganger.store.files.compression import open_archive
+from ganger.testing.manifests import pod
 from ganger.testing.memory_cluster import MemoryCluster
 from observed import RECORDINGS, Change, added, observed, refused
 
@@ -116,7 +118,7 @@ def test_the_reason_of_the_scheduler_shows_that_limits_were_not_read(tmp_path: P
     with observed(
         tmp_path, added(GPU_NODE[0], delayed_class("disk"), created(disk_claim("c", "disk")), user)
     ) as cluster:
-        assert "kubectl get csinodes -A" in why(cluster, POD, "default/p").finding
+        assert "kubectl get csinodes,volumeattachments -A" in why(cluster, POD, "default/p").finding
 
 
 @pytest.mark.parametrize(
@@ -198,3 +200,30 @@ def test_a_pod_waits_for_its_volume_once_its_node_is_selected(tmp_path: Path, se
         told = why(cluster, POD, "default/p")
     waits = ", but p waits for disk.example.com to make a volume for PersistentVolumeClaim c"
     assert told.finding == f"1 Pod fits on n1{waits if selected else ''}"
+
+
+def _at_the_limit(*others: Manifest) -> list[Change]:
+    """The node `a1` can attach two volumes. Pod `old` has one, and the scheduler refuses `p`."""
+    disks = MemoryCluster(*(each for name in ("used", "unused", "x") for each in volumes.disk(name))).settle()
+    bound = [each.current() for kind in disks.state.other_objects.values() for each in kind.values()]
+    waiting = refused(volumes.user("p", "x"), "0/1 nodes are available: 1 node(s) exceed max volume count.")
+    old = volumes.user("old", "used", node="a1")
+    used = volumes.with_metadata(volumes.attachment("used", "a1"), finalizers=["external-attacher/ebs"])
+    return added(volumes.host("a1"), volumes.limit("a1", 2), *bound, old, used, *others, waiting)
+
+
+def test_an_attachment_ends_with_its_pod_but_an_unused_one_stays(tmp_path: Path) -> None:
+    with observed(tmp_path, _at_the_limit(volumes.attachment("unused", "a1"))) as cluster:
+        told = why(cluster, POD, "default/p")
+        assert whatif(cluster, lambda _: []).still_waiting
+        assert not whatif(cluster, lambda fork: fork.delete([(POD, "default/old")], grace=0)).still_waiting
+    assert told.agrees
+    assert "has 2, it needs 1 more; no Pod on a1 uses VolumeAttachment csi-unused" in told.finding
+
+
+def test_a_limit_which_in_tree_disks_reach_is_not_judged(tmp_path: Path) -> None:
+    other = pod("other", node="a1", volumes=[{"name": "d", "awsElasticBlockStore": {"volumeID": "d"}}])
+    with observed(tmp_path, _at_the_limit(other)) as cluster:
+        told = why(cluster, POD, "default/p")
+    assert (told.agrees, told.not_judged) == (None, ("volumes",))
+    assert told.finding.startswith("cannot tell")

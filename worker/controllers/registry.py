@@ -4,6 +4,7 @@ from ganger.worker.controllers.binder import Binder
 from ganger.worker.controllers.claim_release import ClaimRelease
 from ganger.worker.controllers.claims_from_templates import ClaimsFromTemplates
 from ganger.worker.controllers.controller import Controller
+from ganger.worker.controllers.detacher import Detacher
 from ganger.worker.controllers.ephemeral_volumes import EphemeralVolumeController
 from ganger.worker.controllers.persistent_volumes import PersistentVolumeController
 from ganger.worker.controllers.provisioner import Provisioner
@@ -16,5 +17,6 @@ CONTROLLERS: tuple[type[Controller], ...] = (
     PersistentVolumeController,
     VolumeClaimController,
     Provisioner,
+    Detacher,
     Binder,
 )

@@ -170,3 +170,26 @@ class CSIStorageCapacity(Object):
     storage_class_name: str | None = None
     capacity: Quantity | None = None
     maximum_volume_size: Quantity | None = None
+
+
+class VolumeAttachmentSource(Struct):
+    persistent_volume_name: str | None = None
+    inline_volume_spec: Opaque | None = None
+
+
+class VolumeAttachmentSpec(Struct):
+    attacher: str | None = None
+    source: VolumeAttachmentSource | None = None
+    node_name: str | None = None
+
+
+class VolumeAttachmentStatus(Struct):
+    attached: bool | None = None
+    attachment_metadata: Strings | None = None
+    attach_error: Opaque | None = None
+    detach_error: Opaque | None = None
+
+
+class VolumeAttachment(Object):
+    spec: VolumeAttachmentSpec | None = None
+    status: VolumeAttachmentStatus | None = None

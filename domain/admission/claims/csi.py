@@ -1,4 +1,4 @@
-"""CSINodes, CSIDrivers and CSIStorageCapacities: defaults and validation.
+"""CSINodes, CSIDrivers, CSIStorageCapacities and VolumeAttachments: defaults and validation.
 
 Source: Kubernetes 1.37, pkg/apis/storage/validation.
 """
@@ -11,6 +11,8 @@ from ganger.domain.admission.api_types.storage import (
     CSINode,
     CSINodeDriver,
     CSIStorageCapacity,
+    VolumeAttachment,
+    VolumeAttachmentSpec,
 )
 from ganger.domain.admission.claims.checks import (
     Faults,
@@ -82,6 +84,14 @@ def capacity_faults(made: CSIStorageCapacity) -> Faults:
 def capacity_change_faults(made: CSIStorageCapacity, old: CSIStorageCapacity) -> Faults:
     yield from unchanged("nodeTopology", made.node_topology, old.node_topology)
     yield from unchanged("storageClassName", made.storage_class_name, old.storage_class_name)
+
+
+def attachment_faults(made: VolumeAttachment) -> Faults:
+    return required_fields("spec", made.spec or VolumeAttachmentSpec(), "attacher", "source", "node_name")
+
+
+def attachment_change_faults(made: VolumeAttachment, old: VolumeAttachment) -> Faults:
+    return unchanged("spec", made.spec, old.spec)
 
 
 def _drivers(node: CSINode) -> list[CSINodeDriver]:

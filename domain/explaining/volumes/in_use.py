@@ -4,10 +4,11 @@ from collections.abc import Iterator
 
 from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
 from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes, about
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import named, so_many
 from ganger.domain.nodes.plugins.claims.node_volume_limits import (
     attached,
     lacks_driver,
+    left_attached,
     over_limit,
 )
 from ganger.domain.nodes.plugins.claims.volume_restrictions import disk_conflicts
@@ -51,6 +52,8 @@ def limits_reached(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle
         objects.limits_on(node),
     )
     new = [each.driver for each in own if each not in there and limits.get(each.driver) is not None]
+    left = left_attached(objects, node, there)
+    there |= left
     full = over_limit(limits, there, new)
     if full or (new and waiting.other_members()):
         driver = full or new[0]
@@ -58,3 +61,8 @@ def limits_reached(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle
         limit = f"{node} can attach {so_many(limits[driver] or 0, 'volume')} of {driver} and has {used}"
         needs = f"it needs {new.count(driver)} more" + ("" if full else " after those of other members")
         yield ClaimObstacle(f"{limit}, {needs}", subjects)
+        if names := [name for volume, name in left.items() if volume.driver == driver]:
+            yield ClaimObstacle(
+                f"no Pod on {node} uses VolumeAttachment {named(names)}",
+                tuple(f"VolumeAttachment/{name}" for name in names),
+            )

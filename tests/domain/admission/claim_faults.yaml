@@ -257,3 +257,10 @@
   - 'spec.resourceClaims[0]: Invalid value: {"Name":"a","ResourceClaimName":"a","ResourceClaimTemplateName":"a"}: at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified'
   - 'spec.resourceClaims[1].name: Duplicate value: "a"'
   - 'spec.containers[0].resources.claims[0]: Not found: "acme-a": must be one of the names in pod.spec.resourceClaims: a'
+
+- kind: VolumeAttachment
+  update: {spec: {attacher: a}}
+  faults:
+  - 'spec.source: Required value'
+  - 'spec.nodeName: Required value'
+  - 'spec: Invalid value: {"attacher":"a"}: field is immutable'

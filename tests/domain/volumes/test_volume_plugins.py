@@ -17,6 +17,7 @@ from ganger.domain.volumes.topology import HOSTNAME, REGION, ZONE, Reach, ReachI
 from ganger.testing.manifests import Manifest, node, pod, priority_class
 from volumes import (
     DRIVER,
+    attachment,
     claim,
     disk,
     gang,
@@ -157,6 +158,23 @@ def test_members_follow_the_volume_of_their_shared_claim_although_the_class_coul
 def test_two_volumes_with_one_handle_count_once() -> None:
     twin = [volume("twin", csi={"driver": DRIVER, "volumeHandle": "pv-x"}), claim("y", volumeName="twin")]
     assert nodes_of(host("a1"), limit("a1", 1), *disk("x"), *twin, *gang("x", "y"))["g-1"] == "a1"
+
+
+@pytest.mark.parametrize(
+    ("name", "on", "fits"),
+    [
+        pytest.param("unused", "a1", False, id="no Pod uses it"),
+        pytest.param("used", "a1", True, id="a Pod there uses it"),
+        pytest.param("unused", "b1", True, id="another node"),
+        pytest.param("gone", "a1", True, id="no such volume"),
+    ],
+)
+def test_a_volume_attachment_counts_until_it_is_deleted(name: str, on: str, *, fits: bool) -> None:
+    cluster = MemoryCluster(host("a1"), limit("a1", 2), *disk("used"), *disk("unused"), *disk("x"))
+    cluster.apply([attachment(name, on), user("old", "used", node="a1"), user("p", "x")])
+    assert bool(cluster.settle().state.pods["default/p"].node) == fits
+    cluster.delete("VolumeAttachment", f"csi-{name}")
+    assert cluster.settle().state.pods["default/p"].node == "a1"
 
 
 def test_a_single_pod_evicts_the_user_of_its_read_write_once_pod_claim() -> None:

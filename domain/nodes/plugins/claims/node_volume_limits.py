@@ -1,6 +1,6 @@
 """NodeVolumeLimits: a CSI driver can attach only so many volumes to a node."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from typing import NamedTuple
 
 from ganger.domain.kube.node_facts import NodeFacts
@@ -69,6 +69,7 @@ class _LimitsCycle(CycleWithUsers[Attachments]):
             return FITS
         there = attached(objects, self.pods_on(node.name))
         new = [*demand.drivers_of_others, *(volume.driver for volume in demand.shared if volume not in there)]
+        there |= left_attached(objects, node.name, there)
         return NodeAnswer((TOO_MANY,), resolvable=True) if over_limit(limits, there, new) else FITS
 
 
@@ -92,6 +93,18 @@ def attached(objects: VolumeObjects, pods: Mapping[str, VolumeNeeds]) -> dict[At
     """The distinct CSI volumes of `pods`, each with the key of a claim for it."""
     claims = (objects.claims.get(key) for pod, needs in pods.items() for key in needs.claim_keys(pod))
     return {volume: claim.key for claim in claims if claim and (volume := _volume_for(objects, claim))}
+
+
+def left_attached(
+    objects: VolumeObjects, node: str, used: Container[AttachedVolume]
+) -> dict[AttachedVolume, str]:
+    """The CSI volumes on `node` which are not `used` there, each with the name of its VolumeAttachment."""
+    volumes = {
+        AttachedVolume(attachment.driver, volume.handle): name
+        for name, attachment in objects.attachments_on(node).items()
+        if (volume := objects.volumes.get(attachment.volume)) and volume.driver
+    }
+    return {volume: name for volume, name in volumes.items() if volume not in used}
 
 
 def _volume_for(objects: VolumeObjects, claim: VolumeClaimFacts) -> AttachedVolume | None:
