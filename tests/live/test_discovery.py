@@ -21,13 +21,20 @@ def _served(server: ScriptedApiServer) -> dict[str, Kind]:
 
 
 def _without_aggregation(server: ScriptedApiServer) -> None:
-    """Have `server` answer as one before 1.26, which has no budgets, storage classes and devices."""
+    """Have `server` answer as one before 1.26, which has no budgets."""
     server.answer("/api", "discovery/api").answer("/api/v1", "discovery/api-v1")
     server.answer("/apis", "discovery/apis").answer("/apis/policy/v1", "discovery/apis-group-not-served")
     server.answer(f"{SCHEDULING}/v1beta1", "discovery/apis-scheduling-v1beta1")
     server.answer(f"{SCHEDULING}/v1alpha3", "discovery/apis-scheduling-v1alpha3")
     classes = {"name": "priorityclasses", "kind": "PriorityClass", "namespaced": False, "verbs": ["list"]}
     server.answer(f"{SCHEDULING}/v1", made({"resources": [classes]}))
+    for group in (RESOURCE, STORAGE):
+        resources = [
+            {"name": kind.plural, "kind": kind.name, "namespaced": kind.namespaced, "verbs": ["list"]}
+            for kind in KINDS
+            if kind.group == group
+        ]
+        server.answer(f"/apis/{group}/v1", made({"resources": resources}))
 
 
 def test_both_ways_to_ask_have_the_same_answer(server: ScriptedApiServer) -> None:
@@ -36,9 +43,8 @@ def test_both_ways_to_ask_have_the_same_answer(server: ScriptedApiServer) -> Non
     one_by_one = _served(server)
     budget = aggregated.pop("PodDisruptionBudget.policy")
     assert (budget.plural, budget.namespaced) == ("poddisruptionbudgets", True)
-    assert one_by_one == {
-        name: kind for name, kind in aggregated.items() if kind.group not in (RESOURCE, STORAGE)
-    }
+    del aggregated["VolumeAttributesClass.storage.k8s.io"]
+    assert one_by_one == aggregated
     assert one_by_one["PodGroup.scheduling.k8s.io"].versions == ("v1beta1", "v1alpha3")
 
 
