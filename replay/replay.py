@@ -12,6 +12,7 @@ from typing import Any, Protocol
 
 import msgspec
 
+from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.log.envelope import Envelope
 from ganger.domain.log.events import (
     VERSIONS,
@@ -136,7 +137,9 @@ class Divergence(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
     `attempt` is the position of the attempt, `entity` what was tried, and `snapshot` the position of the
     State for the decision; both are None if the attempt is missing. `overtaken` is the position of an event
-    after which the decision should not have been committed, if that is the error.
+    after which the decision should not have been committed, if that is the error. With `claims_unknown`,
+    pending Pods have claims, but the log has no object about volumes or devices yet. All logs from before
+    ganger judged those are like that, and they name the same scheduler version.
     """
 
     position: int
@@ -144,6 +147,7 @@ class Divergence(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     entity: str | None = None
     snapshot: int | None = None
     overtaken: int | None = None
+    claims_unknown: bool = False
     recorded: msgspec.Raw | None
     decided: msgspec.Raw | None
     differences: tuple[FieldDifference, ...]
@@ -234,6 +238,8 @@ class _Replay:
                 progress(stored.position)
         else:
             divergence = self._leftover()
+        if divergence is not None and _has_only_unknown_claims(self._state):
+            divergence = msgspec.structs.replace(divergence, claims_unknown=True)
         if progress is not None:
             progress(self._state.position)
         return ReplayResult(
@@ -332,6 +338,10 @@ class _Replay:
                 fault = "it differs from the state computed from the log"
             if fault is not None:
                 self._bad.append(BadSnapshot(position, fault))
+
+
+def _has_only_unknown_claims(state: State) -> bool:
+    return state.claims.any_pending and not any(kind.name in state.other_objects for kind in CLAIM_KINDS)
 
 
 def snapshots_of(log: EventLog) -> Snapshots:

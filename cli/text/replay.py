@@ -55,6 +55,11 @@ def _divergence(divergence: Divergence) -> list[str]:
     ]
     if len(differences) > _SHOWN:
         lines.append(f"  and {len(differences) - _SHOWN} more fields")
+    if divergence.claims_unknown:
+        lines += [
+            "Pending Pods have volumes or devices here, but the log has no objects of those kinds.",
+            "Earlier builds of ganger ignored them. If one wrote this log, the difference is expected.",
+        ]
     return lines + _look_at(divergence)
 
 

@@ -10,6 +10,8 @@ from hypothesis import strategies as st
 
 from books import Lines, MemoryCluster, lines_of
 from build import START, fact, group, node, pod
+from claim_users import delayed_class, disk_user, gpu_user
+from ganger.cli.text.replay import result_lines
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
@@ -354,3 +356,23 @@ def test_an_archive_that_is_cut_off_is_bad(sqlite_store: Store, tmp_path: Path) 
     path.write_bytes(path.read_bytes()[:-30])
     with pytest.raises(BadArchive):
         replay(ArchivedLog(path))
+
+
+@pytest.mark.parametrize("user", [disk_user("p", "x"), gpu_user("p", "x"), pod("p", cpu="99")])
+@pytest.mark.parametrize("classes", [[], [delayed_class("disk")]])
+def test_a_log_which_ignores_claims_is_said_to_be_older(user: dict, classes: list[dict]) -> None:
+    book = MemoryCluster(node("n"), *classes, user)
+    book.append(
+        ev.GroupAttempted(
+            at=START,
+            entity="Pod/default/p",
+            number=1,
+            outcome="scheduled",
+            scheduler=SCHEDULER,
+            snapshot=book.state.position,
+        )
+    )
+    result = replay(Lines(lines_of(book)))
+    has_claims = not user["spec"].keys().isdisjoint({"volumes", "resourceClaims"})
+    assert not result.same
+    assert ("Earlier builds" in str(result_lines(result))) == (has_claims and not classes)
