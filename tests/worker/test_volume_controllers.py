@@ -99,3 +99,18 @@ def test_a_pod_does_not_take_over_a_claim_with_the_name_of_its_ephemeral_volume(
     assert "(pod is not owner)" in str(cluster.settle().state.pods["default/p"].condition)
     cluster.delete("PersistentVolumeClaim", "default/p-tmp-1")
     assert bound(cluster) == {"p-tmp-1": "pvc-p-tmp-1"}
+
+
+@pytest.mark.parametrize("exists", [True, False])
+def test_a_claim_without_a_class_gets_a_later_default_class(exists: bool) -> None:
+    plain = storage_class("s", delayed=False)
+    cluster = MemoryCluster(*[plain] * exists, claim("x", storageClassName=None), claim("none")).settle()
+    cluster.apply([with_metadata(plain, annotations={"storageclass.kubernetes.io/is-default-class": "true"})])
+    assert bound(cluster) == {"x": "pvc-x", "none": None}
+
+
+def test_a_pod_which_waits_for_its_volume_does_not_protect_the_claim() -> None:
+    cluster = MemoryCluster(host("a1"), storage_class("s", "broken.io"), claim("x", "s"), user("p", "x"))
+    cluster.settle().delete("PersistentVolumeClaim", "default/x")
+    assert bound(cluster) == {}
+    assert '"x" not found' in str(cluster.state.pods["default/p"].condition)

@@ -6,6 +6,7 @@ Source: Kubernetes 1.37, persistentvolume (syncClaim) and pvcprotection.
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from ganger.domain.admission.claims.volume_claims import default_class
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM
 from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
@@ -55,10 +56,10 @@ class VolumeClaimController(Controller):
                 return (payload.claim,)
             case ev.PersistentVolumeAdded() | ev.PersistentVolumeUpdated() | ev.PersistentVolumeDeleted():
                 return self._waiting_for(state, payload.key)
-            case ev.StorageClassAdded() | ev.StorageClassDeleted():
+            case ev.StorageClassAdded() | ev.StorageClassUpdated() | ev.StorageClassDeleted():
                 return self.start(state)
-            case ev.PodUpdated() | ev.PodDeleted() | ev.BindingFailed():
-                return [key for key in self._deleting if not state.claims.cluster.users.get(key)]
+            case ev.PodUpdated() | ev.PodDeleted():
+                return [key for key in self._deleting if not _is_in_use(state, key)]
             case _:
                 return ()
 
@@ -81,7 +82,7 @@ class VolumeClaimController(Controller):
             return
         if claim.deleting:
             self._deleting[key] = None
-        needed = not claim.deleting or bool(state.claims.cluster.users.get(key))
+        needed = not claim.deleting or _is_in_use(state, key)
         manifest = protected(existing(batch, PERSISTENT_VOLUME_CLAIM, key), PROTECTION, needed=needed)
         # In an observed cluster, a claim is not Lost because its volume was not read.
         is_unread = state.observed is not None and claim.is_bound and state.volumes.volume_of(claim) is None
@@ -104,7 +105,16 @@ class VolumeClaimController(Controller):
                 return _bound_to(volume, claim, manifest)
         if not objects.is_delayed(claim):
             self._searching[claim.key] = None
+        spec = manifest.get("spec") or {}
+        has_no_class = spec.get("storageClassName") is None and not claim.request.storage_class
+        if has_no_class and claim.volume is None and (name := default_class(batch)):
+            manifest = {**manifest, "spec": {**spec, "storageClassName": name}}
         return with_phase(manifest, "Lost" if claim.bind_completed else "Pending")
+
+
+def _is_in_use(state: State, key: str) -> bool:
+    """A Pod which still waits for its binding has no `nodeName`, so it does not protect the claim."""
+    return any(pod not in state.assumed for pod in state.claims.cluster.users.get(key, ()))
 
 
 def _oldest_first(state: State, keys: Iterable[str]) -> list[str]:

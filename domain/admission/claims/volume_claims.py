@@ -34,14 +34,17 @@ def set_defaults(claim: PersistentVolumeClaim) -> None:
 
 
 def set_default_class(others: OtherObjects, claim: PersistentVolumeClaim) -> Faults:
-    """Give a claim without a class the newest default class; of equally old ones, the first by name."""
     if _spec(claim).storage_class_name is None and CLASS_ANNOTATION not in (claim.meta.annotations or {}):
-        classes = (others.get(STORAGE_CLASS.name, key) for key in sorted(others.keys_of(STORAGE_CLASS.name)))
-        defaults = [each["metadata"] for each in classes if each is not None and is_default_class(each)]
-        if defaults:
-            newest = max(defaults, key=lambda metadata: metadata.get("creationTimestamp", ""))
-            _spec(claim).storage_class_name = newest["name"]
+        _spec(claim).storage_class_name = default_class(others)
     return ()
+
+
+def default_class(others: OtherObjects) -> str | None:
+    """The name of the newest default class; of equally old ones, the first by name."""
+    classes = (others.get(STORAGE_CLASS.name, key) for key in sorted(others.keys_of(STORAGE_CLASS.name)))
+    defaults = [each["metadata"] for each in classes if each is not None and is_default_class(each)]
+    newest = max(defaults, key=lambda metadata: metadata.get("creationTimestamp", ""), default=None)
+    return None if newest is None else str(newest["name"])
 
 
 def keep_binding(claim: PersistentVolumeClaim, old: PersistentVolumeClaim) -> None:
