@@ -59,8 +59,10 @@ def headline_of(answer: Explanation, phases: Counter[str] | None = None) -> Head
     if phases and phases.keys() <= set(TERMINAL_PHASES):
         return _ended(phases)
     tone, lead = _LEADS[answer.verdict]
-    if answer.verdict is VerdictKind.WAITING_ON_PREEMPTION:
+    if answer.waits_for_victims:
         return Headline(tone, lead, answer.note)
+    if answer.verdict is VerdictKind.WAITING_ON_PREEMPTION:
+        tone, lead = _LEADS[VerdictKind.UNSCHEDULABLE]
     if answer.cause is not None:
         own, path = answer.object, answer.cause.path
         if len(path) > 1 and path[-1] != own.subject:

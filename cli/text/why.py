@@ -171,7 +171,7 @@ def _refusal(page: TextLines, explanation: Explanation, level: int) -> None:
             "Would start", "with siblings: lean (each group gets its minimum before any group gets more)"
         )
     if explanation.proof_by is not None:
-        waits = explanation.verdict is VerdictKind.WAITING_ON_PREEMPTION
+        waits = explanation.waits_for_victims
         page.fact(
             "Proof",
             f"no placement exists{' until its victims have ended' if waits else ''}: {explanation.proof_by}",
@@ -219,9 +219,7 @@ def _cause(page: TextLines, explanation: Explanation, cause: Cause) -> None:
         names = " > ".join(subject.rpartition("/")[2] for subject in cause.path)
         page.fact("Decided by" if explanation.hold is None else "Gated by", names)
         _clauses(page, "", cause.text)
-    elif (
-        cause.text not in explanation.summary and explanation.verdict is not VerdictKind.WAITING_ON_PREEMPTION
-    ):
+    elif cause.text not in explanation.summary and not explanation.waits_for_victims:
         whose = "" if explanation.group is None else f"{_short(explanation.group)}: "
         _clauses(page, "Because", f"{whose}{cause.text}")
 

@@ -568,6 +568,12 @@ class Explanation(Brief, frozen=True, kw_only=True):
     finding: str = ""
 
     @property
+    def waits_for_victims(self) -> bool:
+        """Whether it waits on a preemption which has victims. That for a ReadWriteOncePod claim has none."""
+        has_none = self.preemption is not None and not self.preemption.victims
+        return self.verdict is VerdictKind.WAITING_ON_PREEMPTION and not has_none
+
+    @property
     def all_ended(self) -> bool:
         """Whether it is a group, or a Pod of one, of which all members have ended."""
         return self.placed and self.quorum is not None and not self.quorum.created

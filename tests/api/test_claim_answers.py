@@ -84,3 +84,15 @@ def test_a_gang_which_waits_for_its_volume_has_not_started(api: Api) -> None:
         zip((each["name"] for each in table["columnDefinitions"]), table["rows"][0]["cells"], strict=True)
     )
     assert (int(row["Created"]), int(row["Bound"])) == (1, 0)
+
+
+def test_a_preemption_without_victims_is_told_as_a_refusal(
+    api: Api, sqlite_store: Store, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = STORAGE / "conformance" / "volumes" / "gang-preempts-for-read-write-once-pod.yaml"
+    run_scenario(sqlite_store, read_scenario(file), "default")
+    monkeypatch.setenv("GANGER_STORE", str(sqlite_store.engine.url.database))
+    text = Ganger(capsys, monkeypatch)("why", "podgroup/crew").out
+    assert "Because" in text
+    assert "until its victims" not in text
+    assert "Cannot start" in api.client.get("/ui/namespaces/default/podgroups/crew").text
