@@ -2,11 +2,12 @@
 
 from ganger.domain.explaining.explanation import Capacity, Explanation, OnNode, VerdictKind
 from ganger.domain.explaining.question import Question, ref_of
+from ganger.domain.explaining.volumes.unbound import binding_of
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.resources import PODS, quantity_of
 from ganger.domain.kube.taints import written
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.state.objects import NodeRecord, StoredObject
 from ganger.domain.state.state import State
 
@@ -57,6 +58,8 @@ def explain_kept(question: Question, kind: str, kept: StoredObject) -> Explanati
     note = "it exists; this kind of object is not scheduled"
     if kind == "PriorityClass":
         note = f"it gives priority {question.state.priority_classes[kept.key].value}"
+    if kind == "PersistentVolumeClaim":
+        note = _volume_claim_note(question.state, kept.key)
     return Explanation(
         object=ref_of(kind, kept.key, kept.uid),
         at=question.at,
@@ -64,3 +67,12 @@ def explain_kept(question: Question, kind: str, kept: StoredObject) -> Explanati
         note=note,
         since=rfc3339_micro(kept.created_us),
     )
+
+
+def _volume_claim_note(state: State, key: str) -> str:
+    note = f"it {binding_of(state, state.volumes.claims[key])}"
+    pods = {
+        *state.claims.cluster.users.get(key, ()),
+        *state.claims.pending_for(f"PersistentVolumeClaim/{key}"),
+    }
+    return f"{note}; used by Pod {named(sorted(pods))}" if pods else note

@@ -4,10 +4,13 @@ from collections.abc import Iterator, Sequence
 
 from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
 from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes, about
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME, STORAGE_CLASS
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.readable_amounts import readable_pair
 from ganger.domain.kube.resources import MEMORY
 from ganger.domain.kube.wording import named, so_many
+from ganger.domain.state.state import State
+from ganger.domain.state.unread_claims import never_read
 from ganger.domain.volumes.facts import VolumeClaimFacts, VolumeFacts
 from ganger.domain.volumes.matching import available_volumes, flaw_of
 from ganger.domain.volumes.objects import VolumeObjects
@@ -46,6 +49,17 @@ def unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
             )
         elif not claim.is_bound and not objects.is_delayed(claim):
             yield about(claim, f"is not bound: {_why_unbound(objects, claim)}")
+
+
+def binding_of(state: State, claim: VolumeClaimFacts) -> str:
+    """Whether `claim` is bound, or why not. The text follows its name."""
+    if claim.is_bound:
+        return f"{'has lost its' if claim.phase == 'Lost' else 'is bound to'} volume {claim.volume}"
+    if state.volumes.is_delayed(claim) and claim.selected_node is None:
+        return "is not bound: it waits until a node is chosen for a Pod which uses it"
+    if state.observed is not None and never_read(state, STORAGE_CLASS, PERSISTENT_VOLUME):
+        return "is not bound"
+    return f"is not bound: {_why_unbound(state.volumes, claim)}"
 
 
 def _why_unbound(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:

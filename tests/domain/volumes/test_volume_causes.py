@@ -151,3 +151,16 @@ def test_a_gang_waits_until_the_lower_user_of_its_claim_ends() -> None:
     assert "Kubernetes does not evict a Pod to free such a claim for a group" in cause.text
     cluster.delete("Pod", "default/low")
     assert cluster.settle().state.pods["default/p"].node == "a1"
+
+
+@pytest.mark.parametrize(
+    ("others", "note"),
+    [
+        ([user("p", "x")], "is not bound: its StorageClass s does not exist; used by Pod default/p"),
+        ([storage_class("s")], "is not bound: it waits until a node is chosen for a Pod which uses it"),
+        ([storage_class("s"), user("p", "x")], "is bound to volume pvc-x; used by Pod default/p"),
+    ],
+)
+def test_why_of_a_claim(others: list[Manifest], note: str) -> None:
+    cluster = MemoryCluster(host("a1"), claim("x", "s"), *others).settle()
+    assert cluster.why("PersistentVolumeClaim/default/x").note == f"it {note}"
