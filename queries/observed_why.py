@@ -348,7 +348,10 @@ class _Question:
         """ganger would start it: the scheduler has refused it, or not tried it since something changed."""
         finding = opinion.room
         if awaited := opinion.awaited:
-            return self._with_finding(told, f"{finding}, but {awaited}", agrees=refused_then or None)
+            told = self._with_finding(told, f"{finding}, but {awaited}", agrees=refused_then or None)
+            if told.verdict is VerdictKind.PENDING:
+                return replace(told, verdict=VerdictKind.WAITING_ON_BINDING, note=awaited)
+            return told
         not_judged = tuple(
             not_judged_for(self.cluster, self.state, self.pods, self.group, refused_then=refused_then)
         )

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.explanation import Explanation, Holder, Overtaker
+from ganger.domain.explaining.explanation import Explanation, Holder, Overtaker, VerdictKind
 from ganger.domain.explaining.waiting.contention import (
     Contention,
     Occupants,
@@ -108,7 +108,7 @@ def with_wait(cluster: Cluster, explanation: Explanation, wait: WaitInState | No
     if wait is None:
         return explanation
     explanation = replace(explanation, waiting_since=rfc3339_micro(wait.since))
-    if wait.contention is None:
+    if wait.contention is None or explanation.verdict is VerdictKind.WAITING_ON_BINDING:
         return explanation
     gone, cut_off = deleted_since(cluster, wait, wait.contention)
     workload = None if wait.manifest is None else owner_of(cluster.manifest_at(wait.manifest)["metadata"])

@@ -6,8 +6,10 @@ import msgspec
 
 from ganger.domain.explaining.explain import explain
 from ganger.domain.explaining.explanation import VerdictKind
+from ganger.domain.explaining.waiting.advice import advice_on
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import (
+    AGREES,
     Added,
     Advised,
     BindingFailed,
@@ -41,6 +43,7 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
+from ganger.live.advising.unjudged_reasons import unjudged_reasons_for
 from ganger.live.advising.unread_kinds import unread_kinds
 from ganger.replay.forks import Fork
 
@@ -101,6 +104,7 @@ class OutcomeTracker:
         self._left: dict[str, str] = {}
         """The nodes that were deleted, by the Pods that are still on them."""
         self._touched: set[str] = set()
+        self._unexplained = dict(_unexplained_refusals(fork.state))
         for pod in _waiting(fork.state):
             self._begin(_entity(pod.group, pod.key), pod.queued_us)
         fork.cluster.listen(self._observe)
@@ -126,7 +130,7 @@ class OutcomeTracker:
         left = [Orphan(pod=key, node=self._left[key], ended=None) for key in bound if key in self._left]
         unread = self.unread_for(entity)
         return EntityOutcome(
-            verdict=CANNOT_TELL if unread else str(verdict),
+            verdict=CANNOT_TELL if unread or self.placed_despite(entity) else str(verdict),
             pods=len(pods),
             bound=len(bound),
             started=None if started is None else rfc3339_micro(started),
@@ -144,6 +148,10 @@ class OutcomeTracker:
             return ()
         placed = [state.pods[key] for key in self._nodes.get(entity, ()) if key in state.pods]
         return tuple(kind.name for kind in unread_kinds(state, placed))
+
+    def placed_despite(self, entity: str) -> tuple[str, ...]:
+        """If the fork has bound Pods of `entity`: the reasons of its scheduler which ganger does not find."""
+        return self._unexplained.get(entity, ()) if self._nodes.get(entity) else ()
 
     def _observe(self, state: State, events: Iterable[Event]) -> None:
         for event in events:
@@ -227,6 +235,16 @@ def _pods(state: State, kind: str, key: str) -> list[Pod]:
         return [] if pod is None or pod.terminal else [pod]
     members = state.members_of(key)
     return [state.pods[each] for keys in (members.pending, members.bound, members.foreign) for each in keys]
+
+
+def _unexplained_refusals(state: State) -> Iterator[tuple[str, tuple[str, ...]]]:
+    """What has volumes and room, but is refused by an observed scheduler for reasons that are not judged."""
+    for entity in state.queue.entities.values() if state.observed is not None else ():
+        pods = [pod for pod in state.pending_of(entity) if pod.spec.volumes is not None]
+        reasons = unjudged_reasons_for(state, pods, (pod.condition.message for pod in pods if pod.condition))
+        advice = advice_on(state, entity, state.at) if reasons and entity.hold is None else None
+        if advice is not None and advice.agreement != AGREES:
+            yield from ((_entity(pod.group, pod.key), reasons) for pod in pods)
 
 
 def _waiting(state: State) -> Iterator[Pod]:

@@ -7,7 +7,7 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.errors import BadRequest, Expired
-from ganger.domain.explaining.explanation import LogMoment
+from ganger.domain.explaining.explanation import LogMoment, VerdictKind
 from ganger.domain.kube.kinds import NODE, POD, kind_named
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.objects import POD_GROUP
@@ -53,10 +53,14 @@ class StillWaiting(WhatIfPart, frozen=True, kw_only=True):
 
 
 class UnjudgedStart(WhatIfPart, frozen=True, kw_only=True):
-    """A group or single Pod that has room with the change. Objects of the `unread` kinds may refuse it."""
+    """A group or single Pod that has room with the change. Objects of the `unread` kinds may refuse it.
+
+    `said` are reasons of its scheduler which ganger does not find even without the change.
+    """
 
     entity: str
     unread: tuple[str, ...]
+    said: tuple[str, ...] = ()
 
 
 class MovedPod(WhatIfPart, frozen=True, kw_only=True):
@@ -177,12 +181,14 @@ def _unjudged_starts(changed: OutcomeTracker) -> Iterator[UnjudgedStart]:
     for entity in sorted(changed.concerned()):
         if unread := changed.unread_for(entity):
             yield UnjudgedStart(entity=entity, unread=unread)
+        elif said := changed.placed_despite(entity):
+            yield UnjudgedStart(entity=entity, unread=(), said=said)
 
 
 def _still_waiting(fork: Fork, affected: Collection[str]) -> Iterator[StillWaiting]:
     """What waits at the end of `fork`, without the `affected` entities, which are listed anyway."""
     state, now = fork.state, fork.clock.now()
-    pods = [pod for pod in state.pods.values() if pod.node is None and not pod.terminal]
+    pods = [pod for pod in state.pods.values() if pod.bound_to is None and not pod.terminal]
     waiting = {POD_GROUP: {str(pod.group) for pod in pods if pod.group in state.groups}}
     waiting[POD.name] = {str(pod.key) for pod in pods if pod.group is None}
     entities = [(kind, key) for kind, keys in waiting.items() for key in sorted(keys)]
@@ -192,6 +198,8 @@ def _still_waiting(fork: Fork, affected: Collection[str]) -> Iterator[StillWaiti
         if told.cause is None:
             told = why(fork.cluster, kind_named(kind), key, now=now)
         because = told.finding if told.cause is None else told.cause.text
+        if told.verdict is VerdictKind.WAITING_ON_BINDING:
+            because = told.note
         yield StillWaiting(entity=f"{kind}/{key}", verdict=str(told.verdict), because=because)
 
 

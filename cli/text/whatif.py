@@ -52,9 +52,13 @@ def render_whatif(found: WhatIf) -> Text:
 
 
 def _not_judged(found: WhatIf) -> Iterator[str]:
-    if found.not_judged:
-        entities = listed(each.entity for each in found.not_judged)
-        kinds = (kind_named(name) for each in found.not_judged for name in each.unread)
+    if refused := [each for each in found.not_judged if each.said]:
+        entities = listed(each.entity for each in refused)
+        reasons = listed(dict.fromkeys(reason for each in refused for reason in each.said))
+        yield f"Cannot tell whether {entities} would start. The scheduler says: {reasons}"
+    if unread := [each for each in found.not_judged if each.unread]:
+        entities = listed(each.entity for each in unread)
+        kinds = (kind_named(name) for each in unread for name in each.unread)
         yield f"Cannot tell whether {entities} would get volumes or devices. {how_to_read(kinds)}"
 
 

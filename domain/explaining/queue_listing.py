@@ -94,8 +94,12 @@ def _binding(state: State) -> Iterator[QueuedEntity]:
             attempts=first.attempts,
             since=rfc3339_micro(first.created_us),
             due=None,
-            waits_for=f"none needed: {first.name} has room on {first.node} and waits for {what}",
+            waits_for=no_attempt_needed(first, what),
         )
+
+
+def no_attempt_needed(pod: Pod, awaited: str) -> str:
+    return f"none needed: {pod.name} has room on {pod.node} and waits for {awaited}"
 
 
 def waits_for(state: State, entity: Entity, lane: Lane) -> str:

@@ -16,6 +16,7 @@ from ganger.domain.explaining.explanation import VerdictKind
 from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.volumes.choice import with_selected_node
 from ganger.queries.disagreements.listing import disagreements
+from ganger.queries.queue import queue_of
 from ganger.queries.why import why
 from ganger.replay.whatif import whatif
 from ganger.store.files.compression import open_archive
@@ -194,10 +195,15 @@ def test_a_fork_makes_no_volume_which_the_real_provisioner_has_not_made(tmp_path
 def test_a_pod_waits_for_its_volume_once_its_node_is_selected(tmp_path: Path, selected: bool) -> None:
     wanted = created(disk_claim("c", "disk"))
     wanted = with_selected_node(wanted, "n1") if selected else wanted
-    with observed(
-        tmp_path, added(GPU_NODE[0], delayed_class("disk"), wanted, disk_user("p", "c"))
-    ) as cluster:
+    user = {**disk_user("p", "c"), "status": {"nominatedNodeName": "n1"}}
+    with observed(tmp_path, added(GPU_NODE[0], delayed_class("disk"), wanted, user)) as cluster:
         told = why(cluster, POD, "default/p")
+        (queued,) = queue_of(cluster, cluster.state, cluster.state.at).waiters
+        waiting = whatif(cluster, lambda _: []).still_waiting
+    assert (told.verdict, queued.lane) == (
+        ("WaitingOnBinding", "binding") if selected else ("Pending", "active")
+    )
+    assert ["to make a volume" in str(each.because) for each in waiting] == [True] * selected
     waits = ", but p waits for disk.example.com to make a volume for PersistentVolumeClaim c"
     assert told.finding == f"1 Pod fits on n1{waits if selected else ''}"
 
@@ -216,7 +222,8 @@ def test_an_attachment_ends_with_its_pod_but_an_unused_one_stays(tmp_path: Path)
     with observed(tmp_path, _at_the_limit(volumes.attachment("unused", "a1"))) as cluster:
         told = why(cluster, POD, "default/p")
         assert whatif(cluster, lambda _: []).still_waiting
-        assert not whatif(cluster, lambda fork: fork.delete([(POD, "default/old")], grace=0)).still_waiting
+        found = whatif(cluster, lambda fork: fork.delete([(POD, "default/old")], grace=0))
+    assert found.still_waiting == found.not_judged == ()
     assert told.agrees
     assert "has 2, it needs 1 more; no Pod on a1 uses VolumeAttachment csi-unused" in told.finding
 
@@ -225,5 +232,13 @@ def test_a_limit_which_in_tree_disks_reach_is_not_judged(tmp_path: Path) -> None
     other = pod("other", node="a1", volumes=[{"name": "d", "awsElasticBlockStore": {"volumeID": "d"}}])
     with observed(tmp_path, _at_the_limit(other)) as cluster:
         told = why(cluster, POD, "default/p")
+        text = str(render_whatif(whatif(cluster, lambda fork: fork.apply([volumes.local_class()]))))
+    assert "Cannot tell whether Pod/default/p would start" in text
     assert (told.agrees, told.not_judged) == (None, ("volumes",))
     assert told.finding.startswith("cannot tell")
+
+
+def test_later_objects_of_a_dump_do_not_make_a_refused_gang_active(tmp_path: Path) -> None:
+    with observed(tmp_path, dump(CLUSTER), listed=True) as cluster:
+        waiters = queue_of(cluster, cluster.state, cluster.state.at).waiters
+    assert [(each.lane, each.place) for each in waiters] == [("unschedulable", 1), ("unschedulable", 2)]
