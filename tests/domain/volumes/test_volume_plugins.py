@@ -191,3 +191,11 @@ def test_a_volume_that_comes_elsewhere_ends_the_binding() -> None:
     assert cluster.state.pods["default/p"].node == "a1"
     cluster.apply([volume("v", "s", at="b", claimRef={"namespace": "default", "name": "x"})])
     assert cluster.settle().state.pods["default/p"].node == "b1"
+
+
+def test_a_victim_which_waits_for_its_volume_is_deleted() -> None:
+    cluster = MemoryCluster(
+        host("a1"), storage_class("s", "broken.io"), claim("x", "s"), user("low", "x", cpu="8")
+    )
+    cluster.settle().apply([priority_class("high", 9), pod("p", cpu="8", priorityClassName="high")])
+    assert list(cluster.settle().state.pods) == ["default/p"]
