@@ -8,7 +8,7 @@ from typing import Final, Self
 
 import msgspec
 
-from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME
+from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
 from ganger.store.log import EventLog
 
 WORD: Final = re.compile(r"\w(?:[\w.-]*\w)?", re.ASCII)
@@ -101,7 +101,8 @@ class NameIndex:
             if namespace is not None:
                 home = namespace
                 self._names.update(key)
-        if (manifest := event.payload.object) is None:
+        # An attachment has no namespace, but the name of its volume must stay in that of the claim.
+        if (manifest := event.payload.object) is None or event.subjects[0].startswith(VOLUME_ATTACHMENT.name):
             return
         self._words[home].update(_words_in(manifest.metadata), _words_in(manifest.spec))
         if home is None:

@@ -151,7 +151,8 @@ def test_no_volume_and_no_device_names_the_claims_of_the_other_tenant(api: Api) 
     theirs = json.loads(
         re.sub("acme-(data|gpu|any|pod)", r"zz\1", json.dumps(own)).replace("default", THEIRS)
     )
-    for manifests in ([*shared, *theirs], own):
+    attachment = json.loads(json.dumps(example("VolumeAttachment")).replace("acme-old", "pvc-zzdata"))
+    for manifests in ([*shared, *theirs], [*own, attachment]):
         api.served.cluster.apply(manifests)
         Worker(api.served.cluster).advance(api.clock, api.clock.now() + 1)
     urls = [f"{BOOK}/log", f"{BOOK}/diff?from=1", f"{BOOK}/diff?from=9"]
