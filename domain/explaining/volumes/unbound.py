@@ -84,13 +84,20 @@ def _state_of(volume: VolumeFacts | None, claim: VolumeClaimFacts) -> str:
 
 
 def _no_match(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
-    """What is wrong with each volume of the class of `claim`, those without a claim first."""
+    """What is wrong with each volume of the class of `claim`, those without a claim first.
+
+    Those of other namespaces are only counted, since the name of a volume often tells of its claim.
+    """
     name = claim.request.storage_class
     start = f"StorageClass {name} makes no volumes" if name else "it has no StorageClass"
     volumes = [volume for volume in objects.volumes.values() if volume.storage_class == name]
     volumes.sort(key=lambda volume: (volume.claim is not None, volume.name))
-    flaws = named(f"{volume.name} {_state_of(volume, claim)}" for volume in volumes)
-    return f"{start}, and no volume matches" + (f" ({flaws})" if flaws else "")
+    namespace = claim.key.partition("/")[0]
+    near = [each for each in volumes if each.claim is None or each.claim.startswith(f"{namespace}/")]
+    flaws = [named(f"{volume.name} {_state_of(volume, claim)}" for volume in near)] if near else []
+    if others := len(volumes) - len(near):
+        flaws.append(f"other namespaces have claimed {so_many(others, 'volume')}")
+    return f"{start}, and no volume matches" + (f" ({'; '.join(flaws)})" if flaws else "")
 
 
 def unserved_claims(waiting: PodWithVolumes, node: NodeFacts) -> Iterator[ClaimObstacle]:
