@@ -4,7 +4,7 @@ from fastapi import Request
 
 from ganger.api.auth.access import access_of
 from ganger.api.auth.rights import right_to_see
-from ganger.api.tenants.names import namespace_of
+from ganger.api.tenants.names import is_volume, namespace_of
 from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.kube.kinds import Kind, kind_named
 
@@ -31,10 +31,12 @@ def subject_of(request: Request, text: str, field: str = "entity") -> str:
     if kind.namespaced and len(parts) == 1:
         parts = ["default", *parts]
     if len(parts) != 1 + kind.namespaced or not all(parts):
-        form = "Kind/namespace/name" if kind.namespaced else "Kind/name"
+        form = "KIND/NAMESPACE/NAME" if kind.namespaced else "KIND/NAME"
         raise BadRequest(f'{field}: Invalid value: "{text}": must be of the form {form}')
     subject = f"{kind.name}/{'/'.join(parts)}"
     access, namespace = access_of(request), namespace_of(subject)
     if namespace is not None and not access.sees_all:
         access.require(right_to_see(namespace))
+    if is_volume(subject):
+        access.require(right_to_see())
     return subject

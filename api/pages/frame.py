@@ -25,6 +25,7 @@ from ganger.queries.gaps import not_watched_at
 from ganger.queries.moments import FORMS, Moment, is_moment, written_in_utc
 from ganger.queries.timeline import DAY
 from ganger.worker.cluster import Cluster
+from ganger.worker.error_status import status_code
 
 At = Annotated[str | None, BeforeValidator(lambda text: text or None), Query(description=f"as of {FORMS}")]
 """An empty form field means now."""
@@ -176,6 +177,6 @@ async def _error_page(request: Request, error: GangerError) -> Response:
 
 async def _error_values(request: Request, error: GangerError) -> dict[str, object]:
     try:
-        return await run_in_threadpool(page_values, request, {"error": str(error)})
+        return await run_in_threadpool(page_values, request, {"error": str(error)}, status_code(error))
     except GangerError as outage:  # the filter needs the store and the user's rights
         return {"error": str(outage)}

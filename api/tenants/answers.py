@@ -22,7 +22,7 @@ from ganger.api.cluster_prefix import KEY
 from ganger.api.errors import status_reply
 from ganger.api.tenants.names import WORD, NameIndex, is_volume, namespace_of
 from ganger.api.tenants.records import filtered
-from ganger.api.tenants.texts import TextFilter, in_plain_words
+from ganger.api.tenants.texts import RefusalFilter, TextFilter, in_plain_words
 from ganger.domain.errors import Forbidden, GangerError
 from ganger.domain.kube.wording import HIDDEN
 
@@ -40,6 +40,8 @@ _JSON_IN: Final = {
     "text/event-stream": re.compile(r"(?<=^data: ).+", re.MULTILINE),
 }
 """The JSON documents in a body, by media type. Each is one line."""
+
+_REFUSALS: Final = range(HTTPStatus.BAD_REQUEST, HTTPStatus.INTERNAL_SERVER_ERROR)
 
 _HIDDEN_LINK = re.compile(rf"<a [^>]*/(?:{re.escape(HIDDEN)}|{quote(HIDDEN)})[^>]*>(.*?)</a>", re.DOTALL)
 
@@ -59,13 +61,15 @@ class TenantFilter:
         await answer.finish()
 
 
-def page_values(request: Mapping[str, Any], values: Mapping[str, object]) -> dict[str, object]:
+def page_values(
+    request: Mapping[str, Any], values: Mapping[str, object], status: int = HTTPStatus.OK
+) -> dict[str, object]:
     """The `values` for a template, as the user may see them. It can wait, so call it in a thread."""
     answer = request.get(_ANSWER)
     if answer is None:
         return dict(values)
     answer.is_filtered_page = True
-    texts = answer.texts(is_error=bool(values.get("error")))
+    texts = answer.texts(is_refusal=status in _REFUSALS)
     return {name: filtered(value, texts) for name, value in values.items()}
 
 
@@ -97,12 +101,15 @@ class _FilteredAnswer:
         self._is_stream = False
         self._unsent = b""
 
-    def texts(self, *, is_error: bool) -> TextFilter:
+    def texts(self, *, is_refusal: bool) -> TextFilter:
         """A filter which knows all names up to now. So make it after the data that it is for."""
         served = self._scope["app"].state.clusters.opened(self._cluster)
         index = NameIndex() if served is None else served.names.caught_up(served.cluster.log)
-        written = WORD.findall(unquote_plus(self._request.decode("latin-1"))) if is_error else ()
-        return TextFilter(index, partial(self._sees, index), {self._cluster, *written})
+        sees = partial(self._sees, index)
+        if not is_refusal:
+            return TextFilter(index, sees, self._cluster)
+        written = WORD.findall(unquote_plus(self._request.decode("latin-1")))
+        return RefusalFilter(sees, self._cluster, set(written))
 
     def _sees(self, index: NameIndex, namespace: str) -> bool:
         """The namespace of an allowed request counts, too. Kubernetes is asked only about real namespaces."""
@@ -150,7 +157,7 @@ class _FilteredAnswer:
         self._start["headers"] = [
             (
                 name,
-                self.texts(is_error=name == b"warning")(value.decode()).encode()
+                self.texts(is_refusal=name == b"warning")(value.decode()).encode()
                 if name in (b"location", b"warning")
                 else value,
             )
@@ -164,7 +171,7 @@ class _FilteredAnswer:
         media_type = self._headers.get("content-type", "").partition(";")[0]
         if media_type == "text/html" and self.is_filtered_page:
             return in_plain_words(_HIDDEN_LINK.sub(r"<span>\1</span>", body.decode())).encode()
-        texts = self.texts(is_error=self._start["status"] >= HTTPStatus.BAD_REQUEST)
+        texts = self.texts(is_refusal=self._start["status"] in _REFUSALS)
         if media_type == "text/plain":
             return texts(body.decode()).encode()
         if media_type in _JSON_IN:

@@ -8,7 +8,9 @@ from typing import Final, Self
 
 import msgspec
 
+from ganger.api.tenants.common_words import is_common
 from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
+from ganger.domain.log.events import VerdictObserved
 from ganger.store.log import EventLog
 
 WORD: Final = re.compile(r"\w(?:[\w.-]*\w)?", re.ASCII)
@@ -16,6 +18,7 @@ WORD: Final = re.compile(r"\w(?:[\w.-]*\w)?", re.ASCII)
 
 _NOTHING: Final = msgspec.Raw(b"")
 _NAME: Final = re.compile(r'"name":"([^"]+)"')
+_FREE_TEXT: Final = re.compile(rb'"(?:message|reason)":("(?:[^"\\]|\\.)*")')
 
 
 class _NamingManifest(msgspec.Struct):
@@ -25,7 +28,6 @@ class _NamingManifest(msgspec.Struct):
 
 
 class _NamingPayload(msgspec.Struct):
-    message: str | None = None
     object: _NamingManifest | None = None
     victims: tuple[str, ...] = ()
 
@@ -33,6 +35,7 @@ class _NamingPayload(msgspec.Struct):
 class _NamingLine(msgspec.Struct):
     subjects: tuple[str, ...]
     payload: _NamingPayload
+    type: str
 
 
 _decode = msgspec.json.Decoder(_NamingLine).decode
@@ -57,7 +60,9 @@ class NameIndex:
         self._position = 0
         self._words: defaultdict[str | None, set[str]] = defaultdict(set)
         self._names: set[str] = set()
-        self._said_before_cut: set[str] = set()
+        self._told: defaultdict[str, set[str]] = defaultdict(set)
+        self._whole_messages: set[str] = set()
+        self._claimants: defaultdict[str, set[str]] = defaultdict(set)
 
     def caught_up(self, log: EventLog) -> Self:
         """The index, after it has read the events of `log` which are new."""
@@ -66,7 +71,6 @@ class NameIndex:
             if self._position < begins_after and (beginning := log.beginning()) is not None:
                 for line in beginning.carried:
                     self._add(line)
-                    self._said_before_cut.update(WORD.findall(_decode(line).payload.message or ""))
                 self._position = begins_after
             for event in log.read(self._position):
                 self._add(event.line)
@@ -80,9 +84,16 @@ class NameIndex:
         """Whether a namespace, an object in one, or its owner has this name."""
         return word in self._names
 
-    def may_be_pruned(self, word: str) -> bool:
-        """Whether a message from before the cut of the log has `word`. What it names may be removed."""
-        return word in self._said_before_cut
+    def namespaces_told(self, word: str) -> list[str]:
+        """The namespaces about whose objects others wrote `word`, if that is no common word."""
+        return list(self._told.get(word, ()))
+
+    def is_whole_message(self, word: str) -> bool:
+        return word in self._whole_messages
+
+    def claimants_of(self, subject: str) -> list[str]:
+        """The namespaces which have ever claimed a PersistentVolume."""
+        return list(self._claimants.get(subject, ()))
 
     def namespaces_with(self, word: str) -> list[str | None]:
         """The namespaces which have used `word`. None stands for cluster-wide objects."""
@@ -97,10 +108,13 @@ class NameIndex:
                 if event.payload.object is None:
                     continue
                 namespace = home
+                self._claimants[subject].update(filter(None, [home]))
             self._words[namespace].update(key)
             if namespace is not None:
                 home = namespace
                 self._names.update(key)
+        if home is not None and event.type == VerdictObserved.__name__:
+            self._add_free_text(home, line)
         # An attachment has no namespace, but the name of its volume must stay in that of the claim.
         if (manifest := event.payload.object) is None or event.subjects[0].startswith(VOLUME_ATTACHMENT.name):
             return
@@ -109,6 +123,15 @@ class NameIndex:
             self._words[home].update(_words_in(manifest.status))
         else:  # without the status, in which a scheduler can name objects of other namespaces
             self._names.update(_NAME.findall(str(manifest.metadata, "utf-8")))
+            self._add_free_text(home, bytes(manifest.status))
+
+    def _add_free_text(self, namespace: str, document: bytes) -> None:
+        for text in map(msgspec.json.decode, _FREE_TEXT.findall(document)):
+            for word in WORD.findall(text):
+                if word not in self._words[namespace] and not is_common(word):
+                    self._told[word].add(namespace)
+                    if word == text:
+                        self._whole_messages.add(word)
 
 
 def _claiming_namespace(event: _NamingLine) -> str | None:
@@ -116,7 +139,7 @@ def _claiming_namespace(event: _NamingLine) -> str | None:
     volume = event.payload.object
     if volume is None or not volume.spec or not is_volume(event.subjects[0]):
         return None
-    return msgspec.json.decode(volume.spec).get("claimRef", {}).get("namespace") or None
+    return (msgspec.json.decode(volume.spec).get("claimRef") or {}).get("namespace") or None
 
 
 def _words_in(raw: msgspec.Raw) -> Iterator[str]:

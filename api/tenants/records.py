@@ -90,7 +90,7 @@ def _is_hidden(fields: Mapping[str, Any], texts: TextFilter) -> bool:
     if fields.get("kind") == NAMESPACE.name:
         namespace = fields.get("metadata", fields).get("name") or fields.get("key")
     if fields.get("kind") == PERSISTENT_VOLUME.name:
-        namespace = fields.get("spec", {}).get("claimRef", {}).get("namespace")
+        namespace = (fields.get("spec", {}).get("claimRef") or {}).get("namespace")
     if namespace and isinstance(namespace, str):
         return not texts.sees(namespace)
     named = (each for name, each in fields.items() if isinstance(each, str) and name not in _ABOUT_OTHERS)

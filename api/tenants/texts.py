@@ -1,17 +1,19 @@
 """Hides the names of other namespaces in a text.
 
 ganger names an object of another namespace as `namespace/name`. That is hidden by its namespace alone, so two
-tenants may use the same names. Other schedulers also write uids, and names without a namespace. These are
-looked up in the index.
+tenants may use the same names. Other schedulers write free text, in which any word can be a name, also of an
+object which the log does not have. So their words are hidden unless they are common, or the user knows them.
+ganger quotes such text in its own sentences, whole or in parts. So these words are hidden in all texts.
 
-An error repeats the request. So there the words of the request stay, or their echo would tell if others use
-them. In other answers they are hidden like any word, or a guess would uncover a name.
+A refusal repeats the request. If it hid only what others use, it would tell whether a guess is right. So its
+filter does not look at what is hidden.
 """
 
 import re
 from collections.abc import Callable, Container
 from typing import Final
 
+from ganger.api.tenants.common_words import is_common
 from ganger.api.tenants.names import WORD, NameIndex, namespace_of
 from ganger.domain.kube.wording import HIDDEN
 
@@ -24,17 +26,16 @@ _KIND_IN_TEXT = (
 )
 
 _SUBJECT = re.compile(rf"{_KIND}/{_NAMESPACE}(?:/\S+)?")
-_KEY = re.compile(rf"({_NAMESPACE})/[^\s/]+")
+_KEY = re.compile(rf"(?P<namespace>{_NAMESPACE})/[^\s/]+")
 _KEY_IN_TEXT = re.compile(
     rf"(?<![\w./-])(?P<kind>{_KIND}/|{_KIND_IN_TEXT}(?:/|:? [<\"']?(?=[a-z])(?!affinity/)))?"
     rf"(?P<namespace>{_NAMESPACE})/{WORD.pattern}"
 )
 _PATH = re.compile(rf"/namespaces/(?P<namespace>{_NAMESPACE})/(?P<plural>[a-z]+)/[^\s/?]+")
-_WORD_IN_TEXT = re.compile(rf"(?>{WORD.pattern})(?!-?\[)", re.ASCII)  # not the start of `node-[1-4]`
+_LINK = re.compile(r"/(?:ui|clusters)[/?]\S*")
 _BEFORE_A_NAME = re.compile(rf"(?:{_KIND_IN_TEXT}[:/]? ?|[\"'<=])$")
+_CUT = re.compile(r"[.-]* \.\.\.$")  # the end of a long Event, which can be in the middle of a name
 _UID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
-_NUMBER_OR_DATE = re.compile(r"[\d.-]+(?:T\d\d)?")
-_OUR_WORDS: Final = frozenset({"anti-affinity", "default-scheduler", "group", "kube-scheduler"})
 
 _NAMESAKES = re.compile(r"; found in namespaces? [^;]*")
 _SELECTOR = re.compile(rf"({re.escape(HIDDEN)} on \S+ must not run in the same \S+ as) Pods with [^;]*")
@@ -49,12 +50,12 @@ def in_plain_words(text: str) -> str:
 
 
 class TextFilter:
-    """Filters the texts of one answer. The words in `written` stay."""
+    """Filters the texts of one answer about `cluster`."""
 
-    def __init__(self, index: NameIndex, sees: Callable[[str], bool], written: Container[str]) -> None:
+    def __init__(self, index: NameIndex, sees: Callable[[str], bool], cluster: str) -> None:
         self.sees = sees
         self._index = index
-        self._written = written
+        self._cluster = cluster
         self._filtered: dict[str, str] = {}
 
     def namespace_in(self, text: str) -> str | None:
@@ -62,12 +63,12 @@ class TextFilter:
         if _SUBJECT.fullmatch(text):
             return namespace_of(text)
         key = _KEY.fullmatch(text)
-        return key[1] if key and self._index.is_namespace(key[1]) else None
+        return key["namespace"] if key and self._may_be_key(key) else None
 
     def hides(self, text: str) -> bool:
         """Whether `text` is the subject or the key of an object which the user may not see."""
         namespace = self.namespace_in(text)
-        return namespace is not None and not self.sees(namespace)
+        return not all(map(self.sees, self._index.claimants_of(text) if namespace is None else [namespace]))
 
     def __call__(self, text: str) -> str:
         """`text` without hidden names. A subject keeps its kind and its form."""
@@ -76,10 +77,10 @@ class TextFilter:
         return self._filtered[text]
 
     def _sentences(self, text: str) -> str:
-        if text.startswith("/"):
+        if _LINK.fullmatch(text):
             return _PATH.sub(self._path, text)
         text = _KEY_IN_TEXT.sub(self._key, _PATH.sub(self._path, _NAMESAKES.sub("", text)))
-        text = _WORD_IN_TEXT.sub(self._word, text)
+        text = WORD.sub(self._word, text)
         return in_plain_words(_SELECTOR.sub(r"\1 this Pod", text)) if HIDDEN in text else text
 
     def _path(self, found: re.Match[str]) -> str:
@@ -89,28 +90,56 @@ class TextFilter:
 
     def _key(self, found: re.Match[str]) -> str:
         kind, namespace = found["kind"] or "", found["namespace"]
-        is_key = kind or self._index.is_namespace(namespace)  # `and/or` is none
+        is_key = kind or self._may_be_key(found)
         return kind + HIDDEN_KEY if is_key and not self.sees(namespace) else found[0]
+
+    def _may_be_key(self, found: re.Match[str]) -> bool:
+        """For two words with a slash. The log need not have the namespace, but `and/or` has none."""
+        word = found["namespace"]
+        return self._index.is_namespace(word) or not (is_common(word) or self._is_known(word))
 
     def _word(self, found: re.Match[str]) -> str:
         word = found[0]
-        if word in self._written or not self._may_be_name(found):
-            return word
-        if namespaces := self._index.namespaces_with(word):
-            return word if any(each is None or self.sees(each) for each in namespaces) else HIDDEN
-        if self._index.may_be_pruned(word):
-            return HIDDEN
-        return HIDDEN if _UID.fullmatch(word) and word != found.string else word
+        may_be_name = self._is_quoted(found) or self._is_name(found)
+        return HIDDEN if may_be_name and not self._is_known(word) else word
 
-    def _may_be_name(self, found: re.Match[str]) -> bool:
-        """A word without a hyphen may be plain English. It is a name only in quotes or after a kind."""
-        word, start = found[0], found.start()
-        if word in _OUR_WORDS or _NUMBER_OR_DATE.fullmatch(word):
+    def _is_known(self, word: str) -> bool:
+        """Whether an object which the user sees has `word`."""
+        namespaces = self._index.namespaces_with(word)
+        return word == self._cluster or any(each is None or self.sees(each) for each in namespaces)
+
+    def _is_quoted(self, found: re.Match[str]) -> bool:
+        """Whether the word may come from free text. A plain word alone is a field or one of its states."""
+        word = found[0]
+        if word == found.string and word.isalpha() and not self._index.is_whole_message(word):
             return False
-        return "-" in word or (
-            self._index.is_name(word)
-            and _BEFORE_A_NAME.search(found.string[max(start - 20, 0) : start]) is not None
-        )
+        if _CUT.match(found.string, found.end()):
+            return not is_common(word)
+        return any(map(self.sees, self._index.namespaces_told(word)))
+
+    def _is_name(self, found: re.Match[str]) -> bool:
+        """By the names in the log. A word without a hyphen is a name only in quotes or after a kind."""
+        word, text, start = found[0], found.string, found.start()
+        if word == "group" or text.startswith(("[", "-["), found.end()):  # `pod group`, `node-[1-4]`
+            return False
+        if "-" in word and not is_common(word):
+            return bool(self._index.namespaces_with(word) or (_UID.fullmatch(word) and word != text))
+        return self._index.is_name(word) and bool(_BEFORE_A_NAME.search(text[max(start - 20, 0) : start]))
+
+
+class RefusalFilter(TextFilter):
+    """Hides only by the form of a name. `written` are the words of the request."""
+
+    def __init__(self, sees: Callable[[str], bool], cluster: str, written: Container[str]) -> None:
+        super().__init__(NameIndex(), sees, cluster)
+        self._written = written
+
+    def _is_known(self, word: str) -> bool:
+        return word in self._written
+
+    def _may_be_key(self, found: re.Match[str]) -> bool:
+        """A guessed namespace alone must not uncover a name in it."""
+        return not (is_common(found["namespace"]) or all(map(self._is_known, WORD.findall(found[0]))))
 
 
 def _without_names(reference: str) -> str:

@@ -13,6 +13,7 @@ from fastapi.responses import HTMLResponse, Response, StreamingResponse
 from fastapi.testclient import TestClient
 from starlette.types import Receive, Scope, Send
 
+import volumes
 from advising import Advising, refused
 from api_world import BOOK, CORE, PODS, Api
 from build import node, pod
@@ -22,12 +23,15 @@ from devices import claim, request
 from ganger.api.auth.access import ACCESS, UserAccess
 from ganger.api.log_stream import Tail
 from ganger.api.tenants.answers import TenantFilter
+from ganger.api.tenants.common_words import is_common
+from ganger.api.tenants.names import WORD
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.events import NotUnderstood
 from ganger.replay.retention import prune
 from ganger.store.engine import Store
 from ganger.worker.loop import Worker
 from html_pages import Page
+from observed import FOREIGN, NATIVE, read_changes
 from tokens import bearer, require_tokens, token_of
 from two_tenants import THEIRS, observe, secrets_of, simulate
 
@@ -161,6 +165,25 @@ def test_no_volume_and_no_device_names_the_claims_of_the_other_tenant(api: Api) 
         _checked(api, secrets_of(api), "GET", url)
 
 
+def test_a_volume_of_the_other_tenant_has_no_name_in_its_whole_life(api: Api) -> None:
+    theirs = volumes.with_metadata(volumes.claim("zzdata", "local"), namespace=THEIRS)
+    for manifests in (
+        [node("n1"), volumes.local_class(), volumes.volume("zzdisk", "local", claimRef=None)],
+        [theirs, volumes.user("zzuser", "zzdata", namespace=THEIRS)],
+        [volumes.claim("x", "local"), volumes.user("p", "x")],
+    ):
+        api.served.cluster.apply(manifests)
+        api.settle()
+    past = api.served.cluster.position
+    assert "other namespaces have claimed 1 volume" in str(api.get(f"{OURS}/pods/p/why", **READER))
+    for kind, key in (("pod", f"{THEIRS}/zzuser"), ("pvc", f"{THEIRS}/zzdata"), ("pv", "zzdisk")):
+        api.served.cluster.delete([(kind_named(kind), key)], grace=0)
+        api.settle()
+    for url in (f"{BOOK}/log", f"{BOOK}/diff?from={past}", f"{OURS}/pods/p/why?level=3&at={past}"):
+        assert _checked(api, secrets_of(api), "GET", url).is_success
+    assert api.client.get(f"{BOOK}/log?subject=pv/zzdisk", headers=READER).status_code == 403
+
+
 def test_why_hides_which_pod_of_the_other_tenant_holds_a_device(api: Api) -> None:
     metadata = {"name": "zzclaim", "namespace": THEIRS}
     theirs = (
@@ -256,7 +279,8 @@ def _named_by_a_scheduler(api: Api) -> Advising:
     return record
 
 
-def test_a_guess_in_the_request_uncovers_no_name(api: Api) -> None:
+@pytest.mark.parametrize("guess", ["zzbig-llama", "zzteam/x", "zzBIG-LLAMA", "pod/zzteam"])
+def test_a_guess_in_the_request_uncovers_no_name(api: Api, guess: str) -> None:
     _named_by_a_scheduler(api)
     parameters = (
         f"{route.format(namespace='default', kind='pods', name='a')}?{each['name']}="
@@ -279,8 +303,15 @@ def test_a_guess_in_the_request_uncovers_no_name(api: Api) -> None:
         "/ui?resource=",
         "/ui?from=",
     ):
-        right, wrong = (api.client.get(f"{url}{each}big-llama", headers=READER).text for each in ("zz", "yy"))
-        assert right.splitlines() == wrong.replace("yybig", "zzbig").splitlines(), url
+        right, wrong = (
+            api.client.get(url + guess.replace("zz", each), headers=READER).text for each in ("zz", "yy")
+        )
+        assert right.splitlines() == wrong.replace("yy", "zz").splitlines(), url
+
+
+def test_a_refusal_shows_the_form_of_a_subject(api: Api) -> None:
+    url = f"{BOOK}/log?subject=pod/"
+    assert api.refused("GET", url, headers=READER) == api.refused("GET", url, headers=ADMIN)
 
 
 def test_a_name_stays_hidden_after_its_object_is_pruned(api: Api) -> None:
@@ -288,6 +319,51 @@ def test_a_name_stays_hidden_after_its_object_is_pruned(api: Api) -> None:
     prune(cluster, cluster.position)
     for url in (PODS, f"{OURS}/pods/a/why", f"{OURS}/pods/a/history", "/ui"):
         assert "waits for (hidden)" in _checked(api, secrets_of(api), "GET", url).text
+
+
+FREE_TEXTS = (
+    "zzllama",
+    "waits for zzalpaca of zzteam",
+    "/zzqueue/zzsub",
+    "blocked by zzgone/zzone, zzrank[0] and zzweb.zzteam.svc\nzzteam_zzjob",
+    "0/1 nodes are available: 1 held by zzplugin, zzpart. preemption: zzrest",
+    "no room " * 125 + "zzlong" * 9,
+)
+
+
+@pytest.mark.parametrize("is_pruned", [False, True])
+def test_free_text_has_no_names_even_if_the_log_lacks_their_objects(api: Api, is_pruned: bool) -> None:
+    record = Advising(api.served.cluster.log.store, node("n1"))
+    record.see(*(refused(pod(f"p{number}"), text) for number, text in enumerate(FREE_TEXTS)))
+    record.see(node("n2"))
+    if is_pruned:
+        prune(record.cluster, record.cluster.position)
+    api.served.cluster.refresh()
+    forms = (f"{OURS}/pods/p{{}}/why", f"{OURS}/pods/p{{}}/history", "/ui/namespaces/default/pods/p{}")
+    lists = (PODS, "/ui") if is_pruned else (PODS, "/ui", f"{CORE}/namespaces/default/events")
+    for url in (*lists, *(each.format(number) for each in forms for number in range(len(FREE_TEXTS)))):
+        assert "zz" in api.client.get(url, headers=ADMIN).text, url
+        _checked(api, re.compile("zz"), "GET", url)
+
+
+def test_free_text_changes_no_field_and_no_answer_to_other_tenants(api: Api) -> None:
+    record = Advising(api.served.cluster.log.store, node("n1"))
+    record.see(refused(pod("a"), "no verdict for a"), refused(pod("b", namespace=THEIRS), "it decides"))
+    api.served.cluster.refresh()
+    shown = api.get(f"{OURS}/pods/a/why", **READER)
+    assert (shown["verdict"], shown["summary"]) == ("Unschedulable", "no (hidden) for a")
+    assert "default-scheduler decides" in shown["note"]
+
+
+def test_the_recorded_messages_of_schedulers_stay_readable() -> None:
+    unknown = set()
+    for path in (*NATIVE, *FOREIGN.glob("*/*.jsonl*")):
+        objects = [each["object"] for each in read_changes(path)]
+        known = set(WORD.findall(json.dumps([(each["metadata"], each.get("spec")) for each in objects])))
+        for each in objects:
+            conditions = each.get("status", {}).get("conditions") or ()
+            unknown |= {word for one in conditions for word in WORD.findall(one.get("message", ""))} - known
+    assert {word for word in unknown if not is_common(word)} == set()
 
 
 def test_hidden_objects_do_not_use_up_a_search(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -304,7 +380,7 @@ def test_no_names_are_read_for_a_user_who_sees_all(api: Api) -> None:
         assert api.served.names.is_namespace(THEIRS) is is_read
 
 
-def _from_a_new_route(api: Api, reply: Response) -> httpx2.Response:
+def _from_a_new_route(api: Api, reply: Response, url: str = "/new") -> httpx2.Response:
     access = UserAccess(api.app.state.policy.authority.account_of(token_of("ada")))
 
     async def app(scope: Scope, receive: Receive, send: Send) -> None:
@@ -312,12 +388,18 @@ def _from_a_new_route(api: Api, reply: Response) -> httpx2.Response:
 
     theirs = [pod(name, namespace=THEIRS) for name in ("llama", "big-llama", "twin-0", "nodes")]
     api.served.cluster.apply([*theirs, pod("twin-0"), pod("a", namespace="batch")])
-    return TestClient(app).get("/new")
+    return TestClient(app).get(url)
 
 
 @pytest.mark.parametrize("reply", [HTMLResponse("llama"), Response("llama", media_type="text/csv")])
 def test_an_answer_which_cannot_be_filtered_is_refused(api: Api, reply: Response) -> None:
     assert _from_a_new_route(api, reply).status_code == 403
+
+
+def test_a_refusal_has_only_the_keys_of_its_request(api: Api) -> None:
+    refusal = Response("zzteam/guess is not zzteam/llama", 400, media_type="text/plain")
+    shown = _from_a_new_route(api, refusal, "/new?key=zzteam/guess").text
+    assert shown == "zzteam/guess is not a job in another namespace"
 
 
 def test_new_fields_are_hidden_also_across_the_chunks_of_a_stream(api: Api) -> None:
@@ -332,6 +414,8 @@ def test_new_fields_are_hidden_also_across_the_chunks_of_a_stream(api: Api) -> N
         ("Pod default/twin-0 or Pod zzteam/twin-0.", "Pod default/twin-0 or a Pod in another namespace."),
         ("Pods zzteam/a, zzteam/b use 6", "Pods in other namespaces use 6"),
         ("preempted by workload unrecorded/a", "preempted by a workload in another namespace"),
+        ("evicts pruned/a", "evicts a job in another namespace"),
+        ("2 nodes for job nodes", "2 nodes for job (hidden)"),
         ("reclaimed for <zzteam/llama>", "reclaimed for <a job in another namespace>"),
         ("twin-0 waits for big-llama", "twin-0 waits for (hidden)"),
         ('for job llama in "zzteam"', 'for job (hidden) in "(hidden)"'),
