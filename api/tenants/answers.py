@@ -20,7 +20,7 @@ from ganger.api.auth.access import ACCESS, access_of
 from ganger.api.auth.rights import ResourceRight
 from ganger.api.cluster_prefix import KEY
 from ganger.api.errors import status_reply
-from ganger.api.tenants.names import WORD, NameIndex, is_volume, namespace_of
+from ganger.api.tenants.names import WORD, NameIndex, is_attachment, is_volume, namespace_of
 from ganger.api.tenants.records import filtered
 from ganger.api.tenants.texts import RefusalFilter, TextFilter, in_plain_words
 from ganger.domain.errors import Forbidden, GangerError
@@ -81,8 +81,10 @@ def sight_of(request: Mapping[str, Any]) -> Callable[[str], bool]:
     access = access_of(request)
 
     def sees(subject: str) -> bool:
+        if is_volume(subject) or is_attachment(subject):
+            return access.sees_all
         home = namespace_of(subject)
-        return access.sees_all or (not is_volume(subject) if home is None else access.sees(home))
+        return home is None or access.sees(home)
 
     return sees
 

@@ -52,6 +52,11 @@ def is_volume(subject: str) -> bool:
     return subject.startswith(f"{PERSISTENT_VOLUME.name}/")
 
 
+def is_attachment(subject: str) -> bool:
+    """A VolumeAttachment names a volume, but not the namespace which uses that."""
+    return subject.startswith(f"{VOLUME_ATTACHMENT.name}/")
+
+
 class NameIndex:
     """The words of all manifests in a log, also of deleted objects. It is empty until `caught_up`."""
 
@@ -116,7 +121,7 @@ class NameIndex:
         if home is not None and event.type == VerdictObserved.__name__:
             self._add_free_text(home, line)
         # An attachment has no namespace, but the name of its volume must stay in that of the claim.
-        if (manifest := event.payload.object) is None or event.subjects[0].startswith(VOLUME_ATTACHMENT.name):
+        if (manifest := event.payload.object) is None or is_attachment(event.subjects[0]):
             return
         self._words[home].update(_words_in(manifest.metadata), _words_in(manifest.spec))
         if home is None:

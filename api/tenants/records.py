@@ -14,7 +14,7 @@ from typing import Any, Final
 import msgspec
 
 from ganger.api.tenants.texts import TextFilter
-from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
+from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME
 from ganger.domain.kube.wording import HIDDEN
 
 _ABOUT_OTHERS: Final = ("apiVersion", "by", "preemptor")
@@ -76,8 +76,7 @@ def _record(fields: Mapping[str, Any], texts: TextFilter, *, hidden: bool) -> di
             name: filtered(each, texts, hidden=True) if name in _KEPT else _emptied(each, texts)
             for name, each in fields.items()
         }
-    names_volume = fields.get("kind") == VOLUME_ATTACHMENT.name
-    as_written = _AS_WRITTEN if "metadata" in fields and not names_volume else ("apiVersion",)
+    as_written = _AS_WRITTEN if "metadata" in fields else ("apiVersion",)
     return {name: each if name in as_written else filtered(each, texts) for name, each in fields.items()}
 
 

@@ -14,7 +14,7 @@ from collections.abc import Callable, Container
 from typing import Final
 
 from ganger.api.tenants.common_words import is_common
-from ganger.api.tenants.names import WORD, NameIndex, namespace_of
+from ganger.api.tenants.names import WORD, NameIndex, is_attachment, namespace_of
 from ganger.domain.kube.wording import HIDDEN
 
 HIDDEN_KEY: Final = f"{HIDDEN}/{HIDDEN}"
@@ -67,6 +67,8 @@ class TextFilter:
 
     def hides(self, text: str) -> bool:
         """Whether `text` is the subject or the key of an object which the user may not see."""
+        if is_attachment(text):
+            return True
         namespace = self.namespace_in(text)
         return not all(map(self.sees, self._index.claimants_of(text) if namespace is None else [namespace]))
 

@@ -167,9 +167,11 @@ def test_no_volume_and_no_device_names_the_claims_of_the_other_tenant(api: Api) 
 
 def test_a_volume_of_the_other_tenant_has_no_name_in_its_whole_life(api: Api) -> None:
     theirs = volumes.with_metadata(volumes.claim("zzdata", "local"), namespace=THEIRS)
+    attached = {"attacher": volumes.DRIVER, "nodeName": "n1", "source": {"persistentVolumeName": "zzdisk"}}
     for manifests in (
         [node("n1"), volumes.local_class(), volumes.volume("zzdisk", "local", claimRef=None)],
         [theirs, volumes.user("zzuser", "zzdata", namespace=THEIRS)],
+        [volumes.storage("VolumeAttachment", "zzattached", spec=attached)],
         [volumes.claim("x", "local"), volumes.user("p", "x")],
     ):
         api.served.cluster.apply(manifests)
@@ -179,7 +181,13 @@ def test_a_volume_of_the_other_tenant_has_no_name_in_its_whole_life(api: Api) ->
     for kind, key in (("pod", f"{THEIRS}/zzuser"), ("pvc", f"{THEIRS}/zzdata"), ("pv", "zzdisk")):
         api.served.cluster.delete([(kind_named(kind), key)], grace=0)
         api.settle()
-    for url in (f"{BOOK}/log", f"{BOOK}/diff?from={past}", f"{OURS}/pods/p/why?level=3&at={past}"):
+    for url in (
+        f"{BOOK}/log",
+        f"{BOOK}/diff?from=1",
+        f"{BOOK}/diff?from={past}",
+        "/ui/find?object=attached",
+        f"{OURS}/pods/p/why?level=3&at={past}",
+    ):
         assert _checked(api, secrets_of(api), "GET", url).is_success
     assert api.client.get(f"{BOOK}/log?subject=pv/zzdisk", headers=READER).status_code == 403
 
