@@ -31,6 +31,8 @@ from ganger.domain.admission.claims.checks import (
 )
 from ganger.domain.admission.claims.device_names import attribute_name, pool_name
 from ganger.domain.admission.claims.device_taints import device_taint_faults
+from ganger.domain.devices.cel.errors import SelectorRuntimeError
+from ganger.domain.devices.cel.semver import parse_semver
 from ganger.domain.kube.quantities import parse_quantity
 
 _MOST_DEVICES = 128
@@ -42,12 +44,6 @@ _NODE_FIELDS = ("node_name", "node_selector", "all_nodes")
 _NODES_OF_DEVICE = (
     "exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required "
     "when `perDeviceNodeSelection` is set to true in the ResourceSlice spec"
-)
-
-_NUMBER = "(0|[1-9][0-9]*)"
-_PRERELEASE = f"({_NUMBER}|[0-9]*[A-Za-z-][0-9A-Za-z-]*)"
-_SEMVER = (
-    rf"{_NUMBER}(\.{_NUMBER}){{2}}(-{_PRERELEASE}(\.{_PRERELEASE})*)?(\+[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?"
 )
 
 
@@ -151,7 +147,7 @@ def _attribute_faults(path: str, attribute: DeviceAttribute) -> Faults:
     for field, value in given.items():
         if isinstance(value, str) and len(value.encode()) > _LONGEST_VALUE:
             yield faults.too_long(f"{path}.{field}", _LONGEST_VALUE)
-        elif field == "version" and not re.fullmatch(_SEMVER, value):
+        elif field == "version" and not _is_semver(value):
             yield faults.invalid(
                 f"{path}.version", value, "must be a string compatible with semver.org spec 2.0.0"
             )
@@ -159,6 +155,15 @@ def _attribute_faults(path: str, attribute: DeviceAttribute) -> Faults:
         yield faults.required(path, "exactly one value must be specified")
     elif len(given) > 1:
         yield faults.invalid(path, given, "exactly one value must be specified")
+
+
+def _is_semver(text: str) -> bool:
+    """Selectors need numbers of 64 bits, but the API server allows any. So two digits of each are checked."""
+    try:
+        parse_semver(re.sub("([0-9]{2})[0-9]+", r"\1", text))
+    except SelectorRuntimeError:
+        return False
+    return True
 
 
 def _policy_faults(path: str, policy: CapacityRequestPolicy) -> Faults:

@@ -88,3 +88,9 @@ def test_a_bound_claim_can_grow_and_keeps_its_volume() -> None:
         world.apply(example(CLAIM))
     with pytest.raises(Invalid, match="spec is immutable"):
         world.apply(example(CLAIM, {"spec.volumeName": "other"}))
+
+
+@pytest.mark.parametrize("version", ["1.100.0-007a+007", f"{2**64}.0.0-{2**64}"])
+def test_a_version_may_have_numbers_of_any_size(version: str) -> None:
+    made = example("ResourceSlice", {"spec.devices.0.attributes": {"a": {"version": version}}})
+    assert Objects().create(made).change == "created"
