@@ -54,7 +54,7 @@ def _expression_faults(path: str, expression: str) -> Faults:
     if len(expression.encode()) > MAX_BYTES:
         return [faults.too_long(path, MAX_BYTES)]
     try:
-        compile_selector(expression)
+        selector = compile_selector(expression)
     except SelectorCompileError as error:
         return [faults.invalid(path, expression, str(error))]
-    return ()
+    return [faults.forbidden(path, "too complex, exceeds cost limit")] if selector.is_too_complex else ()

@@ -2,6 +2,7 @@
 
 from functools import cached_property, lru_cache, partial
 
+from ganger.domain.devices.cel.cost import MAX_COST, estimated_cost
 from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError
 from ganger.domain.devices.cel.evaluation import CelRun, CostExceeded
 from ganger.domain.devices.cel.inputs import attributes_named, named_entries
@@ -65,6 +66,11 @@ class DeviceSelector:
     def _named(self, view: DeviceView) -> DeviceView:
         names = self._named_entries(view.driver)
         return view if names is None else view.only(*names)
+
+    @cached_property
+    def is_too_complex(self) -> bool:
+        """Whether the API server would refuse it for its estimated cost."""
+        return estimated_cost(self._tree) > MAX_COST
 
     @cached_property
     def attributes(self) -> frozenset[str] | None:

@@ -112,6 +112,11 @@
   - 'storageClassName: Invalid value: "b": field is immutable'
 
 - kind: DeviceClass
+  create: {spec.selectors: [{cel: {expression: 'lists.range(999).all(x, lists.range(999).all(y, true))'}}]}
+  faults:
+  - 'spec.selectors[0].cel.expression: Forbidden: too complex, exceeds cost limit'
+
+- kind: DeviceClass
   create: {spec.selectors: [{}, {cel: {expression: "1"}}], spec.config: [{}, {opaque: {}}], spec.extendedResourceName: gpu}
   faults:
   - 'spec.selectors[0].cel: Required value'
