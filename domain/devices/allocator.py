@@ -53,7 +53,7 @@ class DeviceSearch:
         node: NodeFacts,
     ) -> None:
         self._node = node
-        self._picks = DevicePicks(objects, usage)
+        self._picks = DevicePicks(objects, usage, node)
         self._steps = 0
         self._all: dict[tuple[str, str], list[DevicePick]] = {}
         """What each request for all devices needs, by claim and request."""

@@ -39,7 +39,7 @@ def _read_by(expression: str) -> AttributeNames:
 def node_key(node: NodeFacts, read: AttributeNames, objects: DeviceObjects, usage: DeviceUsage) -> Hashable:
     """Nodes with equal keys give the same outcome to claims which `read` only these attributes."""
     key: list[Hashable] = []
-    for pool in objects.pools.near(node.name):
+    for pool in (one.seen_from(node) for one in objects.pools.near(node.name)):
         if any(reached := pool.reached(node)):
             rules = [name for name, rule in objects.taint_rules.items() if rule.applies_to(pool.id)]
             key.append((pool.digest(read), reached, usage.of_pool(pool.id).pattern, *rules))

@@ -24,6 +24,7 @@ from ganger.domain.devices.resource_claims import DeviceRequest, ResourceClaimFa
 from ganger.domain.devices.resource_slices import PoolId
 from ganger.domain.devices.selection import selector_answer
 from ganger.domain.devices.shares import consumption
+from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.quantities import parse_quantity, quantity_like
 from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, tolerated
 
@@ -44,11 +45,14 @@ class DevicePick(NamedTuple):
 
 
 class DevicePicks:
-    """A stack of picks for the claims of one Pod, on top of `usage`."""
+    """A stack of picks for the claims of one Pod on `node`, on top of `usage`."""
 
-    def __init__(self, objects: DeviceObjects, usage: DeviceUsage, picks: Iterable[DevicePick] = ()) -> None:
+    def __init__(
+        self, objects: DeviceObjects, usage: DeviceUsage, node: NodeFacts, picks: Iterable[DevicePick] = ()
+    ) -> None:
         self._objects = objects
         self._usage = usage
+        self._node = node
         self.stack: list[DevicePick] = []
         self._by_device: dict[Device, list[DevicePick]] = {}
         self._counters: dict[PoolId, dict[CounterId, Fraction]] = {}
@@ -156,11 +160,10 @@ class DevicePicks:
 
     def _free_counters(self, device: Device) -> dict[CounterId, Fraction]:
         """What is left of the counters in the pool of `device`."""
-        pool = self._objects.pools.get(device.id.pool_id)
-        if pool.id not in self._counters:
+        if device.id.pool_id not in self._counters:
+            pool = self._objects.pools.get(device.id.pool_id).seen_from(self._node)
             free = self._counters[pool.id] = dict(pool.counters)
             allocated = (one for one in pool.devices if self._usage.holders(one.id))
             for counter, amount in (consumed for one in allocated for consumed in one.counters):
-                if counter in free:  # an unknown one makes the pool invalid only on the nodes of its device
-                    free[counter] -= amount
-        return self._counters[pool.id]
+                free[counter] -= amount
+        return self._counters[device.id.pool_id]

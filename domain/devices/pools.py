@@ -25,7 +25,7 @@ _KEPT_DIGESTS = 16
 class PoolOnNode(NamedTuple):
     """The devices of `pool` that a node can use.
 
-    It is not `valid` if the slices for this node repeat a device name or name an unknown counter.
+    It is not `valid` if the slices for this node repeat a device name, or if the pool has invalid counters.
     """
 
     pool: "DevicePool"
@@ -45,6 +45,8 @@ class DevicePool:
         self.slices = newest
         self._reaches = [reach for one in newest for reach in one.reaches]
         self._digests: dict[AttributeNames, bytes] = {}
+        self._published = list(slices)
+        self._parts: dict[frozenset[str], DevicePool] = {}
 
     def __str__(self) -> str:
         return "/".join(self.id)
@@ -53,6 +55,13 @@ class DevicePool:
     def counters(self) -> dict[CounterId, Fraction]:
         sets = (counter_set for one in self.slices for counter_set in one.counter_sets)
         return dict(counter for one in sets for counter in counters_of(one.get("name") or "", one))
+
+    @cached_property
+    def _has_valid_counters(self) -> bool:
+        """No two counter sets have one name, and no device consumes an unknown counter."""
+        names = [counter_set.get("name") for one in self.slices for counter_set in one.counter_sets]
+        consumed = (counter for device in self.devices for counter, _ in device.counters)
+        return len(set(names)) == len(names) and all(counter in self.counters for counter in consumed)
 
     @cached_property
     def devices(self) -> list[Device]:
@@ -67,7 +76,17 @@ class DevicePool:
         return self._part(self.devices, self.devices)
 
     def is_only_for(self, node: str) -> bool:
-        return all(reach.node_name == node for reach in self._reaches)
+        return all(reach.node_name == node for one in self._published for reach in one.reaches)
+
+    def seen_from(self, node: NodeFacts) -> "DevicePool":
+        """If the slices which reach `node` are a complete pool, Kubernetes does not look for further ones."""
+        if self.complete and len(self.slices) == len(self._published):
+            return self
+        near = [one for one in self._published if any(reach.includes(node) for reach in one.reaches)]
+        names = frozenset(one.name for one in near)
+        if near and names not in self._parts:
+            self._parts[names] = DevicePool(self.id, near)
+        return self._parts[names] if near and self._parts[names].complete else self
 
     def reached(self, node: NodeFacts) -> tuple[bool, ...]:
         """Whether `node` can use each slice, or each device of a slice whose devices have their own reach."""
@@ -101,9 +120,8 @@ class DevicePool:
 
     def _part(self, usable: list[Device], listed: list[Device]) -> PoolOnNode:
         unique = len({device.id.name for device in listed}) == len(listed)
-        known = all(counter in self.counters for device in listed for counter, _ in device.counters)
         waits = any(device.manifest.get("bindingConditions") for device in listed)
-        return PoolOnNode(self, usable, unique and known, waits)
+        return PoolOnNode(self, usable, unique and self._has_valid_counters, waits)
 
 
 def _as_read(device: dict[str, Any], read: AttributeNames) -> dict[str, Any]:
@@ -167,7 +185,7 @@ class Pools:
 
     def on(self, node: NodeFacts) -> list[PoolOnNode]:
         """The pools that reach `node`, in order. Those with binding conditions come last."""
-        found = [part for pool in self.near(node.name) if (part := pool.on(node)) is not None]
+        found = [part for pool in self.near(node.name) if (part := pool.seen_from(node).on(node)) is not None]
         return sorted(found, key=lambda part: part.has_binding_conditions)
 
     def copy(self) -> "Pools":

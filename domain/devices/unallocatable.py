@@ -56,7 +56,8 @@ def why_unallocatable(
         claim=claim.key,
         served=search.reached,
         alternatives=tuple(
-            _unserved(DevicePicks(objects, usage, before), claim, one, search.devices) for one in requests
+            _unserved(DevicePicks(objects, usage, node, before), claim, one, search.devices)
+            for one in requests
         ),
         incomplete_pools=tuple(str(part.pool) for part in search.pools if not part.pool.complete),
         invalid_pools=tuple(search.invalid_pools),

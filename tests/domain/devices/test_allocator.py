@@ -58,6 +58,12 @@ def share(amount: str) -> Manifest:
     return holding("other", "d0", shareID="1", consumedCapacity={"memory": amount})
 
 
+def slices(*specs: Manifest, count: int) -> list[Manifest]:
+    """Slices of one pool, by default on n1 and with the device d0."""
+    usual = {"pool": {"name": "p", "generation": 1, "resourceSliceCount": count}, "nodeName": "n1"}
+    return [pool(name=f"s{n}", **{**usual, "devices": gpus(1), **spec}) for n, spec in enumerate(specs)]
+
+
 CASES: dict[str, tuple[list[Manifest], str | None]] = {
     "a rule taints one device": ([pool(gpus(2)), rule(deviceSelector={"device": "d0"}), claim("c")], "r0=d1"),
     "an empty selector taints all": ([pool(gpus(2)), rule(deviceSelector={}), claim("c")], None),
@@ -111,6 +117,19 @@ CASES: dict[str, tuple[list[Manifest], str | None]] = {
     "an unknown counter spoils the pool": (
         [pool([device("d0"), device("d1", **slots(1))]), claim("c")],
         None,
+    ),
+    "so does one on another node": (
+        [*slices({}, {"nodeName": "n2", "devices": [device("d1", **slots(1))]}, count=2), claim("c")],
+        None,
+    ),
+    "so does a repeated counter set": (
+        [*slices({}, *[{"devices": [], "sharedCounters": COUNTERS}] * 2, count=3), claim("c")],
+        None,
+    ),
+    "two nodes publish the same pool": ([*slices({}, {"nodeName": "n2"}, count=1), claim("c")], "r0=d0"),
+    "another node has a newer generation": (
+        [*slices({}, {"nodeName": "n2", "pool": {"name": "p", "generation": 2}}, count=1), claim("c")],
+        "r0=d0",
     ),
     "an alternative above the limit": (
         [pool(gpus(40)), claim("c", [request(count=33), request()])],
