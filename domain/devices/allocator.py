@@ -54,6 +54,7 @@ class DeviceSearch:
     ) -> None:
         self._node = node
         self._picks = DevicePicks(objects, usage, node)
+        self._if_unused = DevicePicks(objects, DeviceUsage(), node)
         self._steps = 0
         self._all: dict[tuple[str, str], list[DevicePick]] = {}
         """What each request for all devices needs, by claim and request."""
@@ -115,7 +116,7 @@ class DeviceSearch:
                     raise _request_error(claim, request, text)
                 picks = (DevicePick(claim, request, device) for device in part.devices)
                 needed.extend(
-                    one for one in picks if self._is_selected(one) and not self._picks.capacity(one)
+                    one for one in picks if self._is_selected(one) and not self._if_unused.capacity(one)
                 )
         return self._all[claim.key, request.name]
 

@@ -96,7 +96,7 @@ class DevicePicks:
 
     def unfit(self, pick: DevicePick) -> DeviceObstacle | None:
         """The first obstacle for a device which is selected and not in use."""
-        return self.capacity(pick) or self._counter(pick.device) or self.taint(pick) or self._constraint(pick)
+        return self._counter(pick.device) or self.taint(pick) or self._constraint(pick) or self.capacity(pick)
 
     def capacity(self, pick: DevicePick) -> CapacityShort | ShareNotAllowed | None:
         if not (pick.device.shared or pick.request.capacity):

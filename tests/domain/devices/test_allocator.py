@@ -92,6 +92,19 @@ CASES: dict[str, tuple[list[Manifest], str | None]] = {
         [pool([device("d0", **SHARED)]), holding("other", "d0"), claim("c", memory("1Gi"))],
         None,
     ),
+    "no device with shares is given whole": ([pool(gpus(1)), share("1Gi"), claim("c")], None),
+    "all devices include one without enough free capacity": (
+        [
+            pool([device("d0", **SHARED), device("d1")]),
+            share("1Gi"),
+            claim("c", request(allocationMode="All")),
+        ],
+        None,
+    ),
+    "all devices leave out one which is too small": (
+        [pool([device("d0"), device("d1", **SHARED)]), claim("c", memory("1Gi") | {"allocationMode": "All"})],
+        "r0=d1",
+    ),
     "shares consume counters once": (
         [
             pool([device("d0", **SHARED, **slots(2))], sharedCounters=COUNTERS),
