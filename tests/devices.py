@@ -10,6 +10,8 @@ from ganger.domain.kube.node_facts import NodeFacts
 Manifest = dict[str, Any]
 
 DRIVER = "gpu.example.com"
+COSTLY = [{"cel": {"expression": "lists.range(20000).exists(x, true)"}}]
+"""Selectors which are true, after nearly as many steps as one device may take."""
 N1 = NodeFacts(name="n1", labels={"zone": "a"}, allocatable={})
 N2 = NodeFacts(name="n2", labels={"zone": "b"}, allocatable={})
 

@@ -26,7 +26,8 @@ from ganger.domain.kube.node_facts import NodeFacts
 
 MAX_DEVICES_OF_CLAIM = 32
 MAX_STEPS = 200_000
-"""How often the search for one node may look at a device."""
+"""How often the search for one node may look at a device. The work of selectors counts too."""
+TIMED_OUT = "timed out trying to allocate devices"
 
 
 class AllocationError(GangerError):
@@ -66,6 +67,10 @@ class DeviceSearch:
         self.requests = [(claim, alternatives) for claim in claims for alternatives in claim.spec.requests]
         self.reached = 0
         self.before: tuple[DevicePick, ...] = ()
+
+    @property
+    def steps(self) -> int:
+        return self._steps + self._picks.steps
 
     @property
     def invalid_pools(self) -> list[str]:
@@ -114,10 +119,10 @@ class DeviceSearch:
                     state = "invalid" if part.pool.complete else "being updated"
                     text = f"asks for all devices, but resource pool {part.pool} is currently {state}"
                     raise _request_error(claim, request, text)
-                picks = (DevicePick(claim, request, device) for device in part.devices)
-                needed.extend(
-                    one for one in picks if self._is_selected(one) and not self._if_unused.capacity(one)
-                )
+                for pick in (DevicePick(claim, request, device) for device in part.devices):
+                    self._step()
+                    if self._is_selected(pick) and not self._if_unused.capacity(pick):
+                        needed.append(pick)
         return self._all[claim.key, request.name]
 
     def _ways(self, claim: ResourceClaimFacts, alternatives: Sequence[DeviceRequest]) -> Iterator[bool]:
@@ -207,15 +212,15 @@ class DeviceSearch:
 
     def _traits(self, pick: DevicePick) -> Hashable:
         """What one request sees of an unused device."""
+        self._step()
         obstacle = self._picks.not_selected(pick) or self._picks.capacity(pick) or self._picks.taint(pick)
         return obstacle, *(pick.device.attribute(one.attribute) for one in pick.claim.spec.constraints)
 
     def _step(self) -> None:
         self._steps += 1
-        if self._steps > MAX_STEPS:
+        if self.steps > MAX_STEPS:
             claim, alternatives = self.requests[self.reached]
-            text = f"node {self._node.name}: timed out trying to allocate devices"
-            raise AllocationError(claim, alternatives[0], text)
+            raise AllocationError(claim, alternatives[0], f"node {self._node.name}: {TIMED_OUT}")
 
 
 def _request_error(claim: ResourceClaimFacts, request: DeviceRequest, text: str) -> AllocationError:

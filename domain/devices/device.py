@@ -28,7 +28,7 @@ class Device:
         self.counters: tuple[tuple[CounterId, Fraction], ...] = ()
         for consumed in manifest.get("consumesCounters") or ():
             self.counters += counters_of(consumed.get("counterSet") or "", consumed)
-        self.answers: dict[str, bool | str] = {}
+        self.answers: dict[str, tuple[bool | str, int]] = {}
 
     def attribute(self, qualified_name: str) -> tuple[str, str] | None:
         """The type and the value of an attribute, if there is one. A short name has the driver's domain."""

@@ -28,6 +28,9 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.quantities import parse_quantity, quantity_like
 from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, tolerated
 
+_SELECTOR_STEPS = 10
+"""So many steps of a selector take about as long as one step of a search."""
+
 
 class DevicePick(NamedTuple):
     claim: ResourceClaimFacts
@@ -56,6 +59,9 @@ class DevicePicks:
         self.stack: list[DevicePick] = []
         self._by_device: dict[Device, list[DevicePick]] = {}
         self._counters: dict[PoolId, dict[CounterId, Fraction]] = {}
+        self._refusals: dict[tuple[DeviceRequest, Device], NotSelected | None] = {}
+        self.steps = 0
+        """What selectors have cost, in steps of a search. No cache outside this object changes it."""
         for pick in picks:
             self.push(pick)
 
@@ -87,10 +93,18 @@ class DevicePicks:
 
     def not_selected(self, pick: DevicePick) -> NotSelected | None:
         """The first selector which does not say true: those of the class, then those of the request."""
+        key = pick.request, pick.device
+        if key not in self._refusals:
+            self._refusals[key] = self._ask_selectors(pick)
+        return self._refusals[key]
+
+    def _ask_selectors(self, pick: DevicePick) -> NotSelected | None:
         device_class = self._objects.classes[pick.request.device_class]
         for owner, selectors in ((device_class.name, device_class.selectors), (None, pick.request.selectors)):
             for index, expression in enumerate(selectors):
-                if (answer := selector_answer(expression, pick.device)) is not True:
+                answer, steps = selector_answer(expression, pick.device)
+                self.steps += 1 + steps // _SELECTOR_STEPS
+                if answer is not True:
                     return NotSelected(owner, index, expression, answer or None)
         return None
 

@@ -8,8 +8,8 @@ from ganger.domain.devices.device import Device
 _KEPT_ANSWERS = 32
 
 
-def selector_answer(expression: str, device: Device) -> bool | str:
-    """Whether the selector `expression` matches, or the text of its error."""
+def selector_answer(expression: str, device: Device) -> tuple[bool | str, int]:
+    """Whether the selector `expression` matches, or the text of its error; and its steps."""
     answer = device.answers.get(expression)
     if answer is None:
         if len(device.answers) >= _KEPT_ANSWERS:
@@ -18,13 +18,16 @@ def selector_answer(expression: str, device: Device) -> bool | str:
     return answer
 
 
-def _evaluate(expression: str, device: Device) -> bool | str:
+def _evaluate(expression: str, device: Device) -> tuple[bool | str, int]:
     try:
-        return compile_selector(expression).matches(selector_view(device))
+        selector = compile_selector(expression)
     except SelectorCompileError as error:
-        return f"CEL compile error: {error}"
+        return f"CEL compile error: {error}", len(expression)
+    view = selector_view(device)
+    try:
+        return selector.matches(view), selector.steps(view)
     except SelectorRuntimeError as error:
-        return f"CEL runtime error: {error}"
+        return f"CEL runtime error: {error}", selector.steps(view)
 
 
 def selector_view(device: Device) -> DeviceView:

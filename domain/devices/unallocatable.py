@@ -2,8 +2,9 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import takewhile
 
-from ganger.domain.devices.allocator import AllocationError, DeviceSearch
+from ganger.domain.devices.allocator import MAX_STEPS, AllocationError, DeviceSearch
 from ganger.domain.devices.device import Device
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.device_usage import DeviceUsage
@@ -17,7 +18,8 @@ from ganger.domain.kube.node_facts import NodeFacts
 class UnservedRequest:
     """What `request` finds if it takes each device of the node that it can, in order.
 
-    With constraints or counters another choice may give more `usable` devices, but not enough.
+    With constraints or counters another choice may give more `usable` devices, but not enough. Later
+    devices are left out if the selectors cost more than a search may.
     """
 
     request: DeviceRequest
@@ -69,7 +71,7 @@ def _unserved(
     picks: DevicePicks, claim: ResourceClaimFacts, request: DeviceRequest, devices: Sequence[Device]
 ) -> UnservedRequest:
     usable, obstacles = [], []
-    for device in devices:
+    for device in takewhile(lambda _: picks.steps <= MAX_STEPS, devices):
         pick = DevicePick(claim, request, device)
         # Selectors and taints come first: it does not help to free a device that the request cannot have.
         obstacle = picks.not_selected(pick) or picks.taint(pick) or picks.in_use(pick) or picks.unfit(pick)

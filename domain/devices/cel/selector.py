@@ -1,10 +1,11 @@
 """A compiled device selector. The compiler is imported on first use: most clusters have no selectors."""
 
 from functools import cached_property, lru_cache, partial
+from typing import NamedTuple
 
 from ganger.domain.devices.cel.cost import MAX_COST, estimated_cost
 from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError
-from ganger.domain.devices.cel.evaluation import CelRun, CostExceeded
+from ganger.domain.devices.cel.evaluation import CHARACTERS_PER_STEP, MAX_STEPS, CelRun, CostExceeded
 from ganger.domain.devices.cel.inputs import attributes_named, named_entries
 from ganger.domain.devices.cel.mismatch import SelectorMismatch, conjuncts, reads
 from ganger.domain.devices.cel.syntax import Expr
@@ -26,6 +27,13 @@ _MISSING_KEY_HINT = (
 )
 
 
+class _Outcome(NamedTuple):
+    """The answer, or the text of the error."""
+
+    answer: bool | str
+    steps: int
+
+
 class DeviceSelector:
     """Most devices are equal in the few values that a selector names. It runs once for all of them."""
 
@@ -36,23 +44,27 @@ class DeviceSelector:
         self._tree = tree
         self._closure = compile_tree(tree)
         self._named_entries = lru_cache(maxsize=_KEPT)(partial(named_entries, tree))
-        self._outcomes: dict[str, bool | str] = {}
+        self._outcomes: dict[str, _Outcome] = {}
 
     def matches(self, view: DeviceView) -> bool:
         """Raises SelectorRuntimeError, with the text that Kubernetes puts behind `CEL runtime error: `."""
-        outcome = self._outcome(view)
+        outcome = self._outcome(view).answer
         if isinstance(outcome, bool):
             return outcome
         raise SelectorRuntimeError(
             outcome + _MISSING_KEY_HINT if outcome.startswith("no such key:") else outcome
         )
 
+    def steps(self, view: DeviceView) -> int:
+        """What a run for `view` costs, whether it is remembered or not."""
+        return len(self._text) // CHARACTERS_PER_STEP + self._outcome(view).steps
+
     def mismatch(self, view: DeviceView) -> SelectorMismatch | None:
         """Why the device is not selected, or None if it is.
 
         Names the first part of the `&&` chain that ends as the whole does: false, or with the same error.
         """
-        outcome = self._outcome(view)
+        outcome = self._outcome(view).answer
         if outcome is True:
             return None
         try:
@@ -60,7 +72,7 @@ class DeviceSelector:
         except SelectorRuntimeError as error:
             return SelectorMismatch(self._text, str(error), ())
         parts = [] if outcome == _COST_EXCEEDED else self._parts
-        tree = next((part._tree for part in parts if part._outcome(view) == outcome), self._tree)
+        tree = next((part._tree for part in parts if part._outcome(view).answer == outcome), self._tree)
         return SelectorMismatch(self._text[slice(*tree.span)], outcome or None, reads(tree, device))
 
     def _named(self, view: DeviceView) -> DeviceView:
@@ -77,19 +89,21 @@ class DeviceSelector:
         """The attributes that it may read; None for any."""
         return attributes_named(self._tree)
 
-    def _outcome(self, view: DeviceView) -> bool | str:
-        """The answer, or the text of the error."""
+    def _outcome(self, view: DeviceView) -> _Outcome:
         named = self._named(view)
         key = f"{named.driver!r}{named.shared}{named.attributes}{named.capacity}"
         if (outcome := self._outcomes.get(key)) is None:
             if len(self._outcomes) >= _KEPT:
                 self._outcomes.clear()
-            outcome = self._outcomes[key] = self._run(named)
+            run = CelRun(None)
+            answer = self._run(run, named)
+            outcome = self._outcomes[key] = _Outcome(answer, MAX_STEPS - max(run.steps_left, 0))
         return outcome
 
-    def _run(self, view: DeviceView) -> bool | str:
+    def _run(self, run: CelRun, view: DeviceView) -> bool | str:
         try:
-            result = self._closure(CelRun(view.variable()))
+            run.variables[0] = view.variable()
+            result = self._closure(run)
         except CostExceeded:
             return _COST_EXCEEDED
         except SelectorRuntimeError as error:

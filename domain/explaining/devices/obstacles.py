@@ -68,7 +68,7 @@ class _DeviceRefusal:
 
     def obstacles(self) -> Iterator[ClaimObstacle]:
         if self._evaluation.failed:
-            yield from islice(self._errors(), 1)
+            yield from self._first_error()
         elif self._evaluation.prefilter is None and (refused := self._refused()):
             yield from self._allocated_elsewhere(refused)
             yield from self._unallocatable(refused)
@@ -86,21 +86,26 @@ class _DeviceRefusal:
     def _causes(self, nodes: list[NodeFacts]) -> Iterator[tuple[str, Unallocatable]]:
         return ((node.name, cause) for node in nodes if (cause := self._cycle.why_not(self._pod, node)))
 
-    def _errors(self) -> Iterator[ClaimObstacle]:
-        reached = evaluate(self._turn.usage, self._turn.shape.without_claims).feasible
-        for node, cause in self._causes(list(compress(self._nodes, reached))):
-            if cause.error is None:
-                continue
-            (found,) = cause.alternatives
-            failures = (
-                f"for device {device.id.name} on {node}, {selector_result(device, why)}"
-                for device, why in found.obstacles
-                if isinstance(why, NotSelected) and why.error and why.error in cause.error
-            )
-            text = next(failures, f"on {node}, {cause.error}")
-            yield about_claim(
-                self._state, cause.claim, f"(request {found.request.name}) stops the attempt: {text}"
-            )
+    def _first_error(self) -> Iterator[ClaimObstacle]:
+        reached = compress(self._nodes, evaluate(self._turn.usage, self._turn.shape.without_claims).feasible)
+        demand = self._cycle.pre_filter(self._pod)
+        node = next((one for one in reached if demand and self._cycle.filter(demand, one).error), None)
+        if node is None:
+            return
+        cause = self._cycle.why_not(self._pod, node)
+        if cause is None or cause.error is None:
+            yield ClaimObstacle("its selectors and constraints take too many steps on all nodes together")
+            return
+        (found,) = cause.alternatives
+        failures = (
+            f"for device {device.id.name} on {node.name}, {selector_result(device, why)}"
+            for device, why in found.obstacles
+            if isinstance(why, NotSelected) and why.error and why.error in cause.error
+        )
+        text = next(failures, f"on {node.name}, {cause.error}")
+        yield about_claim(
+            self._state, cause.claim, f"(request {found.request.name}) stops the attempt: {text}"
+        )
 
     def _allocated_elsewhere(self, refused: list[NodeFacts]) -> Iterator[ClaimObstacle]:
         for claim, _, _ in used_claims(self._pod, self._cycle.claims):

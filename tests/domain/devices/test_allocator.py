@@ -16,6 +16,7 @@ from ganger.domain.devices.shares import consumption
 from ganger.domain.devices.unallocatable import Unallocatable, why_unallocatable
 from ganger.domain.kube.taints import Taint
 from tests.devices import (
+    COSTLY,
     DRIVER,
     N1,
     Manifest,
@@ -222,6 +223,14 @@ def test_the_nodes_of_an_allocation(reach: Manifest, fields: Manifest, expected:
     assert len(allocation.devices) == 2
     assert allocation_manifest(allocation).get("nodeSelector") == expected
     assert allocation_of(allocation_manifest(allocation)) == allocation
+
+
+@pytest.mark.parametrize("amount", [{"count": 30}, {"allocationMode": "All"}])
+def test_selectors_cost_the_same_steps_when_their_answers_are_known(amount: Manifest) -> None:
+    objects = device_objects(pool(gpus(30)), claim("c", request(selectors=COSTLY * 2, **amount)))
+    first, second = search(objects), search(objects)
+    assert outcome(first) == outcome(second) == "node n1: timed out trying to allocate devices"
+    assert first.steps == second.steps
 
 
 def test_changes_reach_the_search_but_not_a_copy() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from books import MemoryCluster
 from claim_users import GPU_CLASS, GPU_NODE, TEMPLATE, gpu_user
-from devices import DRIVER, claim, device, gpus, holding, model_is, pool, request
+from devices import COSTLY, DRIVER, claim, device, gpus, holding, model_is, pool, request
 from ganger.domain.explaining.explanation import Cause, CauseKind
 from ganger.domain.explaining.node_map.mapping import node_map
 from ganger.queries.wait import wait_in
@@ -139,3 +139,19 @@ def test_a_node_of_the_map_takes_no_more_pods_than_it_has_devices() -> None:
     cluster.settle().apply([pool(gpus(3)), group("g", 4), gpu_user("d", group="g")])
     found = node_map(cluster.state, cluster.why("PodGroup/default/g"))
     assert [each.takes for domain in found.domains for each in domain.nodes] == [3]
+
+
+@pytest.mark.parametrize("constraint", [{}, within("rack")], ids=["anywhere", "in one rack"])
+def test_the_steps_on_all_nodes_together_are_limited(constraint: Manifest) -> None:
+    names = [f"n{number}" for number in range(20)]
+    cluster = MemoryCluster(
+        GPU_CLASS,
+        *(node(name, labels={"rack": name}) for name in names),
+        *(pool([device(f"of-{name}")], name) for name in names),
+        claim("x", request(selectors=COSTLY * 32)),
+        group("g", 1, **constraint),
+        gpu_user("p", "x", group="g"),
+    ).settle()
+    told = str(cluster.why("PodGroup/default/g"))
+    assert "timed out trying to allocate devices" in told
+    assert constraint or "too many steps on all nodes together" in told

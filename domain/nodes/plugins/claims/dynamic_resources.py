@@ -6,13 +6,14 @@ Source: kube-scheduler 1.37, DynamicResources.
 
 from collections import ChainMap
 from collections.abc import Hashable, Iterable, Sequence
+from dataclasses import dataclass, field
 from typing import NamedTuple, Self, TypeAlias
 
 import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.devices.allocations import Allocation, allocation_manifest
-from ganger.domain.devices.allocator import AllocationError, DeviceSearch
+from ganger.domain.devices.allocator import TIMED_OUT, AllocationError, DeviceSearch
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.device_usage import DeviceUsage
 from ganger.domain.devices.equal_nodes import attributes_read, node_key
@@ -49,6 +50,8 @@ INVALID_POOLS = "invalid resource pools were encountered"
 
 MAX_CONSUMERS = 256
 MAX_ALTERNATIVES = 8
+MAX_STEPS_OF_CYCLE = 2_000_000
+"""For the searches on all nodes together. Without it, one claim could delay all other decisions for hours."""
 
 _Specs: TypeAlias = tuple[ClaimedDevices, ...]
 
@@ -61,6 +64,14 @@ class DeviceDemand(NamedTuple):
     extended: tuple[ContainerRequest, ...]
 
 
+@dataclass
+class _Searches:
+    """What claims read, and the `answers` to them by `node_key`. They stay true for all copies of a cycle."""
+
+    answers: dict[_Specs, tuple[AttributeNames, dict[Hashable, NodeAnswer]]] = field(default_factory=dict)
+    steps: int = 0
+
+
 class DeviceCycle(ClaimCycle[DeviceDemand]):
     """The claims and the devices in use, as the Pods which were placed in this cycle leave them."""
 
@@ -70,8 +81,7 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
         self._changed: dict[str, ResourceClaimFacts] = {}
         self._undo: list[list[ResourceClaimFacts]] = []
         """For each `reserve`, the claims of the Pod as they were before."""
-        self._answers: dict[_Specs, tuple[AttributeNames, dict[Hashable, NodeAnswer]]] = {}
-        """What claims read, and the answers to them by `node_key`. They stay true, so copies share them."""
+        self._searches = _Searches()
         self.claims = ChainMap(self._changed, objects.claims)
 
     def copy(self) -> Self:
@@ -79,7 +89,7 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
         copied._usage = self._usage.copy()
         copied._changed.update(self._changed)
         copied._undo = list(self._undo)
-        copied._answers = self._answers
+        copied._searches = self._searches
         return copied
 
     def pre_filter(self, pod: Claimant) -> DeviceDemand | None:
@@ -118,21 +128,25 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
 
     def _answer_for_equal_nodes(self, specs: _Specs, node: NodeFacts) -> NodeAnswer:
         """The text of an error may be that of another node. `error_text` gives the right one."""
-        if specs not in self._answers:
-            self._answers[specs] = attributes_read(specs, self._objects), {}
-        read, answers = self._answers[specs]
+        if specs not in self._searches.answers:
+            self._searches.answers[specs] = attributes_read(specs, self._objects), {}
+        read, answers = self._searches.answers[specs]
         key = node_key(node, read, self._objects, self._usage)
         if key not in answers:
             answers[key] = self._search(specs, node)
         return answers[key]
 
     def _search(self, specs: _Specs, node: NodeFacts) -> NodeAnswer:
+        if self._searches.steps > MAX_STEPS_OF_CYCLE:
+            return NodeAnswer(error=TIMED_OUT)
         claims = [ResourceClaimFacts(key=str(number), spec=spec) for number, spec in enumerate(specs)]
         search = DeviceSearch(self._objects, self._usage, claims, node)
         try:
             picks = search.run()
         except AllocationError as error:
             return NodeAnswer(error=str(error))
+        finally:
+            self._searches.steps += search.steps
         if picks is None:
             return NodeAnswer((INVALID_POOLS if search.invalid_pools else CANNOT_ALLOCATE,))
         score = 0
@@ -141,8 +155,11 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
         return NodeAnswer(score=score)
 
     def error_text(self, pod: Claimant, node: NodeFacts, error: str) -> str:
-        cause = self.why_not(pod, node)
-        return cause.error if cause and cause.error else error
+        try:
+            DeviceSearch(self._objects, self._usage, _unallocated(self._used_on(pod, node)), node).run()
+        except AllocationError as named:
+            return str(named)
+        return f"node {node.name}: {error}"
 
     def why_not(self, pod: Claimant, node: NodeFacts) -> Unallocatable | None:
         """Why `pod`, which has a demand, gets no new devices on `node`; None if it gets them."""
