@@ -79,6 +79,14 @@ class DeviceObjects:
         if allocation is not None:
             self.usage.remove(key, allocation)
 
+    def reserved_only_for(self, uid: str) -> list[str]:
+        """The keys of the allocated claims whose only consumer has this `uid`, sorted."""
+        return sorted(
+            key
+            for key, claim in self.claims.items()
+            if claim.allocation is not None and [one.uid for one in claim.reserved_for] == [uid]
+        )
+
     def taints_of(self, device: Device) -> Iterator[tuple[Taint, str | None]]:
         """The taints of `device`: those of its driver, then those of DeviceTaintRules, with their names."""
         for taint in device.manifest.get("taints") or ():

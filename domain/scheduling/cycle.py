@@ -318,14 +318,19 @@ def _try_tree(state: State, tree: Tree, waiting: Sequence[Pod]) -> _Found:
             "error", fault=answer.fault, groups=group_findings(state, failed, None), skipped=skipped
         )
     groups, shapes = group_findings(state, outcome, answer.text), shape_findings(outcome)
-    return _refused(answer, groups=groups, shapes=shapes, skipped=skipped, claims=_deallocations(outcome))
+    claims = _deallocations(state, outcome)
+    return _refused(answer, groups=groups, shapes=shapes, skipped=skipped, claims=claims)
 
 
-def _deallocations(refused: GroupOutcome) -> tuple[DevicesDeallocated, ...]:
+def _deallocations(state: State, refused: GroupOutcome) -> tuple[DevicesDeallocated, ...]:
     """The unused claims to free. kube-scheduler 1.37 frees none for trees and with a topology constraint."""
-    if refused.branch.group.topology_key is not None:
+    group = refused.branch.group
+    if group.topology_key is not None:
         return ()
-    return tuple(dict.fromkeys(each for misfit in refused.misfits for each in misfit.diagnosis.deallocations))
+    unused = [each for misfit in refused.misfits for each in misfit.diagnosis.deallocations]
+    if group.entries and not state.members_of(group.key).bound:
+        unused += (DevicesDeallocated(claim=key) for key in state.devices.reserved_only_for(group.uid))
+    return tuple(dict.fromkeys(unused))
 
 
 def _rerun(root: GroupToTry, usage: NodeUsage, lean: bool) -> Rerun:

@@ -84,6 +84,26 @@ STEPS: dict[str, list[Manifest]] = {
         apply(user("p", cpu="9", group="g"), user("q", cpu="9", group="g")),
         bound(p="n2", q="n2"),
     ],
+    "an unused claim moves for the second member": [
+        apply(node("n2", cpu="32"), pool(gpus(1), "n2"), holding("c", "d0"), group("g", 2)),
+        apply(user("p", cpu="5", group="g"), user("q", cpu="5", group="g")),
+        bound(p="n2", q="n2"),
+    ],
+    "the claim of a group moves when no member runs": [
+        apply(claim("c"), group("g", 1, resourceClaims=ENTRIES), user("p", group="g")),
+        bound(p="n1"),
+        apply(node("n2", cpu="32"), pool(gpus(1), "n2"), user("q", cpu="9", group="g")),
+        refused("q", "resourceclaim not available on the node"),
+        {"delete": ["Pod/p"]},
+        bound(q="n2"),
+    ],
+    "the device of a group fails to bind": [
+        apply(pool([device("d0", **SLOW)]), claim("c"), group("g", 1, resourceClaims=ENTRIES)),
+        apply(user("p", group="g")),
+        {"expect": {"binding": {"p": "n1"}}},
+        apply(pool([device("d1")]), reported("Failed")),
+        bound(p="n1"),
+    ],
     "a group holds its claim until it is deleted": [
         apply(claim("c"), group("g", 1, resourceClaims=ENTRIES), user("p", group="g")),
         bound(p="n1"),

@@ -216,10 +216,13 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
             self._changed[before.key] = before
 
     def post_filter(self, pod: Claimant, refused: Iterable[NodeFacts]) -> ev.DevicesDeallocated | None:
-        """The first claim which no other Pod uses, and whose devices kept `pod` off a node."""
+        """The first claim which no other Pod uses, and whose devices kept `pod` off a node.
+
+        Members which were placed in this cycle do not count as users: their group is refused.
+        """
         unused = [
             claim
-            for claim, _, _ in used_claims(pod, self.claims)
+            for claim, _, _ in used_claims(pod, self._objects.claims)
             if claim.allocation is not None and all(one.uid == pod.uid for one in claim.reserved_for)
         ]
         if not unused or (demand := self.pre_filter(pod)) is None:
