@@ -121,7 +121,8 @@ class DevicePool:
     def _part(self, usable: list[Device], listed: list[Device]) -> PoolOnNode:
         unique = len({device.id.name for device in listed}) == len(listed)
         waits = any(device.manifest.get("bindingConditions") for device in listed)
-        return PoolOnNode(self, usable, unique and self._has_valid_counters, waits)
+        valid = unique and self._has_valid_counters
+        return PoolOnNode(self, usable, valid, waits and valid and self.complete)
 
 
 def _as_read(device: dict[str, Any], read: AttributeNames) -> dict[str, Any]:

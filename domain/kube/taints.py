@@ -51,8 +51,6 @@ def tolerated(taint: Taint, tolerations: Iterable[Toleration]) -> bool:
 
 
 def _covers(toleration: Toleration, taint: Taint) -> bool:
-    if toleration.effect not in ("", taint.effect):
+    if toleration.effect not in ("", taint.effect) or toleration.key not in ("", taint.key):
         return False
-    if toleration.operator == "Exists":
-        return toleration.key in ("", taint.key)
-    return toleration.key == taint.key and toleration.value == taint.value
+    return toleration.operator == "Exists" or toleration.value == taint.value

@@ -12,7 +12,7 @@ GPU = Taint("dedicated", "gpu", "NoSchedule")
         pytest.param(
             Toleration("", "Exists", "", "NoExecute"), GPU, False, id="everything of another effect"
         ),
-        pytest.param(Toleration("", "Equal", "gpu", ""), GPU, False, id="no key needs Exists"),
+        pytest.param(Toleration("", "Equal", "gpu", ""), GPU, True, id="no key, the same value"),
         pytest.param(Toleration("dedicated", "Exists", "", ""), GPU, True, id="the key"),
         pytest.param(Toleration("dedicated", "Equal", "gpu", "NoSchedule"), GPU, True, id="all of it"),
         pytest.param(Toleration("dedicated", "Equal", "tpu", ""), GPU, False, id="another value"),

@@ -77,6 +77,21 @@ CASES: dict[str, tuple[list[Manifest], str | None]] = {
         [pool([device("slow", bindingConditions=["x"])], "a", nodeName="n1"), pool(gpus(1)), claim("c")],
         "r0=d0",
     ),
+    "but not in an incomplete pool": (
+        [
+            *slices({"devices": [device("slow", bindingConditions=["x"])]}, count=2),
+            pool(gpus(1) * 2, "q", nodeName="n1"),
+            claim("c", request(allocationMode="All")),
+        ],
+        (
+            f"claim default/c, request r0: asks for all devices, but resource pool {DRIVER}/p is currently "
+            "being updated"
+        ),
+    ),
+    "a toleration without a key covers every key": (
+        [pool([device("d0", taints=[TAINT])]), claim("c", request(tolerations=[{"effect": "NoSchedule"}]))],
+        "r0=d0",
+    ),
     "capacity filters whole devices": (
         [pool([device("d0"), device("d1", **MEMORY)]), claim("c", memory("1Gi"))],
         "r0=d1",
