@@ -193,10 +193,10 @@ def make(batch: Batch, edit: Edit) -> list[Edit]:
             batch.delete(kind_named(kind), key)
         case ChangeObject(kind, key, rewrite):
             return [_apply(batch, deepcopy(_stored(batch, kind, key)), rewrite)]
-        case RecreateObjects(pods, groups, rewrite):
+        case RecreateObjects(pods, others, rewrite):
             members = [("Pod", key) for key in pods]
-            made = [as_asked(_stored(batch, *each)) for each in (*groups, *members)]
-            deletions = [DeleteObject(*each) for each in (*members, *reversed(groups))]
+            made = [as_asked(_stored(batch, *each)) for each in (*others, *members)]
+            deletions = [DeleteObject(*each) for each in (*members, *reversed(others))]
             for deletion in deletions:
                 make(batch, deletion)
             return [*deletions, *(_apply(batch, manifest, rewrite) for manifest in made)]

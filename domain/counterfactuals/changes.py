@@ -37,14 +37,14 @@ class ChangeObject(msgspec.Struct, frozen=True):
 
 
 class RecreateObjects(msgspec.Struct, frozen=True):
-    """Delete Pods, then groups from the last to the first, and create all of them again.
+    """Delete Pods, then `others` from the last to the first, and create all of them again.
 
-    Pods are given by key, groups by kind and key. Each is created as its user created it, changed by
-    `rewrite`.
+    Pods are given by key, groups and claims by kind and key. Each is created as its user created it, changed
+    by `rewrite`.
     """
 
     pods: tuple[str, ...]
-    groups: tuple[tuple[str, str], ...]
+    others: tuple[tuple[str, str], ...]
     rewrite: Rewrite
 
 

@@ -1,7 +1,6 @@
 """Nodes that accept no Pods: uncordon them, repair them, or tolerate their taints."""
 
 from collections.abc import Iterator, Sequence
-from functools import partial
 
 from ganger.domain.counterfactuals.changes import CandidateChange, ChangeObject, Manifest, TriedChange
 from ganger.domain.counterfactuals.search_context import SearchContext
@@ -131,14 +130,17 @@ def _tolerate(context: SearchContext, taint: Taint) -> CandidateChange:
     return CandidateChange(
         kind="tolerate",
         text=f"let {pods_named(pods)} tolerate the taint {written(taint)} of {named(tainted)}",
-        edits=tuple(ChangeObject("Pod", pod.key, partial(_add_toleration, taint)) for pod in pods),
+        edits=tuple(
+            ChangeObject("Pod", pod.key, lambda made: add_toleration(taint, made["spec"])) for pod in pods
+        ),
         subjects=tuple(pod.subject for pod in pods),
         after=written(taint),
     )
 
 
-def _add_toleration(taint: Taint, pod: Manifest) -> None:
+def add_toleration(taint: Taint, spec: Manifest) -> None:
+    """Change the `spec` of a Pod, or a request for devices."""
     toleration = {"key": taint.key, "operator": "Exists", "effect": taint.effect}
     if taint.value:
         toleration |= {"operator": "Equal", "value": taint.value}
-    pod["spec"]["tolerations"] = [*(pod["spec"].get("tolerations") or ()), toleration]
+    spec["tolerations"] = [*(spec.get("tolerations") or ()), toleration]

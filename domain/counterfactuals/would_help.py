@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, together
 from ganger.domain.counterfactuals.claims.device_taints import untaint_devices
+from ganger.domain.counterfactuals.claims.looser_claims import fewer_devices, loosen_claims
 from ganger.domain.counterfactuals.cordons import repair_nodes, tolerate, uncordon
 from ganger.domain.counterfactuals.deletions import remove_others
 from ganger.domain.counterfactuals.gates import fill_up, releases
@@ -48,7 +49,9 @@ _LARGE: tuple[Finder, ...] = (
     reorder,
     remove_others,
     lower_requests,
+    fewer_devices,
     loosen,
+    loosen_claims,
     raise_priority,
 )
 """Changes that cost more, in the same order: first new nodes, last those that recreate the object."""

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from claiming import CLASSES, OWN_GPU, SLOW_DEVICE, using
-from devices import DRIVER, claim, device, gpus, pool, request, resource
+from devices import DRIVER, claim, device, gpus, model_is, pool, request, resource
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import KINDS, PRIORITY_CLASS, RESOURCE_CLAIM_TEMPLATE
 from ganger.queries.trial_fork import help_for
@@ -22,6 +22,7 @@ from volumes import disk, gang, host, limit, user
 GANG = ("PodGroup", "default/g")
 HOLDER = pod("holder", resourceClaims=OWN_GPU)
 ONE_GPU = [node("n1"), pool(gpus(1))]
+TWO_GPUS = [{"name": "gpu", "resourceClaimTemplateName": "two"}]
 BY_UUID = [{"cel": {"expression": f'device.attributes["{DRIVER}"].uuid == "GPU-1"'}}]
 DELETE_HOLDER = "delete Pod default/holder (priority 0, 1 device"
 
@@ -62,7 +63,7 @@ CASES: dict[str, tuple[list[Manifest], list[Manifest], list[str]]] = {
             resource("ResourceClaimTemplate", "b", spec=claim("b", request("b"))["spec"]),
             *claiming(2, [{"name": "gpu", "resourceClaimTemplateName": "b"}]),
         ],
-        ["add a node like n2", "lower"],
+        ["add a node like n2", "lower", "recreate ResourceClaimTemplate default/b without the selector"],
     ),
     "an extended resource": (
         [*ONE_GPU, HOLDER],
@@ -82,7 +83,35 @@ CASES: dict[str, tuple[list[Manifest], list[Manifest], list[str]]] = {
     "only the taint rule in the way": (
         [*ONE_GPU, taint_rule("other", "n9"), taint_rule("repair", "n1")],
         claiming(),
-        ["delete DeviceTaintRule repair", "add a node"],
+        [
+            "delete DeviceTaintRule repair",
+            "add a node",
+            "recreate ResourceClaimTemplate default/one with a tol",
+        ],
+    ),
+    "too many devices": (
+        [node("n1"), pool(gpus(2))],
+        [claim("c", request(count=5)), *claiming(1, using("c"))],
+        ["recreate ResourceClaim default/c with 2 devices instead of 5 in request r0"],
+    ),
+    "the template of a group": (
+        ONE_GPU,
+        [
+            resource("ResourceClaimTemplate", "two", spec=claim("two", request(count=2))["spec"]),
+            group("g", 1, resourceClaims=TWO_GPUS),
+            pod("g-0", group="g", resourceClaims=TWO_GPUS),
+        ],
+        ["recreate ResourceClaimTemplate default/two with 1 device instead of 2 in request r0, then"],
+    ),
+    "the selector of an alternative fails": (
+        ONE_GPU,
+        [claim("c", [request("a"), request("b")]), *claiming(1, using("c"))],
+        [f"recreate ResourceClaim default/c without the selector `{model_is('a')}` in request r0/a0"],
+    ),
+    "a count and a constraint together": (
+        ONE_GPU,
+        [claim("c", request(count=2), constraints=[{"matchAttribute": "a.io/b"}]), *claiming(1, using("c"))],
+        ["recreate ResourceClaim default/c with 1 device instead of 2 in request r0, and recreate"],
     ),
     "a ReadWriteOncePod claim": (
         [host("a1"), *disk("x", accessModes=["ReadWriteOncePod"]), user("old", "x")],

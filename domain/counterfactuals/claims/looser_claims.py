@@ -1,0 +1,150 @@
+"""Recreate ResourceClaims, or their templates, so that they ask for less."""
+
+from collections.abc import Iterator
+from functools import partial
+from itertools import islice
+from typing import NamedTuple
+
+from ganger.domain.counterfactuals.changes import (
+    CandidateChange,
+    Edit,
+    Manifest,
+    RecreateObjects,
+    Rewrite,
+    TriedChange,
+    unchanged,
+)
+from ganger.domain.counterfactuals.cordons import add_toleration
+from ganger.domain.counterfactuals.search_context import SearchContext
+from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.devices.device_objects import DeviceObjects
+from ganger.domain.devices.resource_claims import ClaimedDevices, DeviceRequest
+from ganger.domain.kube.kinds import RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE
+from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, Taint, taint_of, tolerated, written
+from ganger.domain.kube.wording import named, pods_named, so_many
+
+_MOST_SPECS = 4
+_MOST_RULES = 8
+_MOST_TAINTS = 3
+
+
+class _EqualClaims(NamedTuple):
+    """Claims and templates with one `spec`, by kind and key. `users` recreate what uses the templates."""
+
+    spec: ClaimedDevices
+    objects: tuple[tuple[str, str], ...]
+    users: tuple[Edit, ...]
+    users_text: str
+
+    @property
+    def requests(self) -> list[DeviceRequest]:
+        return [request for alternatives in self.spec.requests for request in alternatives]
+
+    def changed(self, kind: str, how: str, rewrite: Rewrite) -> CandidateChange:
+        return CandidateChange(
+            kind=kind,
+            text=f"recreate {named(map(' '.join, self.objects))} {how}{self.users_text}",
+            edits=(RecreateObjects((), self.objects, rewrite), *self.users),
+            subjects=tuple(map("/".join, self.objects)),
+        )
+
+
+def fewer_devices(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+    """The largest smaller count that is enough, for one request."""
+    for claims in _waiting_claims(context):
+        for request in claims.requests[:_MOST_RULES]:
+            count = request.count or 1
+            found = prover.least(count - 1, partial(_lower_count, claims, request.name, count))
+            if found is not None and not prover.starts_with(claims.users):
+                yield found[1]
+                return
+
+
+def loosen_claims(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+    """The first that is enough: one more toleration, one selector less, or no constraints."""
+    for claims in _waiting_claims(context):
+        for candidate in islice(_looser(claims, _taints(context.state.devices)), _MOST_RULES):
+            proved = prover.prove(candidate)
+            if proved is not None and not prover.starts_with(claims.users):
+                yield proved
+                return
+
+
+def _waiting_claims(context: SearchContext) -> Iterator[_EqualClaims]:
+    """The templates and the unallocated claims which the waiting Pods name."""
+    devices = context.state.devices
+    by_spec: dict[ClaimedDevices, list[tuple[str, str]]] = {}
+    for pod in context.waiting:
+        for entry in pod.spec.entries:
+            key = f"{pod.namespace}/{entry.claim or entry.template}"
+            if entry.template and key in devices.templates:
+                by_spec.setdefault(devices.templates[key], []).append((RESOURCE_CLAIM_TEMPLATE.name, key))
+            elif entry.claim and key in devices.claims and devices.claims[key].allocation is None:
+                by_spec.setdefault(devices.claims[key].spec, []).append((RESOURCE_CLAIM.name, key))
+    for spec, found in islice(by_spec.items(), _MOST_SPECS):
+        objects = tuple(dict.fromkeys(found))
+        yield _EqualClaims(spec, objects, *_users(context, objects))
+
+
+def _users(context: SearchContext, objects: tuple[tuple[str, str], ...]) -> tuple[tuple[Edit, ...], str]:
+    """Only a new Pod or PodGroup gets a claim from a new template."""
+    templates = {key.partition("/")[2] for kind, key in objects if kind == RESOURCE_CLAIM_TEMPLATE.name}
+    of_group = any(entry.template in templates for group in context.groups for entry in group.entries)
+    if of_group and (recreated := context.all_recreated(unchanged)) is not None:
+        return (
+            recreated,
+        ), f", then recreate {context.entity.kind} {context.entity.key} with all its members"
+    if pods := [pod for pod in context.waiting if any(one.template in templates for one in pod.spec.entries)]:
+        return (context.recreated_pods(pods, unchanged),), f", then recreate {pods_named(pods)}"
+    return (), ""
+
+
+def _lower_count(claims: _EqualClaims, request: str, count: int, by: int) -> CandidateChange:
+    how = f"with {so_many(count - by, 'device')} instead of {count} in request {request}"
+    return claims.changed("lowerRequest", how, _in_request(request, lambda one: one.update(count=count - by)))
+
+
+def _looser(claims: _EqualClaims, taints: list[Taint]) -> Iterator[CandidateChange]:
+    for request in claims.requests:
+        for taint in [one for one in taints if not tolerated(one, request.tolerations)][:_MOST_TAINTS]:
+            how = f"with a toleration of the taint {written(taint)} in request {request.name}"
+            yield claims.changed("tolerate", how, _in_request(request.name, partial(add_toleration, taint)))
+        for text in request.selectors:
+            how = f"without the selector `{' '.join(text.split())}` in request {request.name}"
+            yield claims.changed("dropConstraint", how, _in_request(request.name, partial(_unselect, text)))
+    if claims.spec.constraints:
+        how = f"without constraints on {named(one.attribute for one in claims.spec.constraints)}"
+        yield claims.changed("dropConstraint", how, lambda claim: _devices(claim).pop("constraints", None))
+
+
+def _taints(objects: DeviceObjects) -> list[Taint]:
+    """The taints of drivers and of rules which keep requests off devices."""
+    devices = (device for one in objects.pools.slices.values() for device in one.devices)
+    taints = {taint_of(taint) for device in devices for taint in device.get("taints") or ()}
+    taints.update(rule.taint for rule in objects.taint_rules.values())
+    return sorted((taint for taint in taints if taint.effect in (NO_SCHEDULE, NO_EXECUTE)), key=written)
+
+
+def _unselect(text: str, request: Manifest) -> None:
+    request["selectors"] = [one for one in request.get("selectors") or () if one["cel"]["expression"] != text]
+
+
+def _in_request(name: str, change: Rewrite) -> Rewrite:
+    """The rewrite of a claim or a template which makes `change` in one request or alternative."""
+    parent, _, alternative = name.partition("/")
+
+    def rewrite(claim: Manifest) -> None:
+        request = _by_name(_devices(claim)["requests"])[parent]
+        change(_by_name(request["firstAvailable"])[alternative] if alternative else request["exactly"])
+
+    return rewrite
+
+
+def _by_name(requests: list[Manifest]) -> dict[str, Manifest]:
+    return {request["name"]: request for request in requests}
+
+
+def _devices(claim: Manifest) -> Manifest:
+    spec = claim["spec"] if claim["kind"] == RESOURCE_CLAIM.name else claim["spec"]["spec"]
+    devices: Manifest = spec["devices"]
+    return devices
