@@ -69,6 +69,35 @@ STEPS: dict[str, list[Manifest]] = {
         apply(pool(gpus(1))),
         bound(p="n1"),
     ],
+    "a surplus slice is deleted": [
+        apply(pool(gpus(1)) | {"metadata": {"name": "old"}}, claim("c"), user("p")),
+        refused("p"),
+        {"delete": ["ResourceSlice/old"]},
+        bound(p="n1"),
+    ],
+    "an allocated claim is deleted": [
+        apply(holding("d", "d0"), claim("c"), user("p")),
+        refused("p"),
+        {"delete": ["ResourceClaim/d"]},
+        bound(p="n1"),
+    ],
+    "a node gets a device plugin": [
+        apply(SERVING, pod("p", gpu=2)),
+        refused("p"),
+        apply(node("n1", gpu=2)),
+        bound(p="n1"),
+    ],
+    "two nodes publish the same device": [
+        apply(node("n2"), pool(gpus(1), nodeName="n2") | {"metadata": {"name": "n2"}}),
+        apply(claim("c"), claim("d"), group("g", 2), user("p", group="g"), user("q", "d", group="g")),
+        refused("q", "2 cannot allocate all claims"),
+    ],
+    "a template comes after its Pod": [
+        apply(pod("p", resourceClaims=[{"name": "c", "resourceClaimTemplateName": "t"}])),
+        {"advance": "1m"},
+        apply(resource("ResourceClaimTemplate", "t", spec=claim("t")["spec"])),
+        bound(p="n1"),
+    ],
     "a device gets the attribute which a selector reads": [
         apply(node("n0"), pool([device("d0", "A")], "n0"), claim("c", request("A")), user("p")),
         refused("p", f"claim default/c: selector #0 on device {DRIVER}/n1/d0: CEL runtime error"),
