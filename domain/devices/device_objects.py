@@ -96,11 +96,11 @@ class DeviceObjects:
                 yield rule.taint, name
 
     def class_for(self, resource: str) -> DeviceClassFacts | None:
-        """The DeviceClass which serves an extended resource: the oldest, then the first by name."""
+        """The DeviceClass which serves an extended resource: the newest, then the first by name."""
         if resource.startswith(CLASS_RESOURCE_PREFIX):
             return self.classes.get(resource.removeprefix(CLASS_RESOURCE_PREFIX))
-        serving = (one for one in self.classes.values() if one.extended_resource == resource)
-        return min(serving, key=lambda one: (one.created, one.name), default=None)
+        serving = [one for one in self.classes.values() if one.extended_resource == resource]
+        return max(sorted(serving, key=lambda one: one.name), key=lambda one: one.created, default=None)
 
     def copy(self) -> "DeviceObjects":
         copied = DeviceObjects()

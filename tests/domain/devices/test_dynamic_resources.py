@@ -153,8 +153,8 @@ def test_the_claim_for_extended_resources_is_made_once() -> None:
     assert list(again.reserve(asking, N1).events) == rest
 
 
-def test_the_oldest_class_serves_an_extended_resource() -> None:
-    years = {"a": 2026, "c": 2025, "b": 2025}
+def test_the_newest_class_serves_an_extended_resource() -> None:
+    years = {"a": 2025, "c": 2026, "b": 2026}
     metadata = (
         {"name": name, "creationTimestamp": f"{year}-01-01T00:00:00Z"} for name, year in years.items()
     )
