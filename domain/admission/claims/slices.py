@@ -52,6 +52,8 @@ def slice_faults(made: ResourceSlice) -> Faults:
     yield from driver_name("spec.driver", spec.driver)
     yield from _pool_faults(spec.pool or ResourcePool())
     yield from _node_faults("spec", spec, (*_NODE_FIELDS, "per_device_node_selection"))
+    if spec.shared_counters and spec.devices:
+        yield faults.invalid("spec", "", "only one of `sharedCounters` or `devices` is allowed")
     yield from at_most("spec.devices", spec.devices, _MOST_DEVICES)
     for at, device in items_at("spec.devices", spec.devices):
         yield from _device_faults(at, device)

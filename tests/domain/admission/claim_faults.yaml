@@ -161,8 +161,9 @@
   - 'spec.nodeSelector.nodeSelectorTerms: Invalid value: [{},{}]: must have exactly one node selector term'
 
 - kind: ResourceSlice
-  create: {spec.devices: null, spec.sharedCounters: [{name: a}]}
+  create: {spec.sharedCounters: [{name: a}]}
   faults:
+  - 'spec: Invalid value: "": only one of `sharedCounters` or `devices` is allowed'
   - 'spec.sharedCounters[0].counters: Required value'
 
 - kind: ResourceSlice
