@@ -87,6 +87,10 @@ STEPS: dict[str, list[Manifest]] = {
         apply(node("n1", gpu=2)),
         bound(p="n1"),
     ],
+    "a Pod uses both a claim and a device plugin": [
+        apply(SERVING, node("n1", gpu=2), claim("c"), user("p", gpu=2)),
+        bound(p="n1"),
+    ],
     "two nodes publish the same device": [
         apply(node("n2"), pool(gpus(1), nodeName="n2") | {"metadata": {"name": "n2"}}),
         apply(claim("c"), claim("d"), group("g", 2), user("p", group="g"), user("q", "d", group="g")),
