@@ -49,7 +49,7 @@ HEARTBEAT_US: Final = 10 * SECOND
 PAUSED_US: Final = 10 * SECOND
 """A turn of the loop that takes so long is a gap: the machine has slept, for example."""
 BUSY: Final = 20
-BUSY_TICK_S: Final = 0.25
+BUSY_TICK_S: Final = 0.1
 """After a turn with BUSY arrivals, the next one collects for so long: a commit costs as much as they do."""
 RETRY_S: Final = 0.5
 
