@@ -66,9 +66,9 @@ class State:
         self.at = 0
         self.config = SchedulerConfigured()
         self.observed: ClusterObserved | None = None
+        """What the log follows if that is a cluster which another scheduler runs."""
         self.listed: set[tuple[str, str]] = set()
         """The kind and the namespace of each KindListed."""
-        """What the log follows if that is a cluster which another scheduler runs."""
         self.pods: dict[str, Pod] = {}
         self.groups: dict[str, Group] = {}
         self.composites: dict[str, Group] = {}
