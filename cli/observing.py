@@ -12,6 +12,7 @@ from ganger.cli.errors import CannotDo
 from ganger.cli.open_cluster import open_for_writing
 from ganger.cli.settings import DEFAULT_CLUSTER, ObservedCluster, Settings
 from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import NotUnderstood
 from ganger.live.files import Source, Tally, opened_source
 from ganger.live.following import follow
@@ -125,10 +126,4 @@ def missing_in(cluster: Cluster) -> list[str]:
 def _counted(kinds: Counter[str]) -> str:
     """`12 Nodes, 98 Pods`."""
     ranked = sorted(kinds.items(), key=lambda item: (-item[1], item[0]))
-    return ", ".join(f"{count} {kind if count == 1 else _plural(kind)}" for kind, count in ranked)
-
-
-def _plural(kind: str) -> str:
-    if kind.endswith(("s", "x", "ch")):
-        return f"{kind}es"
-    return f"{kind[:-1]}ies" if kind.endswith("y") else f"{kind}s"
+    return ", ".join(so_many(count, kind) for kind, count in ranked)

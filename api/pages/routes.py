@@ -36,6 +36,7 @@ from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
 from ganger.domain.errors import NotFound
 from ganger.domain.explaining.explanation import LEVELS, Explanation
+from ganger.domain.kube import wording
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, not_found
 from ganger.domain.state.totals import totals_of
 from ganger.live.advising.logged_advice import newest_decisions
@@ -140,7 +141,7 @@ def objects(request: Request, served: Existing, kind: str, at: At = None, after:
         found = listing(state, wanted, now, after=after, limit=ROWS, sees=sight_of(request))
         page = PageFrame(request, served.cluster, at, state, now)
         page.follow(WHOLE_CLUSTER)
-    return page.html("objects.html", title=f"{wanted.name}s", kind=wanted, listing=found)
+    return page.html("objects.html", title=wording.plural(wanted.name), kind=wanted, listing=found)
 
 
 @router.get("/namespaces/{namespace}/{kind}/{name}")

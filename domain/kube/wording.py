@@ -30,7 +30,14 @@ def named(names: Iterable[str]) -> str:
 
 def so_many(count: int, what: str) -> str:
     """`1 Pod`, `3 Pods`."""
-    return f"{count} {number_of(count, what, f'{what}s')}"
+    return f"{count} {number_of(count, what, plural(what))}"
+
+
+def plural(noun: str) -> str:
+    """`Pods`, `DeviceClasses`, `CSIStorageCapacities`, `days`."""
+    if noun.endswith(("s", "x", "ch")):
+        return f"{noun}es"
+    return f"{noun[:-1]}ies" if noun.endswith("y") and noun[-2:-1] not in "aeiou" else f"{noun}s"
 
 
 def number_of(count: int, one: str, many: str) -> str:
