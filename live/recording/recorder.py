@@ -106,7 +106,7 @@ class Recorder:
         self._seen: list[Observation] = []
         self._has_list_part = False
         self._versions: dict[Scope, str] = {}
-        self._facts: list[NotWatched | KindListed] = []
+        self._facts: list[NotWatched] = []
         self._problems: set[str] = set()
         self._committed_at = self._awake_at = self._now()
 
@@ -169,13 +169,15 @@ class Recorder:
 
     def _end_list(self, scope: Scope, version: str) -> None:
         self._flush()
+        # In the transaction of the version: a recorder which resumes there does not list again.
+        listed = KindListed(kind=scope.kind, namespace=scope.namespace or "")
+        facts = [listed] if version and scope.resource in CLAIM_RESOURCES else []
+        versions = {scope.name: version}
         self._commit(
-            lambda: self._writer.end_list(scope.api_group, scope.kind, scope.namespace, {scope.name: version})
+            lambda: self._writer.end_list(scope.api_group, scope.kind, scope.namespace, versions, facts)
         )
         if version:
             self._gaps.listed(scope, self._now())
-            if scope.resource in CLAIM_RESOURCES:
-                self._facts.append(KindListed(kind=scope.kind, namespace=scope.namespace or ""))
         else:
             self._gaps.watched(scope, self._now())
             self._resources.discard(scope.resource)

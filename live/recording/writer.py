@@ -93,12 +93,17 @@ class RecordWriter:
         self._unlisted.update(self._names(api_group, kind, namespace))
 
     def end_list(
-        self, api_group: str, kind: str, namespace: str | None, versions: Mapping[str, str]
+        self,
+        api_group: str,
+        kind: str,
+        namespace: str | None,
+        versions: Mapping[str, str],
+        facts: Sequence[Payload] = (),
     ) -> list[Event]:
         """The list is complete: objects that were not written since it began are deleted."""
         gone = sorted(self._unlisted.intersection(self._names(api_group, kind, namespace)))
         try:
-            return self.write(list(map(deletion_of, gone)), versions)
+            return self.write(list(map(deletion_of, gone)), versions, facts)
         except BaseException:
             self._unlisted.update(gone)  # for the next call
             raise

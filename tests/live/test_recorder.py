@@ -29,8 +29,10 @@ from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import RequestRefused
 from ganger.live.api_server.opening import find_access, open_cluster
 from ganger.live.following import follow
+from ganger.live.recording.arrivals import Scope
 from ganger.live.recording.recorder import OtherNamespaces, Recorder
 from ganger.live.recording.resources import RESOURCES
+from ganger.live.recording.writer import RecordWriter
 from ganger.queries.gaps import gaps_between
 from ganger.queries.history import history
 from ganger.queries.why import why
@@ -293,3 +295,23 @@ def test_a_claim_does_not_exist_if_its_kind_was_listed_without_it(
         finding = why(cluster, POD, f"default/{name}").finding
         assert ("typo" in finding, "cannot tell" in finding) == (allowed, not allowed), finding
     assert cluster.state.copy().listed == cluster.state.listed
+
+
+def test_a_kind_is_listed_in_the_commit_of_its_first_version(
+    recording: Recording, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write = RecordWriter.write
+    is_listed: dict[str, bool] = {}
+
+    def noting(writer: RecordWriter, *given: Any, **options: Any) -> list[Event]:
+        events = write(writer, *given, **options)
+        for scope in map(Scope.named, writer.versions()):
+            is_listed.setdefault(scope.kind, (scope.kind, "") in recording.cluster.state.listed)
+        return events
+
+    monkeypatch.setattr(RecordWriter, "write", noting)
+    recording.server.kinds += CLAIM_KINDS
+    with recording.running():
+        recording.until(lambda: all(kind.name in is_listed for kind in CLAIM_KINDS))
+
+    assert [kind.name for kind in CLAIM_KINDS if not is_listed[kind.name]] == []
