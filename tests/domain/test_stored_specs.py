@@ -5,6 +5,8 @@ from typing import Any
 
 import msgspec
 
+from ganger.domain.kube.pod_affinity import peer_of
+from ganger.domain.kube.pod_shape import shape_of
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Event, PodAdded
 from ganger.domain.state.reducer import fold
@@ -38,6 +40,14 @@ def test_a_spec_is_the_same_whatever_was_read_before() -> None:
     specs = Specs()
     for case in product([*_specs("n1"), *_specs("n2")], "ab", "01", (None, "n1", "n2")):
         assert specs.read(_pod(*case)) == Specs().read(_pod(*case)), case
+
+
+def test_a_spec_from_a_template_is_that_of_the_whole_pod() -> None:
+    specs = Specs()
+    for spec, namespace, index in product(_specs("n1"), "ab", "01"):
+        found, labels = specs.read(_pod(spec, namespace, index, "n1")), {"index": index, "job": "j"}
+        assert found.shape == shape_of(spec, namespace, labels)
+        assert found.peer == peer_of(spec, namespace, labels)
 
 
 def test_pods_of_a_job_share_their_equal_labels() -> None:
