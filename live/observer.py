@@ -262,7 +262,7 @@ class Observer:
             yield from self._set_priority(group, now.priority)
         if verdicts:
             yield from self._add_verdicts(POD.name, key, verdicts, at)
-        if self._early.get(uid):
+        if uid in self._early:
             yield from self._add_early_event(POD.name, key, at)
         return key
 
@@ -270,7 +270,7 @@ class Observer:
         self, seen: Observation, pod: KeptPod, known: Known | None
     ) -> tuple[msgspec.Raw | None, bytes]:
         """The manifest for the log, None if the last one is still true; the digest that shows a change."""
-        if known is not None and known.phase in TERMINAL_PHASES and self._stays_ended(pod, known):
+        if known is not None and self._stays_ended(pod, known):
             return None, known.body
         encoded = EncodedPod(pod)
         written = as_written(seen.object) if self._keeps_all else None
@@ -290,7 +290,9 @@ class Observer:
 
     def _stays_ended(self, pod: KeptPod, known: Known) -> bool:
         """Scheduling reads nothing of a Pod that has ended, such as the removal of its finalizers."""
-        return not self._keeps_all and (pod.status.phase, pod.spec.node_name) == (known.phase, known.node)
+        if self._keeps_all or known.phase not in TERMINAL_PHASES:
+            return False
+        return (pod.status.phase, pod.spec.node_name) == (known.phase, known.node)
 
     def _group_of(self, pod: KeptPod, key: str) -> Generator[Payload, None, str | None]:
         """The key in the log of the group of `pod`. Tells of a gang that has no object."""

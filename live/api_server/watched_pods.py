@@ -52,7 +52,7 @@ class _WatchedSpec(KeptPodSpec):
 
 
 class _WatchedStatus(KeptPodStatus):
-    conditions: Raw = None
+    conditions: Raw = None  # not _NULL: a manifest leaves out only the default
 
 
 class _WatchedPod(KeptPod, kw_only=True):

@@ -7,7 +7,7 @@ from ganger.domain.devices.resource_claims import ResourceClaimFacts
 from ganger.domain.devices.unallocatable import UnservedRequest
 from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
 from ganger.domain.kube.kinds import POD, POD_GROUP
-from ganger.domain.kube.wording import named, number_of, so_many
+from ganger.domain.kube.wording import named, number_of, plural, so_many
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DeviceCycle
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
@@ -64,5 +64,5 @@ def _by_kind(subjects: Iterable[str]) -> str:
     for kind, _, key in (subject.partition("/") for subject in subjects):
         keys.setdefault(kind, []).append(key)
     return " and ".join(
-        f"{number_of(len(each), kind, kind + 's')} {named(each)}" for kind, each in keys.items()
+        f"{number_of(len(each), kind, plural(kind))} {named(each)}" for kind, each in keys.items()
     )
