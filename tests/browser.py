@@ -8,6 +8,16 @@ from playwright.sync_api import Browser, sync_playwright
 
 NAMES = ("chromium", "chromium-browser", "google-chrome", "google-chrome-stable")
 
+FEATURES = (
+    # Chromium turns its allocator GWP-ASan on in a few starts, at random. That can give a string an odd
+    # address. fontconfig 2.14 reads an odd address as an offset, and the whole browser ends with SIGSEGV.
+    "GwpAsanMalloc:ProcessSamplingProbability/0",
+    "GwpAsanPartitionAlloc:ProcessSamplingProbability/0",
+    # Playwright enables these, but Chromium reads only the last --enable-features.
+    "CDPScreenshotNewSurface",
+    "SkipListAccountsWithoutGaiaCookies",
+)
+
 
 class NoBrowser(Exception):
     """This machine has no Chromium."""
@@ -22,5 +32,9 @@ def browser() -> Iterator[Browser]:
     path = next(filter(None, map(shutil.which, NAMES)), None)
     if path is None:
         raise NoBrowser(f"no browser: none of {', '.join(NAMES)} is installed")
-    with sync_playwright() as playwright, playwright.chromium.launch(executable_path=path) as chromium:
+    flags = [f"--enable-features={','.join(FEATURES)}"]
+    with (
+        sync_playwright() as playwright,
+        playwright.chromium.launch(executable_path=path, args=flags) as chromium,
+    ):
         yield chromium
