@@ -90,6 +90,11 @@ _OF_TYPE: Final = _scattered(
     _EVENTS.where(events.c.type == bindparam("type", literal_execute=True)), events.c.position
 )
 _ANY: Final = _scattered(_EVENTS, events.c.position)
+_OF_OBJECTS = select(subjects.c.position, subjects.c.object_id).where(
+    subjects.c.stream_id == bindparam("stream_id"),
+    subjects.c.object_id.in_(bindparam("ids", expanding=True)),
+    subjects.c.position <= bindparam("until"),
+)
 _BOUNDS = (
     select(streams.c.position, beginnings.c.position, beginnings.c.chain_hash, beginnings.c.at_us)
     .outerjoin_from(streams, beginnings, beginnings.c.stream_id == streams.c.id)
@@ -256,6 +261,18 @@ class EventLog:
         The cost depends on their number, not on the length of the log.
         """
         yield from self._pages(_OF_SUBJECT, {"subject": subject}, after, until, limit, newest_first)
+
+    def histories(self, names: Sequence[str], *, until: int) -> Iterator[tuple[str, StoredEvent]]:
+        """The `history` of many different subjects in few queries: each event with its subject.
+
+        The events of one subject are in order.
+        """
+        for first in range(0, len(names), PAGE):
+            about = self._subjects_by_position(names[first : first + PAGE], until)
+            positions = sorted(about)
+            for start in range(0, len(positions), PAGE):
+                for event in self.read_positions(positions[start : start + PAGE]):
+                    yield from ((name, event) for name in about[event.position])
 
     def of_type(
         self,
@@ -470,6 +487,17 @@ class EventLog:
         return _fetch(
             connection, _AT_POSITIONS, stream_id=self._stream_id(connection), positions=list(positions)
         )
+
+    def _subjects_by_position(self, names: Sequence[str], until: int) -> dict[int, list[str]]:
+        about: dict[int, list[str]] = {}
+        with self._reading() as connection:
+            stream_id = self._stream_id(connection)
+            ids = self.store.backend.object_ids(connection, stream_id, names)
+            named = {object_id: name for name, object_id in ids.items()}
+            asked = {"stream_id": stream_id, "ids": list(named), "until": until}
+            for position, object_id in connection.execute(_OF_OBJECTS, asked):
+                about.setdefault(position, []).append(named[object_id])
+        return about
 
     def _pages(
         self,

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from functools import partial
+from unittest.mock import Mock
 
 import pytest
 from sqlalchemy import event as sa_event
@@ -134,6 +135,22 @@ def test_an_event_is_in_the_history_of_all_its_subjects(log: EventLog) -> None:
     assert [e.position for e in log.history("Node/n1")] == [1]
     assert [e.position for e in log.history("Pod/default/a")] == [1, 2]
     assert list(log.history("Pod/default/b")) == []
+
+
+def test_many_histories_are_read_in_few_queries(log: EventLog, monkeypatch: pytest.MonkeyPatch) -> None:
+    names = [f"Pod/default/p{number}" for number in range(50)]
+    log.append([draft(subjects=["Node/n1", name]) for name in names * 3], at=1)
+    asked = ["Pod/default/none", "Node/n1", *names[1:]]
+    expected = {name: list(log.history(name, until=120)) for name in asked}
+    monkeypatch.setattr("ganger.store.log.PAGE", 40)
+    reading = Mock(wraps=log.store.reading)
+    monkeypatch.setattr(log.store, "reading", reading)
+
+    found = list(log.histories(asked, until=120))
+
+    assert {name: [event for about, event in found if about == name] for name in asked} == expected
+    assert len(found) == 120 + 117
+    assert reading.call_count == 6
 
 
 @pytest.mark.parametrize("warm", [False, True], ids=["first use", "later use"])
