@@ -5,7 +5,7 @@ manifests, their bindings, and the attempts that last placed or refused them. In
 are the last verdicts of its scheduler and ganger's last advice.
 """
 
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from typing import Final
 
 from ganger.domain.explaining.explain import attempt_at
@@ -80,14 +80,13 @@ def carried_positions(log: EventLog, state: State) -> list[int]:
     if observed:
         found.update(first.position for first in log.read_positions([1]))  # its ClusterObserved
         found.update(_lasting_gaps(log, state.position))
+        found.update(_observations(log, state))
     for kind in KINDS:
         for record in records_of(state, kind.name).values():
             found.add(record.manifest)
             found.add(record.arrival)
             if decided:
                 found |= _decisions_about(log, state, record)
-            if observed and isinstance(record, Pod | Group):
-                found |= _observations_about(log, state, record)
     for entity in state.queue.entities.values():
         found |= _attempts_of(entity)
     found.update(since.position for since in state.absent.values())
@@ -114,18 +113,24 @@ def _lasting_gaps(log: EventLog, position: int) -> Iterator[int]:
             yield stored.position
 
 
-def _observations_about(log: EventLog, state: State, record: Pod | Group) -> set[int]:
-    """The newest observation of each sort. A verdict that names no cause does not replace one that does."""
+def _observations(log: EventLog, state: State) -> Iterable[int]:
+    """For each Pod and group, the newest observation of each sort.
+
+    A verdict that names no cause does not replace one that does.
+    """
+    existing: list[Pod | Group] = [*state.pods.values(), *state.groups.values(), *state.composites.values()]
+    records = {record.subject: record for record in existing}
     newest: dict[Hashable, int] = {}
-    for stored in log.history(record.subject, until=state.position):
+    for subject, stored in log.histories(list(records), until=state.position):
+        record = records[subject]
         if stored.type == VerdictObserved.__name__:
             said = CURRENT.event(stored.type, stored.line).payload
             assert isinstance(said, VerdictObserved)
-            if said.subject == record.subject:
-                newest[said.condition, said.status, names_no_cause(said)] = stored.position
+            if said.subject == subject:
+                newest[subject, said.condition, said.status, names_no_cause(said)] = stored.position
         elif stored.position > record.arrival and stored.type in _NEWEST_STAYS[type(record)]:
-            newest[stored.type] = stored.position
-    return set(newest.values())
+            newest[subject, stored.type] = stored.position
+    return newest.values()
 
 
 def _attempts_of(entity: Entity) -> set[int]:

@@ -15,7 +15,7 @@ from ganger.store.verify import Progress, verify_up_to
 from ganger.worker.cluster import Cluster
 
 PRUNES_PER_RETENTION: Final = 30
-"""A log that keeps 30 days is pruned once a day. Each time costs a query for every Pod."""
+"""A log that keeps 30 days is pruned once a day. Each time reads the history of every Pod."""
 
 RETRY_S: Final = 300.0
 
