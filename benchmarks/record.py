@@ -79,10 +79,30 @@ def _why_s(reader: Cluster, pod: str) -> float:
 class RecorderRun:
     """A recorder that runs, its server, and its log."""
 
-    def __init__(self, process: subprocess.Popen[bytes], server: BusyApiServer, log: EventLog) -> None:
-        self._process = process
+    def __init__(self, folder: Path, server: BusyApiServer, log: EventLog) -> None:
+        words = "--store log.db --cluster bench record --kubeconfig config".split()
+        self._start = partial(
+            subprocess.Popen, [Path(sys.executable).with_name("ganger"), *words], cwd=folder
+        )
+        self._process = self._start()
+        self._waiting_pod = "/".join(name_of(server.pods + server.jobs * JOB))
         self.server = server
         self.log = log
+
+    def close(self) -> None:
+        self._process.kill()
+        self._process.wait()
+
+    def restart(self) -> None:
+        """Kill the recorder, and wait until the next one is idle.
+
+        After Jobs it lists all Pods again, since the server reports a version before theirs.
+        """
+        self.close()
+        self.server.busy.clear()
+        self._process = self._start()
+        self.wait_for("PodDeleted", self._waiting_pod)
+        self._wait(self._is_idle)
 
     def first_sync(self, row: str) -> Row:
         """The cpu from the first event until the recorder has written all Nodes and Pods, and is idle."""
@@ -103,9 +123,8 @@ class RecorderRun:
 
     def wait_for_jobs(self) -> str:
         """Wait until all Jobs are in the log; the key of the waiting Pod which follows them."""
-        waiting = "/".join(name_of(self.server.pods + self.server.jobs * JOB))
-        self.wait_for("PodAdded", waiting)
-        return waiting
+        self.wait_for("PodAdded", self._waiting_pod)
+        return self._waiting_pod
 
     def wait_for(self, event_type: str, pod: str) -> None:
         self._wait(lambda: any(event.type == event_type for event in self.log.history(f"Pod/{pod}")))
@@ -147,12 +166,7 @@ def recording(pods: int, jobs: int = 0) -> Iterator[RecorderRun]:
         for end in (server.shutdown, server.closed.set, server.busy.set):
             stack.callback(end)
         (folder / "config").write_text(_kubeconfig(server.server_port))
-        words = "--store log.db --cluster bench record --kubeconfig config".split()
-        process = stack.enter_context(
-            subprocess.Popen([Path(sys.executable).with_name("ganger"), *words], cwd=folder)
-        )
-        stack.callback(process.kill)
-        yield RecorderRun(process, server, EventLog(store, "bench"))
+        yield stack.enter_context(closing(RecorderRun(folder, server, EventLog(store, "bench"))))
 
 
 def _kubeconfig(port: int) -> str:

@@ -14,5 +14,8 @@ def measure() -> list[Row]:
         sync = run.first_sync("P33")
         run.server.busy.set()  # the next snapshot is saved beside the adviser's State
         run.wait_for_jobs()
-        peak = run.peak_mib()
-    return [sync, Row("P34", "the most memory of that recorder", "", peak, "≤ 600 MiB", peak <= 600, " MiB")]
+        first = run.peak_mib()
+        run.restart()
+        peak = max(first, run.peak_mib())
+    what = f"the most memory of that recorder ({first:.0f} MiB) and of the next, which lists again"
+    return [sync, Row("P34", what, "", peak, "≤ 600 MiB", peak <= 600, " MiB")]
