@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind, kind_named, not_found
+from ganger.domain.kube.unchecked_names import as_name, as_owner_kind
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
@@ -81,7 +82,7 @@ def owner_of(metadata: Mapping[str, Any]) -> str | None:
         if (known := labels.get(LABELS[above.lower()])) is not None:
             kind, name = above, known
             break
-    return f"{kind}/{metadata['namespace']}/{name}"
+    return f"{as_owner_kind(kind)}/{metadata['namespace']}/{as_name(name)}"
 
 
 class FoundObject(NamedTuple):

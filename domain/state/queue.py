@@ -159,7 +159,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
 
     def order(self) -> SortKey:
         """The sort key in the active lane."""
-        _, namespace, name = self.name.split("/")
+        _, namespace, name = self.name.split("/", 2)
         return (-self.priority, self.timestamp, self.arrival, namespace, name, self.uid)
 
 
