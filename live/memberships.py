@@ -10,10 +10,10 @@ from typing import Final
 
 import msgspec
 
+from ganger.domain.kube.unchecked_names import as_name
 from ganger.live.foreign.registry import ADAPTERS
 from ganger.live.journal import Journal
 from ganger.live.kept_objects import KeptPod
-from ganger.live.observed_manifests import check_name
 
 KUBERNETES: Final = "Kubernetes"
 """The system of Kubernetes' own groups, which always keep their names."""
@@ -33,11 +33,11 @@ class Naming(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 def namings_of(pod: KeptPod) -> tuple[Naming, ...]:
-    """How `pod` names gangs: first by their names, then by owners. Raises ValueError for a wrong name."""
+    """How `pod` names gangs: first by their names, then by owners."""
     by_name, by_owner = [], []
     for adapter in ADAPTERS:
         if name := adapter.gang_of(pod):
-            by_name.append(Naming(adapter.system, f"{pod.metadata.namespace}/{check_name(name)}"))
+            by_name.append(Naming(adapter.system, f"{pod.metadata.namespace}/{as_name(name)}"))
         if owners := adapter.owners_of(pod):
             by_owner += [Naming(adapter.system, uid, owner=True) for uid in owners]
     return (*by_name, *by_owner)

@@ -100,7 +100,7 @@ def with_all(body: msgspec.Raw, written: dict[str, Any]) -> msgspec.Raw:
 
 
 def check_name(name: str) -> str:
-    """`name`, which can come from free text such as an annotation. Raises ValueError if no index takes it."""
+    """`name`. Raises ValueError if no index takes it."""
     if "\0" in name or len(name) > _LONGEST_NAME:
         raise ValueError(f"a name must have at most {_LONGEST_NAME} characters, and no NUL")
     return name

@@ -20,6 +20,7 @@ from ganger.domain.admission.check_stored import StoredManifests
 from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import KINDS, NODE, POD, POD_GROUP, PRIORITY_CLASS, Kind
+from ganger.domain.kube.unchecked_names import as_name
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import (
     PAYLOADS,
@@ -312,7 +313,9 @@ class Observer:
         gang = adapter.implied_by(pod)
         if gang is not None:
             created, uid = pod.metadata.creation_timestamp, pod.metadata.uid
-            metadata = KeptMetadata(creation_timestamp=created, name=name, namespace=namespace, uid=uid)
+            metadata = KeptMetadata(
+                creation_timestamp=created, name=as_name(name), namespace=namespace, uid=uid
+            )
             yield from self._put_gang(adapter.system, _Gang(metadata, gang))
         return group
 

@@ -52,6 +52,12 @@ class ForeignGang(NamedTuple):
     pod_sets: Sequence[PodSet] = ()
 
 
+def size_in(pod: KeptPod, annotation: str) -> int | None:
+    """The number of Pods in an annotation of `pod`; None if it has none, or one that no gang can have."""
+    text = (pod.metadata.annotations or {}).get(annotation, "")
+    return int(text) if re.fullmatch("[0-9]{1,9}", text) else None
+
+
 class Adapter(ABC):
     """Reads the objects of one system."""
 

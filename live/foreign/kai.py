@@ -5,6 +5,7 @@ from typing import Any
 
 import msgspec
 
+from ganger.domain.kube.unchecked_names import as_name
 from ganger.live.foreign.adapter import Adapter, ForeignGang, SubGroup
 from ganger.live.kept_objects import Kept, KeptCondition, KeptEvent, KeptMetadata, KeptPod
 from ganger.live.verdicts import EVENT, SCHEDULED, Verdict, how_often, verdict_in, verdict_of
@@ -89,7 +90,7 @@ class Kai(Adapter):
 
 def _name(group: str, subgroup: str) -> str:
     """The name of a subgroup among all groups of its namespace."""
-    return f"{group}.{subgroup}"
+    return as_name(f"{group}.{subgroup}")
 
 
 def _subgroup(group: str, spec: _KaiSubGroup) -> SubGroup:

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from ganger.live.foreign.adapter import Adapter, ForeignGang, PodSet
+from ganger.live.foreign.adapter import Adapter, ForeignGang, PodSet, size_in
 from ganger.live.kept_objects import Kept, KeptCondition, KeptEvent, KeptMetadata, KeptPod, KeptPodSpec
 from ganger.live.verdicts import ADMITTED, EVENT, Verdict, how_often, verdict_in, verdict_of
 
@@ -113,8 +113,8 @@ class Kueue(Adapter):
 
     def implied_by(self, pod: KeptPod) -> ForeignGang | None:
         """A group of Pods that has no Workload yet."""
-        count = (pod.metadata.annotations or {}).get("kueue.x-k8s.io/pod-group-total-count", "")
-        return ForeignGang(int(count)) if count.isdecimal() else None
+        size = size_in(pod, "kueue.x-k8s.io/pod-group-total-count")
+        return None if size is None else ForeignGang(size)
 
     def said(self, event: KeptEvent) -> Verdict | None:
         """Why there is no Workload for a Pod, and how often one was not admitted."""

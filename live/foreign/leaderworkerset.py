@@ -1,6 +1,6 @@
 """LeaderWorkerSet without another scheduler."""
 
-from ganger.live.foreign.adapter import Adapter, ForeignGang
+from ganger.live.foreign.adapter import Adapter, ForeignGang, size_in
 from ganger.live.kept_objects import KeptPod
 
 
@@ -23,5 +23,4 @@ class LeaderWorkerSet(Adapter):
 
     def implied_by(self, pod: KeptPod) -> ForeignGang:
         """The group of the Pod, with as many as the annotation says."""
-        size = (pod.metadata.annotations or {}).get("leaderworkerset.sigs.k8s.io/size", "")
-        return ForeignGang(int(size) if size.isdecimal() else 1)
+        return ForeignGang(size_in(pod, "leaderworkerset.sigs.k8s.io/size") or 1)

@@ -1,7 +1,8 @@
 """How gangs of other systems get into the log: their names, their Pods, whichever is seen first."""
 
+import re
 from collections.abc import Sequence
-from itertools import permutations
+from itertools import permutations, product
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -13,6 +14,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.events import ClusterObserved, Event, NotUnderstood, Payload
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.live.kept_objects import COUNTED_ANNOTATIONS
 from ganger.live.observer import Observation, Observer, is_read
 from ganger.queries.why import why
 from observed import FOREIGN, Change, added, as_listed, observed, read_changes
@@ -324,6 +326,28 @@ def _folded(changes: Sequence[Change]) -> State:
             payloads += observer.observe(Observation(change["type"], api_group, body["kind"], body), START)
     assert not any(isinstance(payload, NotUnderstood) for payload in payloads)
     return fold(State(), [Event(position, START, each) for position, each in enumerate(payloads, 1)])
+
+
+ODD_TEXTS = ["", "a/b", "a b", "\0", "0", "9" * 30, "9" * 9000]
+GANG_LABELS = [
+    {},
+    {"kueue.x-k8s.io/pod-group-name": "g"},
+    {"leaderworkerset.sigs.k8s.io/name": "g", "leaderworkerset.sigs.k8s.io/group-index": "0"},
+]
+
+
+@pytest.mark.parametrize("annotation", sorted(COUNTED_ANNOTATIONS))
+def test_no_annotation_keeps_a_pod_out_of_the_log(annotation: str) -> None:
+    for text, labels in product(ODD_TEXTS, GANG_LABELS):
+        state = _folded(added(pod("p", labels=labels, annotations={annotation: text})))
+        (entity,) = state.queue.entities
+        assert re.fullmatch(r"\w+/default/[\w-]+", entity)
+
+
+def test_a_subgroup_with_an_odd_name_is_a_group_in_its_namespace() -> None:
+    parts = [{"name": "a/b"}, {"name": "c d", "parent": "a/b"}]
+    state = _folded(added(_object("scheduling.run.ai/v2alpha2", "PodGroup", "g", {"subGroups": parts})))
+    assert state.leaves_of("CompositePodGroup", "default/g") == ["default/g.c_d"]
 
 
 @pytest.mark.parametrize("path", sorted(FOREIGN.glob("*/*")), ids=lambda path: path.stem)

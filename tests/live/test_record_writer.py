@@ -195,17 +195,7 @@ def test_a_failed_commit_keeps_nothing_and_can_be_repeated(
         pytest.param(listed_pod("a/bad", {"priority": 2**70}), id="priority"),
         pytest.param(listed_pod("a/bad", generation=2**70), id="generation"),
         pytest.param(listed_pod("a/bad", creationTimestamp="today"), id="time"),
-        pytest.param(listed_pod("a/bad", annotations={"pod-group-name": "\0"}), id="NUL in a group"),
-        pytest.param(listed_pod("a/bad", annotations={"pod-group-name": "g" * 9000}), id="long group"),
         pytest.param(listed_pod("a/bad", annotations={"note": "\ud800"}), id="half a character"),
-        pytest.param(
-            listed_pod(
-                "a/bad",
-                labels={"kueue.x-k8s.io/pod-group-name": "g"},
-                annotations={"kueue.x-k8s.io/pod-group-total-count": "9" * 30},
-            ),
-            id="size of a group",
-        ),
         pytest.param(listed_pod("a/bad", labels={"defect": ""}), id="a defect of the fold"),
     ],
 )
