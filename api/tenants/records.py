@@ -14,7 +14,7 @@ from typing import Any, Final
 import msgspec
 
 from ganger.api.tenants.texts import TextFilter
-from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME
+from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
 from ganger.domain.kube.wording import HIDDEN
 
 _ABOUT_OTHERS: Final = ("apiVersion", "by", "preemptor")
@@ -81,20 +81,28 @@ def _record(fields: Mapping[str, Any], texts: TextFilter, *, hidden: bool) -> di
 
 
 def _is_hidden(fields: Mapping[str, Any], texts: TextFilter) -> bool:
-    if "payload" in fields:  # an event of the log
+    if "payload" in fields and not isinstance(fields["payload"], str):  # an event of the log, not a label
         payload = fields["payload"]
         facts = msgspec.json.decode(payload) if isinstance(payload, msgspec.Raw) else payload
         return any(map(texts.hides, fields["subjects"])) or _is_hidden(facts, texts)
+    if "error" in fields and fields.get("kind") in (PERSISTENT_VOLUME.name, VOLUME_ATTACHMENT.name):
+        return True  # it could not be read, so its claim is not known
     namespace = fields.get("namespace")
     if fields.get("kind") == NAMESPACE.name:
-        namespace = fields.get("metadata", fields).get("name") or fields.get("key")
+        namespace = (_part(fields, "metadata") or fields).get("name") or fields.get("key")
     if fields.get("kind") == PERSISTENT_VOLUME.name:
-        namespace = (fields.get("spec", {}).get("claimRef") or {}).get("namespace")
+        namespace = _part(_part(fields, "spec"), "claimRef").get("namespace")
     if namespace and isinstance(namespace, str):
         return not texts.sees(namespace)
     named = (each for name, each in fields.items() if isinstance(each, str) and name not in _ABOUT_OTHERS)
     wrapped = (each for name in _WRAPPED if isinstance(each := fields.get(name), Mapping))
     return any(map(texts.hides, named)) or any(_is_hidden(each, texts) for each in wrapped)
+
+
+def _part(fields: Mapping[str, Any], name: str) -> Mapping[str, Any]:
+    """The record in a field. Labels can have the same name, with a text."""
+    part = fields.get(name)
+    return part if isinstance(part, Mapping) else {}
 
 
 def _emptied(value: Any, texts: TextFilter) -> Any:

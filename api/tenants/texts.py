@@ -20,12 +20,13 @@ from ganger.domain.kube.wording import HIDDEN
 HIDDEN_KEY: Final = f"{HIDDEN}/{HIDDEN}"
 
 _NAMESPACE = r"[a-z0-9][a-z0-9-]*"
-_KIND = r"[A-Z][A-Za-z]*"
+_KIND = r"[A-Z][A-Za-z0-9]*"
 _KIND_IN_TEXT = (
     r"(?i:\b[a-z]*(?:pod|group|gang|job|task|workload|namespace|serviceaccount|resourceclaim|volumeclaim)s?)"
 )
 
-_SUBJECT = re.compile(rf"{_KIND}/{_NAMESPACE}(?:/\S+)?")
+_SUBJECT = re.compile(rf"{_KIND}/{_NAMESPACE}(?:/\S+)?|PodDisruptionBudget/{_NAMESPACE}/[^/]+")
+"""Kubernetes allows white space in the name of a PodDisruptionBudget."""
 _KEY = re.compile(rf"(?P<namespace>{_NAMESPACE})/[^\s/]+")
 _KEY_IN_TEXT = re.compile(
     rf"(?<![\w./-])(?P<kind>{_KIND}/|{_KIND_IN_TEXT}(?:/|:? [<\"']?(?=[a-z])(?!affinity/)))?"

@@ -9,7 +9,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import httpx2
 import pytest
-from fastapi.responses import HTMLResponse, Response, StreamingResponse
+from fastapi.responses import HTMLResponse, JSONResponse, Response, StreamingResponse
 from fastapi.testclient import TestClient
 from starlette.types import Receive, Scope, Send
 
@@ -29,6 +29,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.events import NotUnderstood
 from ganger.replay.retention import prune
 from ganger.store.engine import Store
+from ganger.testing.manifests import budget
 from ganger.worker.loop import Worker
 from html_pages import Page
 from observed import FOREIGN, NATIVE, read_changes
@@ -209,13 +210,40 @@ def test_why_hides_which_pod_of_the_other_tenant_holds_a_device(api: Api) -> Non
 def test_no_advice_and_no_unreadable_object_names_it(api: Api, sqlite_store: Store) -> None:
     record = Advising(sqlite_store, node("n1"), pod("zzholder", cpu="6", node="n1", namespace=THEIRS))
     record.see(refused(pod("a", cpu="4", priority=9)), refused(pod("zzsmall", namespace=THEIRS)))
-    unread = (("Namespace", "zzother"), ("Pod", f"{THEIRS}/zzodd"))
+    unread = (
+        ("Namespace", "zzother"),
+        ("Pod", f"{THEIRS}/zzodd"),
+        ("PersistentVolume", "zzdisk"),
+        ("VolumeAttachment", "zzattached"),
+    )
     record.cluster.append(
         [NotUnderstood(kind=kind, key=key, error="zzvalue") for kind, key in unread], actor="test"
     )
     api.served.cluster.refresh()
     assert _filtered_routes(api, record.cluster.position) >= {"attempts", "history", "log", "why"}
     assert "/ui/decisions" in _filtered_pages(api, record.cluster.position)
+
+
+@pytest.mark.parametrize("text", ["zza/zzb", "-zza zzb\n<zzc>"])
+def test_names_which_kubernetes_does_not_check_break_no_answer(api: Api, text: str) -> None:
+    holder = pod("zzholder", cpu="6", node="n1", namespace=THEIRS)
+    holder["metadata"]["ownerReferences"] = [{"kind": text, "name": text, "uid": text}]
+    member = pod("zzmember", namespace=THEIRS, annotations={"scheduling.k8s.io/group-name": text})
+    protection = budget(text.replace("/", " "), namespace=THEIRS, labels={}, minAvailable=1)
+    record = Advising(api.served.cluster.log.store, node("n1"), holder, member, protection)
+    record.see(refused(pod("a", cpu="4")), refused(pod("b", cpu="4", priority=9)))
+    past = record.cluster.position
+    record.write([{"type": "DELETED", "object": protection}])
+    api.served.cluster.refresh()
+    assert _filtered_routes(api, past) >= {"diff", "log", "queue", "why"}
+    assert "/ui" in _filtered_pages(api, past)
+
+
+@pytest.mark.parametrize("kind", ["Namespace", "PersistentVolume", "Pod"])
+@pytest.mark.parametrize("label", ["event", "metadata", "object", "payload", "spec", "subjects"])
+def test_a_label_may_have_the_name_of_a_field(api: Api, kind: str, label: str) -> None:
+    selector = {"matchLabels": {"kind": kind, label: "gpu"}}
+    assert _from_a_new_route(api, JSONResponse(selector)).json() == selector
 
 
 @pytest.mark.parametrize("accept", ["text/event-stream", "application/x-ndjson"])
