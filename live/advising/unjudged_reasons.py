@@ -1,5 +1,6 @@
 """Reasons in the messages of kube-scheduler that are about things ganger does not judge."""
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 
 from ganger.domain.explaining.explanation import CauseKind
@@ -28,6 +29,9 @@ from ganger.domain.state.unread_claims import never_read
 from ganger.live.advising.unread_kinds import needs_devices, unread_kinds
 
 _BEFORE_REASONS = "nodes are available: "
+
+_AFTER_THE_CHOICE = re.compile(r'running (?:Reserve|Permit|PreBind|Bind) plugin "[^"]*"')
+"""The scheduler has found a node too, and a later step has failed."""
 
 _JUDGED = (
     *(plugin.reason.removesuffix("(s)") for plugin in NODE_FILTERS),
@@ -106,6 +110,8 @@ def unjudged_reasons(messages: Iterable[str]) -> tuple[str, ...]:
 
 
 def _unjudged(message: str) -> Iterator[str]:
+    if step := _AFTER_THE_CHOICE.search(message):
+        yield f"{step[0]} failed"
     _, found, rest = message.partition(_BEFORE_REASONS)
     if not found:
         return
@@ -120,4 +126,4 @@ def kind_of_reason(reason: str) -> CauseKind:
     text = reason.lower()
     if any(word in text for word in ("volume", "pvc", "storage")):
         return CauseKind.VOLUMES
-    return CauseKind.RESOURCE_CLAIMS if "claim" in text else CauseKind.PLUGIN
+    return CauseKind.RESOURCE_CLAIMS if "claim" in text or "dynamicresources" in text else CauseKind.PLUGIN

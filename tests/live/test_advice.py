@@ -148,6 +148,14 @@ def test_bindings_are_checked(record: Advising, after: Manifest, expected: list[
     assert [each.message for each in record.see(node("n2", cpu="9"), BIG, after)] == expected
 
 
+@pytest.mark.parametrize("step", ["Reserve", "Permit", "PreBind", "Bind"])
+def test_an_error_after_a_node_was_chosen_is_no_disagreement(record: Advising, step: str) -> None:
+    message = f'running {step} plugin "VolumeBinding": binding volumes: the object has been modified'
+    assert _found(record.see(refused(pod("a"), message))) == [("wouldStart", "notJudged")]
+    told = why(record.cluster, POD, "default/a")
+    assert (told.agrees, told.not_judged) == (None, ("volumes",))
+
+
 def test_a_member_has_the_advice_in_its_history_and_both_voices_in_why(record: Advising) -> None:
     record.see(group("g", 3), *MEMBERS, *map(refused, MEMBERS))
     *_, last = history(record.cluster, POD, "default/g-1")
