@@ -10,7 +10,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Advised, Event
 from ganger.domain.state.state import State
-from ganger.live.advising.logged_advice import ADVISED, advice_in
+from ganger.live.advising.logged_advice import last_advice
 from ganger.live.advising.second_scheduler import SecondScheduler
 from ganger.worker.cluster import Cluster
 
@@ -89,7 +89,9 @@ class Adviser:
         """Advice on refusals from before the beginning that have none yet."""
         while self._listed and self._cluster.clock.now() < end:
             entity = scheduler.state.queue.entities.get(self._listed.popleft())
-            if entity is None or entity.snapshot > self._began or self._last(entity.name, entity.snapshot):
+            if entity is None or entity.snapshot > self._began:
+                continue
+            if last_advice(self._cluster, entity.name, after=entity.snapshot):
                 continue
             if (advice := scheduler.on_listed(entity.name)) is not None:
                 yield advice
@@ -110,15 +112,10 @@ class Adviser:
     def _is_news(self, advice: Advised, state: State) -> bool:
         before, entity = self._findings.get(advice.entity), state.queue.entities.get(advice.entity)
         is_old = entity is None or entity.arrival <= self._began
-        if before is None and is_old and (last := self._last(advice.entity, 0)) is not None:
+        if before is None and is_old and (last := last_advice(self._cluster, advice.entity)) is not None:
             before = finding_digest(last)
         self._findings[advice.entity] = finding_digest(advice)
         return self._findings[advice.entity] != before
-
-    def _last(self, entity: str, after: int) -> Advised | None:
-        """The newest advice for `entity` in the log after a position."""
-        events = self._cluster.log.history(entity, after=after, newest_first=True)
-        return next((advice_in(stored) for stored in events if stored.type == ADVISED), None)
 
 
 def finding_digest(advice: Advised) -> bytes:

@@ -18,6 +18,12 @@ def advice_in(stored: StoredEvent) -> Advised:
     return advice
 
 
+def last_advice(cluster: Cluster, entity: str, *, after: int = 0, until: int | None = None) -> Advised | None:
+    """The newest advice for `entity` between two positions."""
+    events = cluster.log.history(entity, after=after, until=until, newest_first=True)
+    return next((advice_in(stored) for stored in events if stored.type == ADVISED), None)
+
+
 def newest_decisions(
     cluster: Cluster, *, after: int = 0, until: int | None, limit: int | None = None
 ) -> Iterator[StoredEvent]:
