@@ -12,13 +12,14 @@ from msgspec.structs import replace
 from ganger.domain.explaining.event_summaries import room_on
 from ganger.domain.explaining.findings import RecordedAttempt
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event, NodeDeleted, PodAdded, PodAssumed
+from ganger.domain.log.events import AGREES, INCOMPLETE, Event, NodeDeleted, PodAdded, PodAssumed
 from ganger.domain.scheduling.cycle import Decision, decide_for
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.pre_bind import not_ready
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.live.advising.logged_advice import last_advice
 from ganger.live.advising.scheduler_verdicts import Refusal
 from ganger.queries.if_admitted import if_admitted, one_by_one
 from ganger.worker.cluster import Cluster
@@ -106,15 +107,27 @@ class SecondOpinion:
     def refused(self, state: State, refusal: Refusal, *, listed: bool = False) -> bool | None:
         """Whether ganger refuses it, or part of it, on what there was at the `refusal` of a scheduler.
 
-        `state` is the present one. None if it was not there, or if that moment was pruned. With `listed`
-        the refusal was not watched.
+        `state` is the present one. None if it was not there, or if that moment was pruned and has no advice.
+        With `listed` the refusal was not watched.
         """
         sources = "" if state.observed is None else state.observed.source
         if listed or not {"watch", "audit"} & set(sources.split()):
             return self._refuses(self._before_later_nodes(state, refusal))
         seen = self._seen(state, refusal)
         answer = next(map(self._refuses, seen), None)
+        if answer is None and refusal.position < self.cluster.log.begins_after():
+            return self._advised_refusal(state)
         return answer or any(self._is_tried(then) and self._refuses(then) for then in seen) or answer
+
+    def _advised_refusal(self, state: State) -> bool | None:
+        """Whether the last advice refuses it. A prune keeps that advice."""
+        entity = self._entity(state)
+        if entity is None or self.admitted or self.single:  # advice is not on such a changed State
+            return None
+        advice = last_advice(self.cluster, entity.name, until=state.position)
+        if advice is None or advice.uid != entity.uid or advice.outcome == INCOMPLETE:
+            return None
+        return advice.agreement == AGREES
 
     def _is_tried(self, state: State) -> bool:
         """Whether its scheduler may try it in `state`. kube-scheduler tries no gang that lacks members."""

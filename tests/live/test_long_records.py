@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from advising import Advising
-from build import pod
+from advising import Advising, refused
+from build import node, pod
 from changing_api_server import ChangingApiServer
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.events import NotWatched
@@ -76,6 +76,17 @@ def test_advice_is_carried_and_made_again_after_every_cut(sqlite_store: Store, n
     assert log.get(last.position) == last
     for key in cluster.state.pods:
         assert why(cluster, POD, key).summary
+
+
+@pytest.mark.parametrize(("cpu", "agrees"), [("1", False), ("100", True), ("1000", True)])
+def test_why_keeps_the_agreement_on_a_pruned_refusal(sqlite_store: Store, cpu: str, agrees: bool) -> None:
+    record = Advising(sqlite_store, node("n1"))
+    record.see(refused(pod("a", cpu=cpu)))
+    record.see(node("n2", cpu="200"))
+    record.see(node("n3"))
+    assert why(record.cluster, POD, "default/a").agrees is agrees
+    prune(record.cluster, record.cluster.position)
+    assert why(record.cluster, POD, "default/a").agrees is agrees
 
 
 def test_a_gap_that_lasts_is_not_pruned(log: EventLog) -> None:
