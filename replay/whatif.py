@@ -154,7 +154,8 @@ def whatif(
     complete = True
     if moment.position < head.position:
         stop = head.at if until is None else min(head.at, until)
-        pace = Pace(parent.log, moment.position, head.position)
+        # A record has no attempts of ganger, so there are none to wait for.
+        pace = None if parent.is_observed else Pace(parent.log, moment.position, head.position)
         complete = advance_together(forks, pace=pace, until=stop, late=late)
         recorded = _recorded(parent, forks, stop)
     complete = complete and advance_together(forks, until=until, late=late)

@@ -16,9 +16,11 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.log.events import NotWatched
 from ganger.live.advising.logged_advice import ADVISED
 from ganger.live.recording.logged_gaps import gaps_by_kind
+from ganger.queries.moments import Moment
 from ganger.queries.why import why
 from ganger.replay.replay import StoredLog, replay
 from ganger.replay.retention import prune
+from ganger.replay.whatif import whatif
 from ganger.store.engine import Store, open_store
 from ganger.store.files.backup import restore_backup, write_backup
 from ganger.store.log import EventLog
@@ -87,6 +89,16 @@ def test_why_keeps_the_agreement_on_a_pruned_refusal(sqlite_store: Store, cpu: s
     assert why(record.cluster, POD, "default/a").agrees is agrees
     prune(record.cluster, record.cluster.position)
     assert why(record.cluster, POD, "default/a").agrees is agrees
+
+
+def test_whatif_in_the_past_schedules_a_pod_that_came_later_and_is_gone(sqlite_store: Store) -> None:
+    record, big = Advising(sqlite_store, node("n1")), refused(pod("big", cpu="100"))
+    before = Moment(record.cluster.position, record.clock.now())
+    record.see(big)
+    record.see(node("n2"))
+    record.write([{"type": "DELETED", "object": big}])
+    found = whatif(record.cluster, lambda fork: fork.apply([node("large", cpu="200")]), at=before)
+    assert [each.entity for each in found.differences] == ["Pod/default/big"]
 
 
 def test_a_gap_that_lasts_is_not_pruned(log: EventLog) -> None:
