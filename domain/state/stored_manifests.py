@@ -293,8 +293,9 @@ def _extended_requests(spec: dict[str, Any]) -> Iterator[ContainerRequest]:
     for place, container in enumerate((*first, *(spec.get("containers") or ()))):
         requests = (container.get("resources") or {}).get("requests") or {}
         ends_early = place < len(first) and not is_sidecar(container)
+        amounts = amounts_of(requests)
         for rank, name in enumerate(sorted(requests)):
-            if "/" in name and (amount := min(amounts_of(requests).get(name, 0), _MOST_DEVICES)):
+            if "/" in name and (amount := min(amounts.get(name, 0), _MOST_DEVICES)):
                 yield ContainerRequest(container.get("name") or "", place, rank, name, amount, ends_early)
 
 
