@@ -6,7 +6,7 @@ there is room for the gang can be asked all the same.
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import count, islice
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
@@ -18,6 +18,9 @@ from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
+
+MOST_PLANNED_PODS: Final = 20_000
+"""A larger gang without Pods is not judged. Each Pod is made in memory, and any user can ask for billions."""
 
 
 def if_admitted(cluster: Cluster, state: State, group: Group) -> State:
@@ -62,6 +65,8 @@ def _pods_to_come(cluster: Cluster, state: State, group: Group) -> Iterator[Payl
     manifest = cluster.manifest_at(group.manifest)
     spec = manifest["spec"]
     sets = spec.get("podSets") or ()
+    if sum(max(pods["number"], 0) for pods in sets) > MOST_PLANNED_PODS:
+        return
     priorities = [_priority(state, pods["spec"], spec) for pods in sets]
     if priorities and priorities[0] != group.priority:
         yield PodGroupUpdated(
