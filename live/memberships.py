@@ -92,7 +92,8 @@ class Memberships:
         """The group that has `key` in the log is gone, if there was one."""
         self._systems.pop(key)
         for naming in self._namings.pop(key) or ():
-            self._keys.pop(naming)
+            if self._keys.get(naming) == key:  # a newer gang can have the same owner
+                self._keys.pop(naming)
 
     def add_pod(self, pod: str, named_by: tuple[Naming, ...]) -> list[Naming]:
         """A Pod is there, or names other gangs than before; the gangs that no Pod names any more."""
