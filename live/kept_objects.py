@@ -38,6 +38,10 @@ COUNTED_ANNOTATIONS: Final = frozenset(
 )
 """The annotations that say to which group a Pod belongs, how large that is, or how a claim is bound."""
 
+# Kubernetes does not limit these in an Event of `v1`.
+_LONGEST_EVENT_TEXT: Final = 4096
+_LONGEST_REPORTER: Final = 253
+
 
 class Kept(msgspec.Struct, rename="camel", omit_defaults=True, kw_only=True, gc=False):
     """Base of all parts."""
@@ -333,13 +337,13 @@ class KeptEvent(Kept, kw_only=True):
     @property
     def text(self) -> str:
         """What it says."""
-        return self.message or self.note
+        return (self.message or self.note)[:_LONGEST_EVENT_TEXT]
 
     @property
     def reporter(self) -> str:
         """The name of the scheduler or controller that wrote it."""
         source = self.source or self.deprecated_source or EventSource()
-        return self.reporting_component or self.reporting_controller or source.component
+        return (self.reporting_component or self.reporting_controller or source.component)[:_LONGEST_REPORTER]
 
     @property
     def times(self) -> int:

@@ -172,7 +172,7 @@ class Observer:
         self._priorities = journal.open("priorities", str, int)
         """The priority of the first Pod of each gang, by the gang's key in the log."""
         self._early = journal.open("early", str, Verdict)
-        """What Kubernetes Events said last of objects that were not there yet, by uid."""
+        """What Kubernetes Events said last of objects that were not there yet, by `namespace/uid`."""
         self._events = journal.open("events", tuple[str, str, str], bytes)
         """A digest of what each Kubernetes Event said, so that a list does not say it again."""
         self._unread = journal.open("unread", tuple[str, str, str], bytes)
@@ -263,7 +263,7 @@ class Observer:
             yield from self._set_priority(group, now.priority)
         if verdicts:
             yield from self._add_verdicts(POD.name, key, verdicts, at)
-        if uid in self._early:
+        if f"{pod.metadata.namespace}/{uid}" in self._early:
             yield from self._add_early_event(POD.name, key, at)
         return key
 
@@ -492,7 +492,8 @@ class Observer:
     def _event(self, seen: Observation, at: int) -> Generator[Payload, None, str]:
         event: KeptEvent = read_as(seen.object, KeptEvent)
         key, verdict = event.metadata.key, said_in(event)
-        if verdict is not None:
+        # Kubernetes lets a user write an Event about an object of another namespace.
+        if verdict is not None and event.metadata.namespace in (None, event.about.namespace):
             name, digest = (seen.api_group, seen.kind, key), digest_of(canonical((event.about.uid, verdict)))
             if self._events.get(name) != digest:
                 self._events[name] = digest
@@ -511,14 +512,14 @@ class Observer:
             )
         known = self._known.get((kind, key))
         if known is None or known.uid != about.uid:
-            self._early[about.uid] = verdict
+            self._early[indexable(f"{about.namespace}/{about.uid}")] = verdict
             self._early.trim(_MOST_EARLY)  # of objects that are gone
         else:
             yield from self._add_event(kind, key, verdict, at)
 
     def _add_early_event(self, kind: str, key: str, at: int) -> Iterator[Payload]:
         """What a Kubernetes Event said of an object before it was there."""
-        verdict = self._early.pop(self._known[kind, key].uid)
+        verdict = self._early.pop(f"{key.partition('/')[0]}/{self._known[kind, key].uid}")
         if verdict is not None:
             yield from self._add_event(kind, key, verdict, at)
 
