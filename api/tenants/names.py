@@ -18,8 +18,8 @@ WORD: Final = re.compile(r"\w(?:[\w.-]*\w)?", re.ASCII)
 
 WORDS_AT_ONCE: Final = 50_000
 WORDS_AN_EVENT: Final = 32
-"""The new words that the manifests of a namespace may add: at once, and with each manifest after that. So a
-few huge manifests cannot fill the memory. The names in subjects are always added."""
+"""The new words that the manifests of a namespace may add: at once, and with each manifest after that.
+The names in subjects and the words of free text are always added, since they must be hidden."""
 
 _Seen: TypeAlias = dict[str, int]
 """Words, each with the position of the index when it last saw the word."""

@@ -25,8 +25,10 @@ _KIND_IN_TEXT = (
     r"(?i:\b[a-z]*(?:pod|group|gang|job|task|workload|namespace|serviceaccount|resourceclaim|volumeclaim)s?)"
 )
 
-_SUBJECT = re.compile(rf"{_KIND}/{_NAMESPACE}(?:/\S+)?|PodDisruptionBudget/{_NAMESPACE}/[^/]+")
-"""Kubernetes allows white space in the name of a PodDisruptionBudget."""
+_SUBJECT = re.compile(
+    rf"{_KIND}/{_NAMESPACE}(?:/\S+)?|(?:NotUnderstood|PodDisruptionBudget)/{_NAMESPACE}/[^/]+"
+)
+"""Kubernetes allows white space in the name of a PodDisruptionBudget and of an Event."""
 _KEY = re.compile(rf"(?P<namespace>{_NAMESPACE})/[^\s/]+")
 _KEY_IN_TEXT = re.compile(
     rf"(?<![\w./-])(?P<kind>{_KIND}/|{_KIND_IN_TEXT}(?:/|:? [<\"']?(?=[a-z])(?!affinity/)))?"
@@ -34,7 +36,7 @@ _KEY_IN_TEXT = re.compile(
 )
 _PATH = re.compile(rf"/namespaces/(?P<namespace>{_NAMESPACE})/(?P<plural>[a-z]+)/[^\s/?]+")
 _LINK = re.compile(r"/(?:ui|clusters)[/?]\S*")
-_BEFORE_A_NAME = re.compile(rf"(?:{_KIND_IN_TEXT}[:/]? ?|[\"'<=])$")
+_BEFORE_A_NAME = re.compile(rf"(?:{_KIND_IN_TEXT}[:/]? ?|[\"<=]|(?<!\w)')$")
 _CUT = re.compile(r"[.-]* \.\.\.$")  # the end of a long Event, which can be in the middle of a name
 _UID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 

@@ -213,6 +213,7 @@ def test_no_advice_and_no_unreadable_object_names_it(api: Api, sqlite_store: Sto
     unread = (
         ("Namespace", "zzother"),
         ("Pod", f"{THEIRS}/zzodd"),
+        ("Event", f"{THEIRS}/zza zzb"),
         ("PersistentVolume", "zzdisk"),
         ("VolumeAttachment", "zzattached"),
     )
@@ -422,7 +423,7 @@ def _from_a_new_route(api: Api, reply: Response, url: str = "/new") -> httpx2.Re
     async def app(scope: Scope, receive: Receive, send: Send) -> None:
         await TenantFilter(reply)({**scope, "app": api.app, ACCESS: access}, receive, send)
 
-    theirs = [pod(name, namespace=THEIRS) for name in ("llama", "big-llama", "twin-0", "nodes")]
+    theirs = [pod(name, namespace=THEIRS) for name in ("llama", "big-llama", "twin-0", "nodes", "t")]
     api.served.cluster.apply([*theirs, pod("twin-0"), pod("a", namespace="batch")])
     return TestClient(app).get(url)
 
@@ -457,6 +458,7 @@ def test_new_fields_are_hidden_also_across_the_chunks_of_a_stream(api: Api) -> N
         ('for job llama in "zzteam"', 'for job (hidden) in "(hidden)"'),
         ('pending{namespace="zzteam"} 1', 'pending{namespace="(hidden)"} 1'),
         ("by pod 0dfe27dd-c579-473d-a533-d5af012b0e4a on n1", "by pod (hidden) on n1"),
+        ("didn't find 't'", "didn't find '(hidden)'"),
         ("0/3 nodes match Pod's node affinity/selector", None),
         ("didn't match pod affinity/anti-affinity rules", None),
         ("Insufficient nvidia.com/gpu since 2026-01-01T00:00:00Z", None),
