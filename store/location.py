@@ -14,10 +14,8 @@ def parse_location(location: str) -> URL:
     """The URL for `location`. Raises StoreError for an unsupported database."""
     if not location:
         raise StoreError("the store location is empty: give a path or a database URL")
-    if "://" not in location:
-        return URL.create("sqlite+pysqlite", database=location)
     try:
-        url = make_url(location)
+        url = make_url(location) if "://" in location else URL.create("sqlite", database=location)
     except (ArgumentError, ValueError) as error:
         raise StoreError(f"{location!r} is neither a path nor a database URL") from error
     driver = _DRIVERS.get(url.drivername.partition("+")[0])

@@ -46,6 +46,7 @@ def test_ways_to_name_a_file(tmp_path: Path, form: str) -> None:
     [
         ("mysql://host/db", "'mysql' is not supported"),
         ("sqlite://", "is not supported"),
+        (":memory:", "is not supported"),
         ("sqlite:///:memory:", "is not supported"),
         ("://", "neither a path nor a database URL"),
         ("no/such/folder/x.db", r"folder no/such/folder does not exist"),
