@@ -44,6 +44,9 @@ class Journaled(Generic[Key, Value]):
     def __iter__(self) -> Iterator[Key]:
         return iter(self._entries)
 
+    def __len__(self) -> int:
+        return len(self._entries)
+
     def __getitem__(self, key: Key) -> Value:
         return self._entries[key]
 

@@ -29,6 +29,7 @@ from ganger.domain.log.events import (
     Payload,
     PodAdded,
     PodDeleted,
+    PodNominated,
     PodPlaced,
     PodUpdated,
     VerdictObserved,
@@ -65,6 +66,7 @@ from ganger.live.observed_manifests import (
     with_all,
 )
 from ganger.live.observed_pods import EncodedPod, status_of
+from ganger.live.resized_pods import with_counted_requests
 from ganger.live.verdicts import Verdict, verdicts_of_group, verdicts_of_pod
 
 Change = Literal["ADDED", "MODIFIED", "DELETED"]
@@ -109,6 +111,7 @@ class Known(msgspec.Struct, frozen=True, array_like=True, gc=False):
     priority: int = 0
     phase: str = ""
     start_time: str | None = None
+    nominated: str | None = None
 
 
 class _Gang(NamedTuple):
@@ -172,7 +175,7 @@ class Observer:
         self._priorities = journal.open("priorities", str, int)
         """The priority of the first Pod of each gang, by the gang's key in the log."""
         self._early = journal.open("early", str, Verdict)
-        """What Kubernetes Events said last of objects that were not there yet, by `namespace/uid`."""
+        """What Kubernetes Events said last of objects that were not there yet, by `_early_key`."""
         self._events = journal.open("events", tuple[str, str, str], bytes)
         """A digest of what each Kubernetes Event said, so that a list does not say it again."""
         self._unread = journal.open("unread", tuple[str, str, str], bytes)
@@ -241,12 +244,13 @@ class Observer:
         pod: KeptPod = seen.pod or read_as(seen.object, KeptPod)
         key, uid = check_name(pod.metadata.key), pod.metadata.uid
         node = intern(check_name(pod.spec.node_name)) if pod.spec.node_name else None
+        nominated = None if node else check_name(pod.status.nominated_node_name or "") or None
         known = self._known.get((POD.name, key))
         if known is not None and known.uid != uid:
             yield from self._forget(POD, key)
             known = None
         verdicts = list(verdicts_of_pod(pod)) if pod.status.conditions else None
-        body, digest = self._new_manifest(seen, pod, known)
+        body, digest = self._new_manifest(seen.object, pod, known)
         group = None if known is None else known.group
         if body is not None or (group is not None and self._members.system_of(group) is None):
             group = yield from self._group_of(pod, key)
@@ -255,7 +259,7 @@ class Observer:
             told = tuple(each for each in told if each.condition != POD_SCHEDULED)
         phase = intern(pod.status.phase or "Pending")
         started = pod.status.start_time and intern(pod.status.start_time)
-        now = Known(uid, digest, told, group, node, pod.spec.priority or 0, phase, started)
+        now = Known(uid, digest, told, group, node, pod.spec.priority or 0, phase, started, nominated)
         if now != known:
             yield from _pod_changes(key, known, now, body)
             self._known[POD.name, key] = now
@@ -263,18 +267,23 @@ class Observer:
             yield from self._set_priority(group, now.priority)
         if verdicts:
             yield from self._add_verdicts(POD.name, key, verdicts, at)
-        if f"{pod.metadata.namespace}/{uid}" in self._early:
+        if known is not None and node is None and nominated != known.nominated:
+            # After the verdict, since the attempt which nominates a Pod has not seen that nomination.
+            yield PodNominated(pod=key, uid=uid, group=group, node=nominated)
+        if self._early:
             yield from self._add_early_event(POD.name, key, at)
         return key
 
     def _new_manifest(
-        self, seen: Observation, pod: KeptPod, known: Known | None
+        self, source: Source, pod: KeptPod, known: Known | None
     ) -> tuple[msgspec.Raw | None, bytes]:
         """The manifest for the log, None if the last one is still true; the digest that shows a change."""
         if known is not None and self._stays_ended(pod, known):
             return None, known.body
+        if (resized := with_counted_requests(pod, source)) is not None:
+            source, pod = resized, read_as(resized, KeptPod)
         encoded = EncodedPod(pod)
-        written = as_written(seen.object) if self._keeps_all else None
+        written = as_written(source) if self._keeps_all else None
         if written is None:
             digest = encoded.digest
         else:
@@ -512,14 +521,14 @@ class Observer:
             )
         known = self._known.get((kind, key))
         if known is None or known.uid != about.uid:
-            self._early[indexable(f"{about.namespace}/{about.uid}")] = verdict
+            self._early[_early_key(about.key, about.uid)] = verdict
             self._early.trim(_MOST_EARLY)  # of objects that are gone
         else:
             yield from self._add_event(kind, key, verdict, at)
 
     def _add_early_event(self, kind: str, key: str, at: int) -> Iterator[Payload]:
         """What a Kubernetes Event said of an object before it was there."""
-        verdict = self._early.pop(f"{key.partition('/')[0]}/{self._known[kind, key].uid}")
+        verdict = self._early.pop(_early_key(key, self._known[kind, key].uid))
         if verdict is not None:
             yield from self._add_event(kind, key, verdict, at)
 
@@ -581,6 +590,11 @@ def _pod_changes(key: str, known: Known | None, now: Known, body: msgspec.Raw | 
             PodUpdated(key=key, group=group, node=node, status=status_of(now.phase, now.start_time))
         )
     return changes
+
+
+def _early_key(key: str, uid: str) -> str:
+    """`namespace/uid`: an Event can name the uid of an object in another namespace."""
+    return indexable(f"{key.partition('/')[0]}/{uid}")
 
 
 def _by_condition(known: Known) -> dict[str, Verdict]:

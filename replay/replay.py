@@ -275,7 +275,8 @@ class _Replay:
                 return diverged(stored.position, payload, None, self._attempt, overtaken=late)
             self._expected = self._decide(self._attempt)
         elif envelope.batch != self._batch:
-            if stored.type in _DECIDED and envelope.batch != self._folded_batch:
+            is_observed = stored.type == PodNominated.__name__ and self._state.observed is not None
+            if stored.type in _DECIDED and not is_observed and envelope.batch != self._folded_batch:
                 return diverged(stored.position, bytes(envelope.payload), None)
             return self._leftover()
         recorded = self._recorded(stored, envelope)

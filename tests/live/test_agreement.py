@@ -12,9 +12,6 @@ from observed import FOREIGN, NATIVE, RECORDINGS, first_refusals, observed, read
 
 ALL = sorted([*NATIVE, *FOREIGN.glob("*/*")])
 
-UNDER_WAY = {"volcano/preempted.jsonl": 2}
-"""Refusals because of Pods that were placed in the same session, of which the log has the binding later."""
-
 
 def _refusals(cluster: Cluster) -> list[tuple[int, VerdictObserved]]:
     """What was refused for the first time, and where."""
@@ -37,7 +34,7 @@ def test_ganger_refuses_what_the_scheduler_refuses(path: Path, tmp_path: Path) -
             told = why(cluster, kind_named(kind), key, position=position, level=0)
             if told.agrees is False:
                 disagreements.append((position, said.message, told.finding))
-    assert len(disagreements) == UNDER_WAY.get("/".join(path.parts[-2:]), 0), disagreements
+    assert disagreements == []
 
 
 def test_why_has_both_opinions_of_every_refused_pod(tmp_path: Path) -> None:

@@ -9,11 +9,10 @@ from advising import Advising
 from ganger.domain.kube.messages import GATED_MESSAGE
 from ganger.domain.log.events import DIFFERS, Advised
 from ganger.domain.state.conditions import pod_messages
-from ganger.queries.disagreements.listing import disagreements
 from ganger.replay.recorded_texts import loose, translated
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
-from observed import FOREIGN, NATIVE, RECORDINGS, FirstRefusal, first_refusals, observed, read_changes
+from observed import FOREIGN, NATIVE, RECORDINGS, FirstRefusal, first_refusals, read_changes
 
 Rule = Callable[[FirstRefusal, str, Advising], bool]
 """Whether it explains why the text of the advice differs."""
@@ -47,9 +46,6 @@ OTHER_TEXTS: dict[str, dict[str, Rule]] = {
     "composite-two-of-three": dict.fromkeys(("default/rep-b-0", "default/rep-b-1"), _members_were_coming),
     "preemption-takes-whole-gang": {"default/solo": _equal_nodes},
 }
-
-RACE = FOREIGN / "volcano" / "preempted.jsonl"
-"""Volcano refuses a gang because of Pods whose bindings it writes afterwards."""
 
 
 def _texts(advice: list[Advised]) -> dict[str, str]:
@@ -86,11 +82,5 @@ def test_40_of_47_texts_are_equal() -> None:
 def test_advice_does_not_differ_from_other_schedulers(sqlite_store: Store, path: Path) -> None:
     record = Advising(sqlite_store)
     advice = record.write(read_changes(path))
-    assert sum(each.agreement == DIFFERS for each in advice) == (path == RACE)
+    assert DIFFERS not in {each.agreement for each in advice}
     assert replay(StoredLog(record.cluster.log)).same
-
-
-def test_the_race_of_volcano_is_no_disagreement(tmp_path: Path) -> None:
-    with observed(tmp_path, read_changes(RACE)) as cluster:
-        found = disagreements(cluster, limit=1)
-    assert (found.items, found.explained) == ((), 1)

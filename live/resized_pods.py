@@ -1,0 +1,96 @@
+"""What a Pod takes of its node while an in-place resize is not done.
+
+kube-scheduler counts the largest of three amounts: desired (the spec), allocated and actual (the status). It
+leaves out the desired one if the kubelet calls the resize infeasible. Source: k8s.io/component-helpers 0.37,
+PodRequests.
+
+ganger reads only the spec. Requests of the Pod itself replace those of its containers there, and they cover
+cpu and memory, which is all that can be resized. So the log has the counted amounts in that place.
+"""
+
+from collections.abc import Callable
+from typing import Any, Final, TypeAlias
+
+import msgspec
+
+from ganger.domain.kube.resources import CPU, MEMORY, effective_requests, quantity_of
+from ganger.live.kept_objects import Kept, KeptCondition, KeptPod, KeptResources, Quantity, Source, whole
+from ganger.live.observed_manifests import read_as
+
+_INFEASIBLE: Final = ("PodResizePending", "Infeasible")
+
+_Requests: TypeAlias = dict[str, Quantity]
+
+
+class _Sized(Kept):
+    """A container or a Pod, in the spec or in the status."""
+
+    allocated_resources: _Requests | None = None
+    name: str | None = None
+    resources: KeptResources | None = None
+    restart_policy: str | None = None
+
+    @property
+    def requests(self) -> _Requests | None:
+        return None if self.resources is None else self.resources.requests
+
+
+class _SizedSpec(_Sized):
+    containers: list[_Sized] | None = None
+    init_containers: list[_Sized] | None = None
+
+
+class _SizedStatus(_Sized):
+    conditions: list[KeptCondition] | None = None
+    container_statuses: list[_Sized] | None = None
+    init_container_statuses: list[_Sized] | None = None
+
+
+class _SizedPod(Kept):
+    spec: _SizedSpec
+    status: _SizedStatus = msgspec.field(default_factory=_SizedStatus)
+
+
+def with_counted_requests(pod: KeptPod, source: Source) -> dict[str, Any] | None:
+    """`source`, which is `pod`, with the requests that kube-scheduler counts; None if it has them already."""
+    # Each change of the spec is a new generation, and so is the deletion.
+    unchanged = 1 if pod.metadata.deletion_timestamp is None else 2
+    if not pod.spec.node_name or (pod.metadata.generation or 0) <= unchanged:
+        return None
+    counted = _other_than_desired(read_as(source, _SizedPod))
+    if not counted:
+        return None
+    manifest = whole(source)
+    manifest["spec"].setdefault("resources", {}).setdefault("requests", {}).update(counted)
+    return manifest
+
+
+def _other_than_desired(pod: _SizedPod) -> dict[str, str]:
+    """The counted amounts that are not those of the spec."""
+    desired = _spec_with(pod, lambda _: None)
+    allocated = _spec_with(pod, lambda status: status.allocated_resources)
+    actual = _spec_with(pod, lambda status: status.requests or status.allocated_resources)
+    if desired == allocated == actual:
+        return {}
+    asked, *amounts = map(effective_requests, (desired, allocated, actual))
+    if not any((each.type, each.reason) == _INFEASIBLE for each in pod.status.conditions or ()):
+        amounts.append(asked)
+    counted = {name: max(each.get(name, 0) for each in amounts) for name in (CPU, MEMORY)}
+    return {name: quantity_of(name, most) for name, most in counted.items() if most != asked.get(name, 0)}
+
+
+def _spec_with(pod: _SizedPod, reported: Callable[[_Sized], _Requests | None]) -> dict[str, Any]:
+    """The spec of `pod`, in which the requests are those that a status has `reported`, if it has any."""
+    spec, status = pod.spec, pod.status
+    statuses = (*(status.container_statuses or ()), *(status.init_container_statuses or ()))
+    by_name = {each.name: reported(each) for each in statuses}
+
+    def container(desired: _Sized) -> dict[str, Any]:
+        requests = by_name.get(desired.name) or desired.requests
+        return {"resources": {"requests": requests}, "restartPolicy": desired.restart_policy}
+
+    return {
+        "containers": list(map(container, spec.containers or ())),
+        "initContainers": list(map(container, spec.init_containers or ())),
+        "resources": {"requests": spec.requests and (reported(status) or spec.requests)},
+    }
