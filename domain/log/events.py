@@ -545,7 +545,10 @@ ClaimPayload: TypeAlias = ClaimChange | ResourceClaimAdded
 
 
 class PodNominated(Fact, frozen=True, kw_only=True):
-    """A Pod was nominated to `node`, or to none any more. Comes after the GroupAttempted of its batch."""
+    """A Pod was nominated to `node`, or to none any more.
+
+    Comes after the GroupAttempted of its batch, unless it was observed in a real cluster.
+    """
 
     group: str | None = None
     node: str | None = None
@@ -676,12 +679,14 @@ GapCause: TypeAlias = Literal[
     "expired",
     "forbidden",
     "listing",
+    "notServed",
     "paused",
     "restored",
     "silent",
     "stopped",
     "store",
     "unauthorized",
+    "undiscovered",
     "unreachable",
 ]
 

@@ -60,7 +60,7 @@ class Gaps:
         gap.broken.add(arrival.scope)
         gap.until = None
         is_vague = not gap.is_written and gap.cause in ("listing", "unreachable")
-        if is_vague or (arrival.cause == "forbidden" and gap.cause in ("listing", "stopped")):
+        if is_vague or (arrival.cause == "forbidden" and gap.cause in ("listing", "stopped", "undiscovered")):
             gap.cause = arrival.cause
         gap.problem = arrival.problem or gap.problem
 

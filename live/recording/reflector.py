@@ -113,6 +113,8 @@ class Reflector:
                 cause = "unauthorized"
             case RequestRefused(code=HTTPStatus.FORBIDDEN):
                 cause, problem = "forbidden", missing_rule(self.collection)
+            case RequestRefused(code=HTTPStatus.NOT_FOUND) if self.collection.kind.group:
+                cause = "notServed"  # for the core API, only a proxy answers so
             case RequestRefused(code=HTTPStatus.GONE):
                 cause, self.version = "expired", ""
             case RequestRefused(code=HTTPStatus.OK):

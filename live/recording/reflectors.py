@@ -60,6 +60,7 @@ class Reflectors:
         self._versions = dict(versions)
         self._running: dict[Scope, _Running] = {}
         self._missing: set[Scope] = set()
+        self._discovered_at: int | None = None
         self._stopped = Event()
 
     def start(self, collections: Sequence[Collection], discover_every_s: float) -> None:
@@ -99,7 +100,7 @@ class Reflectors:
         missing = (self._running.keys() | self._versions.keys()) - wanted.keys()
         for scope in missing & self._missing:
             self._remove(scope)
-        self._missing = missing
+        self._missing, self._discovered_at = missing, self._now()
 
     def _start(self, scope: Scope, collection: Collection, *, after: Event) -> Event:
         """Start a reflector, which makes its first list `after` another one; what the next one waits for."""
@@ -119,7 +120,10 @@ class Reflectors:
                     stopped.wait(pause_s)
                 listed.set()
 
-        self._put(WatchBroke(scope, self._now(), "listing"))
+        if self._discovered_at is None:
+            self._put(WatchBroke(scope, self._now(), "listing"))
+        else:
+            self._put(WatchBroke(scope, self._discovered_at, "undiscovered"))
         self._running[scope] = _Running(reflector, self._thread(scope.name, run), stopped)
         return after if version else listed
 

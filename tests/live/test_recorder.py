@@ -158,6 +158,10 @@ def test_a_kind_comes_and_goes(recording: Recording) -> None:
         recording.server.kinds.remove(POD_GROUP)
         recording.until(lambda: "PodGroupDeleted" in recording.types())
 
+    assert [(gap.kinds, gap.lost) for gap in recording.gaps("undiscovered")] == [
+        ((POD_GROUP.resource,), True)
+    ]
+
 
 def test_a_forbidden_kind_is_named_and_asked_for_again(
     recording: Recording, caplog: pytest.LogCaptureFixture

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.lists import PAGE, Collection
 from ganger.live.api_server.opening import find_access
@@ -194,3 +194,11 @@ def test_pauses_grow_until_a_watch_works(following: Following, name: str) -> Non
     assert pauses[0] < 0.1
     assert LONGEST_PAUSE_S / 2 <= pauses[-1] <= LONGEST_PAUSE_S
     assert following.step(AT_999, "watch/version-1-replayed") == 0
+
+
+def test_a_removed_kind_is_not_an_unreachable_server(following: Following) -> None:
+    following.reflector.collection = groups = Collection(POD_GROUP)
+    following.server.answer(groups.path, "refused/kind-not-created-404")
+    following.reflector.step()
+
+    assert following.broke().cause == "notServed"

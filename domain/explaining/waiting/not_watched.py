@@ -10,12 +10,14 @@ CAUSES: Final[Mapping[GapCause, str]] = {
     "expired": "the API server no longer had the changes",
     "forbidden": "the recorder was not allowed to",
     "listing": "the first list was not complete",
+    "notServed": "the cluster no longer had this kind",
     "paused": "the recorder was suspended or overloaded",
     "restored": "the cluster was restored from a backup",
     "silent": "the connection to the API server was silent",
     "stopped": "the recorder did not run",
     "store": "the store could not be written",
     "unauthorized": "the recorder had no valid credentials",
+    "undiscovered": "the kind was new, and the recorder had not found it yet",
     "unreachable": "the API server was not available",
 }
 
