@@ -94,7 +94,7 @@ def _report(progress: RecorderProgress, done: Event) -> None:
     before, since, every_s = progress.figures(), time.monotonic(), PROGRESS_EVERY_S
     while not done.wait(every_s):
         figures, now = progress.figures(), time.monotonic()
-        note(f"{rfc3339(wall_us())} {figures.line(before, now - since)}")
+        note(f"{rfc3339(wall_us())} {figures.line(before, now - since, now)}")
         if not any(kind.listing for kind in figures.kinds.values()):
             every_s = REPORT_EVERY_S
         before, since = figures, now

@@ -46,12 +46,11 @@ class RecorderMetrics(Collector):
         lists = _counter("lists", "Lists of all objects of the kind", "resource")
         expired = _counter("expired_versions", "Answers 410: the resourceVersion was too old", "resource")
         silent = _counter("silent_connections", "Connections that were closed for silence", "resource")
-        age_s = self._steady_s() - figures.counted_at  # a loop that hangs cannot count its own delay
         for resource, kind in sorted(figures.kinds.items()):
             labels = [self._cluster, resource]
             objects.add_metric(labels, kind.objects)
             watched.add_metric(labels, kind.watched)
-            behind.add_metric(labels, kind.behind_s + age_s)
+            behind.add_metric(labels, figures.behind_at(kind, self._steady_s()))
             lists.add_metric(labels, kind.lists)
             expired.add_metric(labels, kind.expired)
             silent.add_metric(labels, kind.silent_connections)

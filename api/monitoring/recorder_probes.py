@@ -18,7 +18,7 @@ def why_not_ready(figures: Figures, steady_s: float) -> list[str]:
     """Fails while a kind is not watched, or its changes do not reach the log."""
     problems = [] if figures.kinds else ["no kind is listed yet"]
     for resource, kind in sorted(figures.kinds.items()):
-        behind_s = kind.behind_s + steady_s - figures.counted_at
+        behind_s = figures.behind_at(kind, steady_s)
         if not kind.watched:
             problems.append(f"{resource} are not watched")
         elif behind_s > READY_WITHIN_S:

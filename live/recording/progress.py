@@ -84,10 +84,14 @@ class Figures:
                 kind.expired += cause == "expired"
                 kind.silent_connections += cause == "silent"
 
-    def line(self, before: "Figures", seconds: float) -> str:
-        """A report on the `seconds` since the figures were as `before`."""
+    def behind_at(self, kind: KindFigures, steady_s: float) -> float:
+        """How many seconds `kind` is behind at `steady_s`. A loop that hangs cannot count its own delay."""
+        return kind.behind_s + steady_s - self.counted_at
+
+    def line(self, before: "Figures", seconds: float, steady_s: float) -> str:
+        """A report at `steady_s` on the `seconds` since the figures were as `before`."""
         kinds = self.kinds
-        behind_s = max((kind.behind_s for kind in kinds.values() if kind.watched), default=0)
+        behind_s = max((self.behind_at(kind, steady_s) for kind in kinds.values() if kind.watched), default=0)
         parts = [
             f"{len(kinds)} kinds, {sum(kind.objects for kind in kinds.values()):,} objects, "
             f"{(self.events - before.events) / seconds:,.1f} events a second"

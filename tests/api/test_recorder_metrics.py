@@ -151,3 +151,9 @@ def test_every_metric_is_in(path: str) -> None:
 def test_the_docs_say_what_to_do_about_every_alert() -> None:
     rows = re.findall(r"^\| `(Ganger\w+)` \|", (REPO / "docs/operate.md").read_text(), re.MULTILINE)
     assert rows == [rule["alert"] for rule in ALERTS]
+
+
+def test_the_line_a_minute_counts_the_time_in_which_the_loop_hangs() -> None:
+    figures = RecorderProgress().figures()
+    figures.kinds["pods"] = PODS
+    assert figures.line(figures, 60, figures.counted_at + 40).endswith("43.0s behind")
