@@ -6,6 +6,7 @@ are the last verdicts of its scheduler and ganger's last advice.
 """
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
+from itertools import chain
 from typing import Final
 
 from ganger.domain.explaining.explain import attempt_at
@@ -25,9 +26,9 @@ from ganger.store.chain import Head
 from ganger.store.log import PAGE, EventLog, before_beginning
 from ganger.store.tables import ATTEMPT
 from ganger.worker.cluster import Cluster
-from ganger.worker.object_views import Record, records_of
+from ganger.worker.object_views import records_of
 
-_NEWEST_STAYS: Final = {Pod: {"Advised", "PodPlaced", "PodUpdated"}, Group: {"Advised"}}
+_NEWEST_STAYS: Final = {Pod: {"Advised", "PodNominated", "PodPlaced", "PodUpdated"}, Group: {"Advised"}}
 """Types of events in an observed cluster of which an object keeps the newest."""
 
 
@@ -85,13 +86,12 @@ def carried_positions(log: EventLog, state: State) -> list[int]:
         for record in records_of(state, kind.name).values():
             found.add(record.manifest)
             found.add(record.arrival)
-            if decided:
-                found |= _decisions_about(log, state, record)
     for entity in state.queue.entities.values():
         found |= _attempts_of(entity)
     found.update(since.position for since in state.absent.values())
     found.discard(0)
     if decided:
+        found.update(_bindings(log, state), _last_attempts(log, state))
         found.update(_repeated_attempts(log, sorted(found)))
     return sorted(found)
 
@@ -137,20 +137,23 @@ def _attempts_of(entity: Entity) -> set[int]:
     return {entity.last_attempt, entity.findings_at}
 
 
-def _decisions_about(log: EventLog, state: State, record: Record) -> set[int]:
-    """The binding of a Pod with its attempt, or the last attempt of a group."""
-    if isinstance(record, Pod):
-        if record.node is None:
-            position = attempt_at(state, "Pod", record.key)
-            return set() if position is None else {position}
-        bound = newest_of(log, NODE_DECIDED, record.subject, after=record.arrival, until=state.position)
-        if bound is None:
-            return set()
-        later = None
-        if bound.type not in BOUND:
-            later = newest_of(log, BOUND, record.subject, after=bound.position, until=state.position)
-        return {bound.position, (later or bound).position, decode_line(bound.line).batch}
-    if isinstance(record, Group):
-        attempt = newest_of(log, ATTEMPT, record.subject, after=record.arrival, until=state.position)
-        return set() if attempt is None else {attempt.position}
-    return set()
+def _bindings(log: EventLog, state: State) -> Iterator[int]:
+    """For each Pod on a node: the choice of that node, its attempt, and the binding if that came later."""
+    pods = {pod.subject: pod for pod in state.pods.values() if pod.node is not None}
+    found: dict[str, list[int]] = {}
+    for subject, stored in log.histories(list(pods), until=state.position):
+        if stored.type in NODE_DECIDED and stored.position > pods[subject].arrival:
+            found[subject] = [stored.position, decode_line(stored.line).batch]
+        elif stored.type in BOUND and subject in found:
+            found[subject].append(stored.position)
+    return chain.from_iterable(found.values())
+
+
+def _last_attempts(log: EventLog, state: State) -> Iterator[int]:
+    """The last attempt of each pending Pod and each group."""
+    for pod in state.pods.values():
+        if pod.node is None and (position := attempt_at(state, "Pod", pod.key)):
+            yield position
+    for group in (*state.groups.values(), *state.composites.values()):
+        if attempt := newest_of(log, ATTEMPT, group.subject, after=group.arrival, until=state.position):
+            yield attempt.position
