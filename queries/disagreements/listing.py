@@ -1,6 +1,7 @@
 """The disagreements of a log: advice that differs, unless the scheduler may have seen another State."""
 
 from collections.abc import Iterable, Iterator
+from itertools import chain, takewhile
 
 import msgspec
 
@@ -94,11 +95,22 @@ def _differing(cluster: Cluster, first: int, last: int) -> Iterator[Advised]:
     """The advice that differs between two positions, newest first. Without a recorder, it is made now."""
     found: Iterable[Advised]
     if _is_recorded(cluster):
-        found = map(advice_in, cluster.log.history(DIFFERING_ADVICE, after=first, newest_first=True))
+        logged = cluster.log.history(DIFFERING_ADVICE, after=first, newest_first=True)
+        found = chain(map(advice_in, logged), _lasting_from_before(cluster))
     else:
         made = {finding_digest(each): each for each in _advice_now(cluster) if each.agreement == DIFFERS}
         found = sorted(made.values(), key=lambda advice: -advice.snapshot)
     return (advice for advice in found if first <= advice.snapshot <= last)
+
+
+def _lasting_from_before(cluster: Cluster) -> Iterator[Advised]:
+    """The differences whose State was pruned, and which ganger still finds on the first State of the log."""
+    begins = cluster.log.begins_after()
+    logged = map(advice_in, cluster.log.history(DIFFERING_ADVICE))
+    entities = {advice.entity for advice in takewhile(lambda advice: advice.snapshot < begins, logged)}
+    if entities:
+        again = map(SecondScheduler(cluster, first_state(cluster.log)).on_listed, sorted(entities))
+        yield from (advice for advice in again if advice is not None and advice.agreement == DIFFERS)
 
 
 def _is_recorded(cluster: Cluster) -> bool:

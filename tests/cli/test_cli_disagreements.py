@@ -200,5 +200,18 @@ def test_a_log_can_be_pruned_between_a_refusal_and_its_advice(ganger: Ganger, re
     (advice,) = record.see(refused(pod("a")), pod("later"))
     record.see(refused(pod("b")))
     assert ganger("log", "prune", "--before", str(advice.snapshot + 2)).code == 0
-    assert [each["entity"] for each in _listed(ganger)["items"]] == ["Pod/default/b"]
+    assert [each["entity"] for each in _listed(ganger)["items"]] == ["Pod/default/b", "Pod/default/a"]
     assert "1 attempt decided again" in ganger.out("replay")
+
+
+@pytest.mark.parametrize(
+    ("later", "count"), [(node("n4"), 1), (pod("a", node="n1"), 0)], ids=["waits", "bound"]
+)
+def test_a_prune_keeps_a_disagreement_that_lasts(
+    ganger: Ganger, record: Advising, later: Manifest, count: int
+) -> None:
+    record.see(refused(pod("a")))
+    record.see(later)
+    record.see(node("n5"))
+    assert ganger("log", "prune", "--before", str(record.cluster.position)).code == 0
+    assert [bool(each["manifests"]) for each in _listed(ganger)["items"]] == [True] * count
