@@ -32,6 +32,9 @@ def test_the_state_has_the_last_nomination_whatever_else_changes(sqlite_store: S
         record.see(_nominated(pod(name, labels={"x": "a"}), first), changed)
         position = record.cluster.position
         record.see(changed)
-        assert (record.cluster.state.pods[f"default/{name}"].nominated, record.cluster.position) == (then, position)
+        assert (record.cluster.state.pods[f"default/{name}"].nominated, record.cluster.position) == (
+            then,
+            position,
+        )
         record.see(bound(changed, "n1"))
         assert not record.cluster.state.nominated
