@@ -36,15 +36,21 @@ def usage_with_nominated(state: State, priority: int, own: Sequence[Pod]) -> Nod
     usage = usage_for(state, own)
     if state.nominated:
         rules = pod_rules_apply(state, own)
-        mine = {pod.key for pod in own}
-        for key in state.nominated:
-            pod = state.pods[key]
-            row = usage.columns.row.get(str(pod.nominated))
-            if key not in mine and row is not None and pod.spec.priority >= priority:
-                usage.reserve(row, shape_now(state, pod, rules=rules))
-                if usage.claims is not None:
-                    usage.claims.add_pod(key, row)
+        for pod in reserving(state, priority, own):
+            row = usage.columns.row[str(pod.nominated)]
+            usage.reserve(row, shape_now(state, pod, rules=rules))
+            if usage.claims is not None:
+                usage.claims.add_pod(pod.key, row)
     return usage
+
+
+def reserving(state: State, priority: int, own: Sequence[Pod]) -> Iterator[Pod]:
+    """The nominated Pods whose room `own` Pods of `priority` must leave free."""
+    mine = {pod.key for pod in own}
+    for key in state.nominated:
+        pod = state.pods[key]
+        if key not in mine and str(pod.nominated) in state.nodes and pod.spec.priority >= priority:
+            yield pod
 
 
 def nominated_row(usage: NodeUsage, pod: Pod, shape: PodShape) -> int | None:

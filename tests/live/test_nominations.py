@@ -2,8 +2,12 @@
 
 from itertools import product
 
+import pytest
+
 from advising import Advising, bound, refused
 from build import Manifest, node, pod
+from ganger.domain.kube.kinds import POD
+from ganger.queries.why import why
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
 
@@ -22,6 +26,18 @@ def test_a_pod_is_rightly_refused_while_the_victim_of_another_ends(sqlite_store:
 
     assert [each.outcome for each in record.advice] == ["waitingOnPreemption", "unschedulable", "wouldStart"]
     assert replay(StoredLog(record.cluster.log)).same
+
+
+@pytest.mark.parametrize(("cpu", "is_named"), [("2", True), ("5", False)], ids=["would fit", "too large"])
+def test_why_names_the_pod_for_which_room_is_reserved(sqlite_store: Store, cpu: str, is_named: bool) -> None:
+    record = Advising(sqlite_store, node("n1", cpu="4"))
+    for name, priority, to in (("urgent", 9, "n1"), ("low", -1, "n1"), ("lost", 9, "gone")):
+        record.see(_nominated(pod(name, cpu="3", priority=priority), to))
+    record.see(refused(pod("p", cpu=cpu)))
+
+    cause = why(record.cluster, POD, "default/p").cause
+    assert cause is not None
+    assert cause.text.endswith("; room on n1 is reserved for the nominated Pod default/urgent") is is_named
 
 
 def test_the_state_has_the_last_nomination_whatever_else_changes(sqlite_store: Store) -> None:

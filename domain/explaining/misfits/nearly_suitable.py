@@ -20,6 +20,7 @@ from ganger.domain.log.events import ResourceFinding, ShapeFinding
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_columns import Mask, Whole
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
+from ganger.domain.scheduling.nominated_nodes import reserving, usage_with_nominated
 from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -71,7 +72,7 @@ class Suitability:
     """
 
     def __init__(self, state: State, pod: Pod) -> None:
-        self._state = state
+        self._state, self._pod = state, pod
         self._usage = state.nodes.for_cycle(state.profile_for([pod]))
         ((_, self._shape),) = shaped(state, [pod])
         self._asked = {name: int(amount) for name, amount in self._shape.requests}
@@ -144,6 +145,20 @@ class Suitability:
         """The nearly suitable nodes, those first on which the smallest change is enough."""
         found = [*self._refused_by_one_filter(), *self._short_of_one_resource()]
         return tuple(sorted(found, key=lambda near: near.effort))
+
+    def reserved_by(self) -> list[Pod]:
+        """The nominated Pods on those nodes which would have more room for the Pod without them."""
+        state, entity = self._state, self._state.entity_of(self._pod)
+        if entity is None or not state.nominated:
+            return []
+        own = list(state.pending_of(entity))
+        without, beside = (
+            usage.capacity(self._shape, slice(None), limit=len(own))
+            for usage in (self._usage, usage_with_nominated(state, entity.priority, own))
+        )
+        fewer, rows = self.allowed & (beside < without), self._usage.columns.row
+        found = (pod for pod in reserving(state, entity.priority, own) if fewer[rows[str(pod.nominated)]])
+        return sorted(found, key=lambda pod: pod.key)
 
     def _refused_by_one_filter(self) -> Iterator[NearNode]:
         filters = [each for each in NODE_FILTERS if self._usage.profile.filters_by(each.name)]

@@ -13,12 +13,14 @@ from ganger.domain.explaining.misfits.nearly_suitable import (
 )
 from ganger.domain.explaining.misfits.obstacles import of_filter
 from ganger.domain.explaining.volumes.obstacles import volume_obstacles
+from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.readable_amounts import readable_pair, scarce_first
 from ganger.domain.kube.resources import shortage
-from ganger.domain.kube.wording import number_of
+from ganger.domain.kube.wording import named, number_of
 from ganger.domain.log.events import NodeReason, ShapeFinding
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
+from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 
 _SAID = 2
@@ -69,6 +71,25 @@ def _without_claims(state: State, shape: ShapeFinding) -> WhyNoneFits:
     nodes = suitability(state, shape)
     if nodes is None:
         return _by_reasons(state, shape, None, ranked)
+    return _with_reserved(_by_nodes(state, shape, nodes, ranked), nodes.reserved_by())
+
+
+def _with_reserved(found: WhyNoneFits, pods: Sequence[Pod]) -> WhyNoneFits:
+    """`found`, and that nominated `pods` have the room which looks free."""
+    if not pods:
+        return found
+    where = named(compressed(sorted({str(pod.nominated) for pod in pods})))
+    which = f"{number_of(len(pods), 'Pod', 'Pods')} {named(pod.key for pod in pods)}"
+    return found._replace(
+        reasons=(*found.reasons, f"room on {where} is reserved for the nominated {which}"),
+        objects=(*found.objects, *(pod.subject for pod in pods[:_MOST_OBJECTS])),
+    )
+
+
+def _by_nodes(
+    state: State, shape: ShapeFinding, nodes: Suitability, ranked: Sequence[NodeReason]
+) -> WhyNoneFits:
+    """The first of the `ranked` reasons, and the nearly suitable nodes."""
     decisive = _on_allowed_nodes(shape, ranked, nodes)
     first = (decisive or ranked)[0]
     near = [each for each in nodes.near if _is_worth_naming(each, first)]
