@@ -21,6 +21,7 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.live.advising.logged_advice import last_advice
 from ganger.live.advising.scheduler_verdicts import Refusal
+from ganger.live.advising.second_scheduler import first_verdict_of_attempt
 from ganger.queries.if_admitted import if_admitted, one_by_one
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
@@ -144,7 +145,8 @@ class SecondOpinion:
         """The States that the scheduler may have seen, the likeliest first.
 
         It writes what it says a moment after it has decided, and what it decides about others at the same
-        time can come later still. So other States within that second count, too.
+        time can come later still. So other States within that second count, too. Its verdicts on the
+        members of a large gang take several seconds, so the State at the first one counts as well.
         """
         entity, cluster, log = self._entity(state), self.cluster, self.cluster.log
         changed = entity is None or state.queue.awake(entity)
@@ -165,6 +167,9 @@ class SecondOpinion:
         ):
             if stored.at >= second and stored.type == PodAdded.__name__:
                 yield cluster.state_at(stored.position - 1)
+                yield cluster.state_at(stored.position)
+        if group is not None:
+            yield cluster.state_at(first_verdict_of_attempt(cluster, subject, refusal.position))
 
     def _before_later_nodes(self, state: State, refusal: Refusal) -> State:
         """A list is one moment after the refusal: `state` without the nodes that came in between."""

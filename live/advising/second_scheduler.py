@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from ganger.domain.explaining.waiting.advice import advice_on, advice_on_binding, with_not_judged
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
+from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
@@ -93,8 +94,7 @@ class SecondScheduler:
         return with_not_judged(advice, tuple(not_judged))
 
     def _on_verdict(self, verdict: ev.VerdictObserved) -> ev.Advised | None:
-        # A Kubernetes Event that counts repeats is written up to half an hour after the attempt.
-        if verdict.status != "False" or verdict.condition == DISRUPTION_TARGET or verdict.attempts > 1:
+        if not _tells_attempt(verdict):
             return None
         state = self.state
         kind, _, key = verdict.subject.partition("/")
@@ -127,3 +127,27 @@ class SecondScheduler:
         group = None if entity.is_pod else state.group_of(entity.name)
         others = not_judged_for(self._cluster, state, pods, group, refused_then=False)
         return with_not_judged(advice, tuple(dict.fromkeys((*named, *others))))
+
+
+def first_verdict_of_attempt(cluster: Cluster, group: str, position: int) -> int:
+    """The position of the first verdict in `group` on the attempt that has a verdict at `position`."""
+    log, first = cluster.log, position
+    earliest = max(log.position_at(cluster.event(position).at - ATTEMPT_TOLD_WITHIN_US), log.begins_after())
+    told: set[tuple[str, str]] = set()
+    for stored in log.history(group, after=earliest, until=position):
+        match CURRENT.event(stored.type, stored.line).payload:
+            case ev.VerdictObserved() as verdict if _tells_attempt(verdict):
+                about = verdict.subject, verdict.condition
+                if not told or about in told:
+                    first, told = stored.position, set()
+                told.add(about)
+            case ev.PodAdded() | ev.PodUpdated() | ev.PodDeleted() | ev.Updated():
+                first, told = position, set()
+            case _:
+                pass
+    return first
+
+
+def _tells_attempt(verdict: ev.VerdictObserved) -> bool:
+    """A Kubernetes Event that counts repeats is written up to half an hour after the attempt."""
+    return verdict.status == "False" and verdict.condition != DISRUPTION_TARGET and verdict.attempts <= 1

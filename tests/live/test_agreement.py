@@ -4,9 +4,12 @@ from pathlib import Path
 
 import pytest
 
+from advising import Advising, refused
+from build import group, node, pod
 from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.log.events import VerdictObserved
 from ganger.queries.why import why
+from ganger.store.engine import Store
 from ganger.worker.cluster import Cluster
 from observed import FOREIGN, NATIVE, RECORDINGS, first_refusals, observed, read_changes
 
@@ -41,12 +44,32 @@ def test_why_has_both_opinions_of_every_refused_pod(tmp_path: Path) -> None:
     count = 0
     for path in NATIVE:
         changes = read_changes(path)
-        for refused in first_refusals(changes):
-            with observed(tmp_path, changes[: refused.changes]) as cluster:
-                told = why(cluster, POD, refused.pod, level=0)
+        for real in first_refusals(changes):
+            with observed(tmp_path, changes[: real.changes]) as cluster:
+                told = why(cluster, POD, real.pod, level=0)
             assert told.scheduler is not None
-            assert told.scheduler.message == refused.message
+            assert told.scheduler.message == real.message
             assert told.finding, refused
             assert told.agrees, refused
             count += 1
     assert count == 47
+
+
+@pytest.mark.parametrize(
+    ("seconds", "agrees"),
+    [
+        pytest.param("a b node no-a no-b", True, id="room came during the attempt"),
+        pytest.param("a b, no-a, node, no-b", True, id="room came between its verdicts"),
+        pytest.param("a b, node, no-a no-b", False, id="room came before the attempt"),
+        pytest.param("a b, no-a no-b, node, again-b", False, id="room came before the next attempt"),
+        pytest.param("a b, no-a, node, , , no-b", False, id="the verdicts are far apart"),
+    ],
+)
+def test_a_refusal_is_judged_on_what_its_attempt_saw(sqlite_store: Store, seconds: str, agrees: bool) -> None:
+    a, b = (pod(name, cpu="1", group="g") for name in "ab")
+    seen = {"a": a, "b": b, "node": node("n2"), "no-a": refused(a), "no-b": refused(b)}
+    seen["again-b"] = refused(b, "0/2 nodes are available: 2 Insufficient cpu.")
+    record = Advising(sqlite_store, node("n1", cpu="1"), group("g", 2))
+    for second in seconds.split(","):
+        record.see(*(seen[word] for word in second.split()))
+    assert why(record.cluster, POD, "default/b").agrees is agrees
