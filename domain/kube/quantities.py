@@ -1,23 +1,25 @@
 """Kubernetes quantities, exactly: `100m`, `1.5`, `4Gi`, `1e3` as fractions and in canonical form.
 
 The API server prints a quantity in the notation in which it was written: decimal suffix, binary suffix or
-exponent. As there, an amount finer than a nano-unit is rounded up; unlike there, nothing is cut to 2^63-1.
+exponent. As there, an amount finer than a nano-unit is rounded up; unlike there, the limit is not 2^63-1.
 Source: k8s.io/apimachinery, resource.Quantity.
 """
 
 import re
-from decimal import Decimal
+from decimal import ROUND_UP, Context, Decimal
 from enum import Enum
 from fractions import Fraction
 from functools import lru_cache
 
 FORMAT_WRONG = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
 SUFFIX_WRONG = "unable to parse quantity's suffix"
-NUMBER_WRONG = "unable to parse numeric part of quantity"
 
 _NANO = 9
-_MAX_DIGITS = 64
-"""Quantities with more digits or a larger exponent are refused."""
+_LARGEST = Decimal("1e128")
+"""A larger amount counts as this one. API servers accept `1e999999999`, which is too long to compute."""
+
+_read_number = Context(prec=256, rounding=ROUND_UP, Emin=-256, Emax=256, traps=[]).create_decimal
+"""Reads a number of any length. One which is too large becomes infinite; only zero becomes zero."""
 
 _CACHED = 4096
 
@@ -100,10 +102,9 @@ def _parse(text: str) -> tuple[Fraction, _Notation]:
     integer, _, fraction = digits.partition(".")
     if "." in fraction or not integer + fraction:
         raise ValueError(FORMAT_WRONG)
-    if len(integer) + len(fraction) > _MAX_DIGITS:
-        raise ValueError(NUMBER_WRONG)
     factor, notation = _interpret(suffix)
-    amount = Fraction(int(integer + fraction), 10 ** len(fraction)) * factor
+    number = _read_number(digits + suffix if notation is _Notation.EXPONENT else digits)
+    amount = min(Fraction(min(number, _LARGEST)) * factor, Fraction(_LARGEST))
     amount = Fraction(_away_from_zero(amount * 10**_NANO), 10**_NANO)
     if notation is _Notation.BINARY and 0 < amount < 1:
         notation = _Notation.DECIMAL
@@ -115,10 +116,9 @@ def _interpret(suffix: str) -> tuple[Fraction, _Notation]:
         return Fraction(10) ** _DECIMAL[suffix], _Notation.DECIMAL
     if suffix in _BINARY:
         return Fraction(2 ** _BINARY[suffix]), _Notation.BINARY
-    exponent = re.fullmatch(r"[eE]([+-]?[0-9]{1,9})", suffix, re.ASCII)
-    if exponent is None or abs(int(exponent[1])) > _MAX_DIGITS:
+    if not re.fullmatch(r"[eE][+-]?0*[0-9]{1,19}", suffix, re.ASCII):
         raise ValueError(SUFFIX_WRONG)
-    return Fraction(10) ** int(exponent[1]), _Notation.EXPONENT
+    return Fraction(1), _Notation.EXPONENT  # the exponent is read with the number
 
 
 def _print(amount: Fraction, notation: _Notation) -> str:

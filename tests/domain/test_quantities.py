@@ -10,7 +10,6 @@ from hypothesis import strategies as st
 
 from ganger.domain.kube.quantities import (
     FORMAT_WRONG,
-    NUMBER_WRONG,
     SUFFIX_WRONG,
     canonical_amount,
     canonical_quantity,
@@ -132,16 +131,27 @@ def test_units_round_up(text: str, in_milli: int, in_whole: int, stored: str) ->
         ("1e", SUFFIX_WRONG),
         ("-3.01e-", SUFFIX_WRONG),
         ("1e1e1", FORMAT_WRONG),
-        ("1e999999999", SUFFIX_WRONG),
-        ("1e-999999999", SUFFIX_WRONG),
         ("1e" + "9" * 5000, SUFFIX_WRONG),
-        ("1e" + "0" * 5000, SUFFIX_WRONG),
-        ("9" * 5000, NUMBER_WRONG),
     ],
 )
 def test_what_is_no_quantity(text: str, complaint: str) -> None:
     with pytest.raises(ValueError, match=f"^{re.escape(complaint)}$"):
         parse_quantity(text)
+
+
+@pytest.mark.parametrize(
+    ("texts", "amount"),
+    [
+        pytest.param(["1e128", "1e400", "1e" + "9" * 19, "9" * 5000, "9" * 120 + "Ei"], 10**128, id="huge"),
+        pytest.param(["1e-999999999", f"0.{'0' * 5000}1Ei"], Fraction(1, 10**9), id="tiny"),
+        pytest.param(["1e" + "0" * 5000, f"1{'0' * 5000}e-5000"], 1, id="long"),
+        pytest.param(["0e999999999"], 0, id="zero"),
+    ],
+)
+def test_a_quantity_of_any_size_is_read(texts: list[str], amount: Fraction) -> None:
+    for text in texts:
+        assert parse_quantity(text) == -parse_quantity(f"-{text}") == amount
+        assert parse_quantity(canonical_quantity(text)) == amount
 
 
 @given(numbers, suffixes)
@@ -180,4 +190,4 @@ def test_any_text_is_an_amount_or_refused(text: str) -> None:
         parse_quantity(text)
     except ValueError as refused:
         complaint = str(refused)
-    assert complaint in (None, FORMAT_WRONG, SUFFIX_WRONG, NUMBER_WRONG)
+    assert complaint in (None, FORMAT_WRONG, SUFFIX_WRONG)
