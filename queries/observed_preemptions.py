@@ -1,6 +1,8 @@
-"""Preemptions that another scheduler made, or Kueue: which Pods of a group had to end, when, and for what."""
+"""Preemptions that another scheduler made, or Kueue: which Pods had to end, when, and for what."""
 
 import re
+from collections.abc import Iterable
+from itertools import takewhile
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -11,7 +13,7 @@ from ganger.domain.kube.wording import named, number_of
 from ganger.domain.log.events import VerdictObserved
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.scheduler_verdicts import verdicts_about
+from ganger.live.advising.scheduler_verdicts import verdicts_about, verdicts_about_pod
 from ganger.queries.find import owner_of
 from ganger.worker.cluster import Cluster
 
@@ -22,7 +24,7 @@ _TOGETHER_US: Final = 60 * SECOND
 
 
 class ObservedPreemption(NamedTuple):
-    """When `pods` were preempted, by name; none stands for the whole group.
+    """When `pods` were preempted, by name; none stands for the whole object.
 
     `by` is what took their place, if that is still there.
     """
@@ -43,16 +45,26 @@ def with_preemption(cluster: Cluster, state: State, group: Group, told: Explanat
     """`told` with the last preemption, if `group` runs with fewer Pods than it needs since."""
     if told.quorum is None or told.quorum.scheduled >= told.quorum.min_count:
         return told
-    found = last_preemption(cluster, state, group)
+    found = _last_preemption(cluster, state, verdicts_about(cluster, state, group))
     if found is None:
         return told
     verdict = VerdictKind.PARTLY_SCHEDULED if told.verdict is VerdictKind.SCHEDULED else told.verdict
     return replace(told, verdict=verdict, note="; ".join(filter(None, (told.note, found.text))))
 
 
-def last_preemption(cluster: Cluster, state: State, group: Group) -> ObservedPreemption | None:
-    """The last preemption of `group` or of some of its Pods; None if none is in the log."""
-    found = [words for words in verdicts_about(cluster, state, group) if words.reason in _REASONS]
+def with_preemption_of_pod(cluster: Cluster, state: State, told: Explanation) -> Explanation:
+    """`told`, which is about a Pod, with its preemption, unless Kubernetes has taken that back."""
+    said = verdicts_about_pod(cluster, state, told.object.subject, told.object.uid)
+    found = _last_preemption(cluster, state, takewhile(lambda words: words.status == "True", said))
+    if found is None:
+        return told
+    return replace(told, note="; ".join(filter(None, (told.note, found._replace(pods=()).text))))
+
+
+def _last_preemption(
+    cluster: Cluster, state: State, said: Iterable[VerdictObserved]
+) -> ObservedPreemption | None:
+    found = [words for words in said if words.reason in _REASONS]
     if not found:
         return None
     at = max(words.since for words in found)

@@ -51,7 +51,7 @@ from ganger.live.memberships import also_called
 from ganger.live.verdicts import GATED
 from ganger.queries.deleted import before_deletion
 from ganger.queries.missing_quota import with_missing_quota
-from ganger.queries.observed_preemptions import with_preemption
+from ganger.queries.observed_preemptions import with_preemption, with_preemption_of_pod
 from ganger.queries.second_opinion import Opinion, SecondOpinion, entity_of, group_of
 from ganger.queries.wait import wait_in, with_wait
 from ganger.queries.why import HelpSearch, PastCluster, search_with
@@ -75,6 +75,8 @@ def why_observed(
     """
     kind = _kind_in_log(state, kind, key)
     told = PastCluster(cluster, state, now).why(kind, key)
+    if kind is POD:
+        told = with_preemption_of_pod(cluster, state, told)
     record = record_of(state, kind.name, key)
     if told.before is not None and record is None:
         return replace(told, before=_last_wait(cluster, kind, key, told.before, level))

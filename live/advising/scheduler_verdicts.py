@@ -90,6 +90,11 @@ def verdicts_about(cluster: Cluster, state: State, group: Group) -> Iterator[Ver
     return (said.words for said in _verdicts(cluster, state, _subjects(state, group)))
 
 
+def verdicts_about_pod(cluster: Cluster, state: State, subject: str, uid: str) -> Iterator[VerdictObserved]:
+    """All that was ever said of one Pod, which may be gone, newest first."""
+    return (said.words for said in _verdicts(cluster, state, [subject]) if said.words.uid == uid)
+
+
 def _refusals(cluster: Cluster, state: State, record: Pod | Group) -> Iterator[_Statement]:
     """The refusals that still count, newest first: the last one of each kind of each object, and where that
     does not name a cause also older ones, up to one that does."""

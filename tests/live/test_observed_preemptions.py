@@ -4,9 +4,12 @@ from pathlib import Path
 
 import pytest
 
+from advising import Advising
+from build import Manifest, node, pod
 from ganger.domain.explaining.explanation import VerdictKind
-from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.queries.why import why
+from ganger.store.engine import Store
 from observed import observed, recorded
 
 
@@ -43,3 +46,33 @@ def test_the_preemptor_itself_was_not_preempted(recording: str, tmp_path: Path) 
     with observed(tmp_path, recorded(recording)) as cluster:
         (gang,) = [key for key in cluster.state.groups if "urgent" in key]
         assert "preempted" not in why(cluster, POD_GROUP, gang).note
+
+
+def test_what_preempted_one_member(tmp_path: Path) -> None:
+    with observed(tmp_path, recorded("coscheduling/preempted")) as cluster:
+        note = why(cluster, POD, "default/batch-0").note
+    assert note.endswith("it was preempted at 2026-12-17T07:27:14Z by PodGroup default/urgent")
+
+
+def _target(uid: str = "u", status: str = "True", reason: str = "PreemptionByScheduler") -> Manifest:
+    made = pod("p", node="n1")
+    made["metadata"]["uid"] = uid
+    return {
+        **made,
+        "status": {"conditions": [{"type": "DisruptionTarget", "status": status, "reason": reason}]},
+    }
+
+
+@pytest.mark.parametrize(
+    ("change", "then", "is_told"),
+    [
+        pytest.param("MODIFIED", _target(), True, id="still there"),
+        pytest.param("DELETED", _target(), True, id="deleted"),
+        pytest.param("MODIFIED", _target(status="False", reason=""), False, id="taken back"),
+        pytest.param("ADDED", _target("v", reason="EvictionByEvictionAPI"), False, id="another Pod, drained"),
+    ],
+)
+def test_a_single_pod_was_preempted(sqlite_store: Store, change: str, then: Manifest, is_told: bool) -> None:
+    record = Advising(sqlite_store, node("n1"), _target())
+    record.write([{"type": change, "object": then}])
+    assert ("it was preempted at " in why(record.cluster, POD, "default/p").note) is is_told
