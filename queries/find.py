@@ -19,7 +19,7 @@ from ganger.domain.state.state import State
 from ganger.queries.deleted import DeletedObject, deleted_like
 from ganger.queries.history import history
 from ganger.worker.cluster import MANIFESTS_AT_A_TIME, Cluster
-from ganger.worker.object_views import all_visible
+from ganger.worker.object_views import all_visible, record_of
 
 _TEMPLATE_HASH: Final = "pod-template-hash"
 _JOB_OF_CRON_JOB: Final = re.compile(r"^(.+)-\d{8,}$")
@@ -208,14 +208,23 @@ def named_like(
     A group counts before its members, the given namespace before others, and Nodes last; with `only` no other
     namespace counts. Several are found only if they are all that a workload of this name has made: those that
     wait come first. Raises NotFound, which lists the candidates, if there are others, or else similar names.
-    Deleted Pods and groups count if no other object has `text` in its name.
+    Deleted Pods and groups count last, but their exact name, or that of their workload, counts before a part.
     """
     candidates = list(_candidates(state))
     near = [each for each in candidates if not each.kind.namespaced or each.key.startswith(f"{namespace}/")]
+    places = (namespace,) if only else (namespace, None)
+    for place in places:
+        like = [each for each in (near if place else candidates) if text in each.key.rpartition("/")[2]]
+        if not _has_name(cluster, state, like, text) and (
+            gone := _deleted_named(cluster, state, text, place)
+        ):
+            return gone
+        if like:
+            break
     if found := _named_like(cluster, state, near if only else candidates, text, namespace):
         return found
-    for place in (namespace,) if only else (namespace, None):
-        if found := _deleted_named(cluster, state, text, place):
+    for place in places:
+        if found := _only_deleted(list(deleted_like(cluster, state, text, place)), text):
             return found
     where = f"in namespace {namespace} " if only else ""
     elsewhere = [each for each in candidates if text in each.key.rpartition("/")[2]]
@@ -268,6 +277,15 @@ def _named_like(
     return []
 
 
+def _has_name(cluster: Cluster, state: State, found: Sequence[FoundObject], name: str) -> bool:
+    """Whether one of `found`, or its workload, has exactly this name."""
+    if any(each.key.rpartition("/")[2] == name for each in found):
+        return True
+    records = (record_of(state, each.kind.name, each.key) for each in found)
+    owned = [each for each in records if isinstance(each, Pod | Group)]
+    return any(_is_made_by(made, name) for _, made in _with_makers(cluster, owned))
+
+
 def _ambiguous(text: str, found: Sequence[FoundObject]) -> NotFound:
     return NotFound(f"{text!r} can be {_listed(found)}: give one of them", name=text)
 
@@ -283,12 +301,15 @@ def _deleted_of(
 
 
 def _deleted_named(cluster: Cluster, state: State, text: str, namespace: str | None) -> list[FoundObject]:
-    """The deleted objects that `text` names: exactly, else as their workload, else as a part."""
+    """The deleted objects that `text` names: exactly, else as their workload."""
     gone = list(deleted_like(cluster, state, text, namespace))
-    exact = [each for each in gone if each.key.partition("/")[2] == text]
-    if not exact and (made := [each for each in gone if _is_made_by(_made(each.metadata), text)]):
-        return _deleted_gangs(made, text)
-    meant = exact or gone
+    if exact := [each for each in gone if each.key.partition("/")[2] == text]:
+        return _only_deleted(exact, text)
+    return _deleted_gangs([each for each in gone if _is_made_by(_made(each.metadata), text)], text)
+
+
+def _only_deleted(meant: Sequence[DeletedObject], text: str) -> list[FoundObject]:
+    """`meant` without the members of its groups. Raises NotFound if several are left."""
     groups = {each.key for each in meant if each.kind is POD_GROUP}
     found = [FoundObject(each.kind, each.key, "") for each in meant if each.group not in groups]
     if len(found) > 1:

@@ -6,6 +6,7 @@ from rich.text import Text
 
 from ganger.cli.console import STYLES
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, listed
+from ganger.domain.explaining.explanation import VerdictKind
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, in_seconds, parse_rfc3339
@@ -14,7 +15,7 @@ from ganger.domain.state.objects import COMPOSITE
 from ganger.live.advising.unread_kinds import how_to_read
 from ganger.replay.gangs_below_minimum import BelowMinimum
 from ganger.replay.held_gangs import HeldOutcome
-from ganger.replay.outcomes import EntityOutcome
+from ganger.replay.outcomes import CANNOT_TELL, EntityOutcome
 from ganger.replay.taint_evictions import TaintEviction
 from ganger.replay.whatif import ComparedWithLog, OutcomeDifference, WhatIf
 
@@ -99,7 +100,7 @@ def _course(course: EntityOutcome | None) -> Cell:
 
 
 def _descriptions(course: EntityOutcome) -> Iterator[str]:
-    yield "cannot tell, may fit" if course.unread else f"{course.verdict}{_waited(course.waited_us)}"
+    yield "cannot tell, may fit" if course.unread else _verdict_and_start(course)
     if course.bound < course.pods:
         yield f"{course.bound}/{course.pods} running"
     if course.nodes:
@@ -113,10 +114,13 @@ def _descriptions(course: EntityOutcome) -> Iterator[str]:
         yield f"{len(left)} on {listed(dict.fromkeys(left), what='nodes')}, which was removed"
 
 
-def _waited(us: int | None) -> str:
-    if us is None:
-        return ""
-    return f" after {duration(us)}" if us >= SECOND else " immediately"
+def _verdict_and_start(course: EntityOutcome) -> str:
+    if course.waited_us is None:
+        return course.verdict
+    when = f"after {duration(course.waited_us)}" if course.waited_us >= SECOND else "immediately"
+    if course.verdict in (VerdictKind.SCHEDULED, VerdictKind.PARTLY_SCHEDULED, CANNOT_TELL):
+        return f"{course.verdict} {when}"
+    return f"Started {when}, then {course.verdict}"
 
 
 def _below_minimum(gang: BelowMinimum) -> str:

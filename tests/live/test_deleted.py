@@ -5,12 +5,15 @@ import pytest
 from advising import NO_CPU, Advising, bound, refused
 from build import Manifest, group, node, pod
 from ganger.api.pages.headline import headline_of
+from ganger.cli.text.whatif import render_whatif
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import rfc3339
 from ganger.queries.find import made_by, named_like
+from ganger.queries.moments import Moment
 from ganger.queries.why import why
 from ganger.replay.retention import prune
+from ganger.replay.whatif import whatif
 from ganger.store.engine import Store
 
 
@@ -76,6 +79,30 @@ def test_no_other_deleted_object_is_taken(record: Advising, text: str, error: st
 def test_a_present_job_comes_before_a_deleted_one(record: Advising) -> None:
     record.see(_of_job("etl", pod("etl-new")))
     assert _found(record, "etl") == _found(record, "job/etl") == ["default/etl-new"]
+
+
+@pytest.mark.parametrize("text", ["etl", "etl-a", "gang", "llama", "sync"])
+def test_an_exact_name_comes_before_a_part_of_a_present_one(record: Advising, text: str) -> None:
+    deleted = _found(record, text)
+    for name in (f"{text}2", f"{text}3"):
+        record.see(_of_job(name, pod(f"{name}-a", namespace=deleted[0].partition("/")[0])))
+        assert _found(record, text) == deleted
+
+
+@pytest.mark.parametrize("text", ["report", "sync"], ids=["a part", "another namespace"])
+def test_a_part_of_a_present_name_comes_before_other_deleted_ones(record: Advising, text: str) -> None:
+    record.see(pod(f"{text}2"))
+    assert _found(record, text) == [f"default/{text}2"]
+
+
+def test_whatif_tells_the_start_from_the_deletion(record: Advising) -> None:
+    start = record.cluster.position
+    record.see(waiting := refused(pod("late", cpu="4")))
+    record.see()
+    record.write([{"type": "DELETED", "object": waiting}])
+    at = Moment(start, record.cluster.event(start).at)
+    found = whatif(record.cluster, lambda fork: fork.apply([node("n2")]), at=at)
+    assert "Started immediately, then Deleted, on n2" in render_whatif(found).plain
 
 
 def test_the_reason_is_from_before_the_deletion_began(record: Advising) -> None:
