@@ -52,7 +52,14 @@ class Memberships:
         self._namings = journal.open("namings", str, list[Naming])
         """How Pods name each gang, by its key in the log."""
         self._keys = journal.open("keys", Naming, str)
-        """The same the other way round."""
+        """The same the other way round. Of several gangs with one owner, it has the newest."""
+        self._created = journal.open("created", str, str)
+        """The `creationTimestamp` of each gang, by its key in the log."""
+        self._gangs: dict[Naming, set[str]] = {}
+        """All gangs that are named in each way."""
+        for key, namings in self._namings.items():
+            for naming in namings:
+                self._gangs.setdefault(naming, set()).add(key)
         self._named_by = journal.open("namedBy", str, tuple[Naming, ...])
         """How each Pod names its gangs: first by their names, and the one that it is scheduled with first."""
         self._pods: dict[str, dict[str, None]] = {}
@@ -75,25 +82,36 @@ class Memberships:
         """A group of Kubernetes' own is there. No other has its key."""
         self._systems[key] = KUBERNETES
 
-    def add_gang(self, system: str, gang: str, owners: Iterable[str] = ()) -> str:
+    def add_gang(self, system: str, gang: str, owners: Iterable[str] = (), created: str | None = None) -> str:
         """A gang is there; the key that it has in the log."""
         key = self.key_for(system, gang)
         self.drop_group(key)
         self._systems[key] = system
+        if created:
+            self._created[key] = created
         self._namings[key] = [
             Naming(system, gang),
             *(Naming(system, owner, owner=True) for owner in owners),
         ]
         for naming in self._namings[key]:
-            self._keys[naming] = key
+            self._gangs.setdefault(naming, set()).add(key)
+            self._choose_gang(naming)
         return key
 
     def drop_group(self, key: str) -> None:
         """The group that has `key` in the log is gone, if there was one."""
         self._systems.pop(key)
-        for naming in self._namings.pop(key) or ():
-            if self._keys.get(naming) == key:  # a newer gang can have the same owner
-                self._keys.pop(naming)
+        self._created.pop(key)
+        for naming in dict.fromkeys(self._namings.pop(key) or ()):
+            self._gangs[naming].remove(key)
+            self._choose_gang(naming)
+
+    def _choose_gang(self, naming: Naming) -> None:
+        if gangs := self._gangs[naming]:
+            self._keys[naming] = max(gangs, key=lambda key: (self._created.get(key, ""), key))
+        else:
+            del self._gangs[naming]
+            self._keys.pop(naming)
 
     def add_pod(self, pod: str, named_by: tuple[Naming, ...]) -> list[Naming]:
         """A Pod is there, or names other gangs than before; the gangs that no Pod names any more."""

@@ -428,7 +428,7 @@ class Observer:
                 self._check(made.kind, made.key, msgspec.Raw(canonical(made.manifest)))
         namespace, members = metadata.namespace, self._members
         names = [f"{namespace}/{each.name}" for each in gang.subgroups]
-        members.add_gang(system, metadata.key, gang.owners)
+        members.add_gang(system, metadata.key, gang.owners, metadata.creation_timestamp)
         for name in names:
             members.add_gang(system, name)
         groups = groups_of(

@@ -4,9 +4,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from advising import Advising
+from advising import Advising, refused
 from build import Manifest, node, pod
-from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.resources import amounts_of
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state import stored_manifests
@@ -15,14 +15,14 @@ from ganger.store.engine import Store
 from ganger.store.recorder_pages import RecorderPages
 
 
-def _workload(name: str, count: int = 1) -> Manifest:
+def _workload(name: str) -> Manifest:
     owner = {"kind": "Job", "name": "j", "uid": "job"}
     template = {"spec": {"containers": [{"name": "c"}]}}
     return {
         "apiVersion": "kueue.x-k8s.io/v1beta2",
         "kind": "Workload",
         "metadata": {"name": name, "namespace": "default", "ownerReferences": [owner]},
-        "spec": {"podSets": [{"name": "main", "count": count, "template": template}]},
+        "spec": {"podSets": [{"name": "main", "template": template}]},
     }
 
 
@@ -45,18 +45,33 @@ def test_the_requests_of_a_container_are_parsed_once(monkeypatch: pytest.MonkeyP
     assert (len(spec.extended), parse.call_count) == (50, 1)
 
 
-@pytest.mark.parametrize(("count", "is_judged"), [(3, True), (30_000, False)])
-def test_a_huge_held_gang_gets_no_pods_in_memory(sqlite_store: Store, count: int, is_judged: bool) -> None:
-    record = Advising(sqlite_store, node("n1"), _workload("w", count))
-    assert ("room for it" in (why(record.cluster, POD_GROUP, "default/w").finding or "")) is is_judged
+@pytest.mark.parametrize("field", ["limits", "requests"])
+@pytest.mark.parametrize("amount", ["1e64", "1e400", "9" * 70])
+def test_a_pod_with_a_huge_quantity_uses_its_node(sqlite_store: Store, field: str, amount: str) -> None:
+    huge = pod("huge", cpu="6", node="n1")
+    huge["spec"]["containers"][0]["resources"].setdefault(field, {})["memory"] = amount
+    record = Advising(sqlite_store, node("n1"), huge, refused(pod("p", cpu="4", memory=amount)))
+    assert record.cluster.state.nodes.used("n1")["cpu"] == 6000
+    assert why(record.cluster, POD, "default/p", level=3).agrees
 
 
-def test_pods_stay_in_the_new_workload_of_their_job_when_the_old_one_goes(sqlite_store: Store) -> None:
-    member = pod("p")
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize(("deleted", "left"), [("old", "new"), ("new", "old")])
+def test_pods_are_in_the_newest_workload_of_their_job(
+    sqlite_store: Store, deleted: str, left: str, restarts: bool
+) -> None:
+    member, old, new = pod("p"), _workload("old"), _workload("new")
     member["metadata"]["ownerReferences"] = [{"kind": "Job", "name": "j", "uid": "job", "controller": True}]
-    record = Advising(sqlite_store, _workload("old"), _workload("new"), member)
-    record.write([{"type": "DELETED", "object": _workload("old")}])
+    old["metadata"]["creationTimestamp"] = "2025-01-01T00:00:00Z"
+    new["metadata"]["creationTimestamp"] = "2025-01-02T00:00:00Z"
+    record = Advising(sqlite_store, old, new, member)
+    if restarts:
+        record = Advising(sqlite_store)
+    record.see(old)
     assert record.cluster.state.pods["default/p"].group == "default/new"
+    for name, group in ((deleted, f"default/{left}"), (left, None)):
+        record.write([{"type": "DELETED", "object": _workload(name)}])
+        assert record.cluster.state.pods["default/p"].group == group
 
 
 @pytest.mark.parametrize("is_early", [False, True])
