@@ -708,7 +708,7 @@ class NotWatched(Fact, frozen=True, kw_only=True):
 class KindListed(Fact, frozen=True, kw_only=True):
     """An API server has listed all objects of `kind`: those in `namespace`, or all if that is empty.
 
-    So one that the log lacks does not exist. Written only for the kinds of volumes and devices.
+    So one that the log lacks does not exist. Written for volumes and devices, and in a record for Nodes.
     """
 
     kind: str

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.wording import named, number_of, so_many
-from ganger.domain.log.events import NodeAdded
+from ganger.domain.log.events import NodeAdded, NotUnderstood
 from ganger.domain.state.state import State
 from ganger.live.later_list import LISTS
 from ganger.worker.cluster import Cluster
@@ -65,8 +65,16 @@ def is_list(state: State) -> bool:
 
 
 def _used_but_never_read(cluster: Cluster, state: State) -> Iterator[str]:
-    """The names of Nodes that Pods run on, and that the log has never had."""
+    """The names of Nodes that Pods run on, and that the log has never had.
+
+    A Pod can name a Node that does not exist. So after a list of all Nodes, only unreadable ones count.
+    """
+    is_listed = (NODE.name, "") in state.listed
     used = {pod.node for pod in state.pods.values() if pod.node is not None and not pod.terminal}
     for name in used - state.node_records.keys():
+        if is_listed and not any(
+            cluster.log.history(f"{NotUnderstood.__name__}/{name}", until=state.position)
+        ):
+            continue
         if not was_read(cluster, state, f"{NODE.name}/{name}"):
             yield name

@@ -12,7 +12,7 @@ from threading import Event as Flag
 from typing import Final
 
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, GapCause, KindListed, NotUnderstood, NotWatched
 from ganger.live.advising.unread_objects import SOME_NAMESPACES
@@ -171,7 +171,8 @@ class Recorder:
         self._flush()
         # In the transaction of the version: a recorder which resumes there does not list again.
         listed = KindListed(kind=scope.kind, namespace=scope.namespace or "")
-        facts = [listed] if version and scope.resource in CLAIM_RESOURCES else []
+        is_new = (listed.kind, listed.namespace) not in self._cluster.state.listed
+        facts = [listed] if version and is_new and scope.resource in (NODE.resource, *CLAIM_RESOURCES) else []
         versions = {scope.name: version}
         self._commit(
             lambda: self._writer.end_list(scope.api_group, scope.kind, scope.namespace, versions, facts)

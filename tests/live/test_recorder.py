@@ -107,7 +107,7 @@ def test_a_restart_lists_nothing_and_tells_nothing_again(recording: Recording) -
 
     figures = recorder.progress.figures()
     assert recording.types()[-2:] == ["PodAdded", "PodAdded"]
-    assert sorted(recording.types()[:-2]) == ["ClusterObserved", "NamespaceAdded", "NodeAdded"]
+    assert sorted(recording.types()[:-2]) == ["ClusterObserved", "KindListed", "NamespaceAdded", "NodeAdded"]
     assert (figures.kinds["pods"].lists, figures.kinds["pods"].objects) == (0, 2)
     asked = {path.rpartition("/")[2] for path, _ in recording.server.requests}
     assert asked - {plural for _, plural in RESOURCES} == {"api", "apis"}
@@ -225,7 +225,7 @@ def test_the_recorder_waits_for_the_store(
         recording.until_pods("a", "c")
         recording.until(lambda: recording.gaps("store"))
 
-    assert recording.types()[4:] == ["PodAdded", "PodDeleted", "PodAdded"]
+    assert recording.types()[5:] == ["PodAdded", "PodDeleted", "PodAdded"]
 
 
 def test_the_sleep_of_a_laptop_is_a_gap(recording: Recording) -> None:
@@ -319,3 +319,15 @@ def test_a_kind_is_listed_in_the_commit_of_its_first_version(
         recording.until(lambda: all(kind.name in is_listed for kind in CLAIM_KINDS))
 
     assert [kind.name for kind in CLAIM_KINDS if not is_listed[kind.name]] == []
+
+
+@pytest.mark.parametrize("exists", [False, True], ids=["invented", "unreadable"])
+def test_a_node_which_the_list_lacks_does_not_exist(recording: Recording, exists: bool) -> None:
+    if exists:
+        recording.server.put(NODE, node("odd", cpu="many"))
+    recording.server.put(POD, pod("stray", node="odd"))
+    recording.server.put(POD, refused(pod("large", cpu="1000")))
+    with recording.running():
+        recording.until_pods("a", "large", "stray")
+
+    assert why(recording.cluster, POD, "default/large").finding.startswith("cannot tell") is exists
