@@ -40,7 +40,8 @@ class ForeignGang(NamedTuple):
     `minimum` is how many Pods it needs, or with `subgroups` how many of those right below it (None: all).
     `owners` are uids of objects whose Pods belong to it though they do not name it. `priority_class` is that
     of its object, where it has one; its Pods have a priority in any case. `pod_sets` are known for gangs
-    that may have no Pods while they wait.
+    that may have no Pods while they wait. If they are not, `requests` can have what all its Pods request
+    together.
     """
 
     minimum: int | None
@@ -50,6 +51,7 @@ class ForeignGang(NamedTuple):
     subgroups: Sequence[SubGroup] = ()
     topology_key: str | None = None
     pod_sets: Sequence[PodSet] = ()
+    requests: Mapping[str, str] = {}
 
 
 def size_in(pod: KeptPod, annotation: str) -> int | None:

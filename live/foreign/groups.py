@@ -48,6 +48,8 @@ def groups_of(
             spec["parentCompositePodGroupName"] = key_for(part.parent).rpartition("/")[2]
         if gang.pod_sets and part is root:
             spec["podSets"] = [msgspec.to_builtins(each._asdict()) for each in gang.pod_sets]
+        if gang.requests and part is root:
+            spec["requests"] = gang.requests
         if gang.priority_class:
             spec["priorityClassName"] = gang.priority_class
         own = msgspec.to_builtins(metadata)

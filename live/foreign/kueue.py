@@ -26,6 +26,7 @@ class _KueueTemplate(Kept):
 
 class _KueuePodSet(Kept):
     count: int = 1
+    min_count: int | None = None
     name: str = ""
     template: _KueueTemplate = msgspec.field(default_factory=_KueueTemplate)
 
@@ -88,7 +89,7 @@ class Kueue(Adapter):
         sets = workload.spec.pod_sets
         return ForeignGang(
             sum(
-                admitted.get(each.name) or each.count for each in sets
+                admitted.get(each.name) or each.min_count or each.count for each in sets
             ),  # fewer can be admitted than asked for
             verdicts=[_admission(workload)],
             owners=[owner.uid for owner in metadata.owner_references or ()],
@@ -130,7 +131,7 @@ class Kueue(Adapter):
 def _pod_set(pods: _KueuePodSet) -> PodSet:
     spec = pods.template.spec
     spec.scheduling_gates = None
-    return PodSet(pods.count, spec, pods.template.metadata.labels)
+    return PodSet(pods.min_count or pods.count, spec, pods.template.metadata.labels)
 
 
 def _admission(workload: _KueueWorkload) -> Verdict:

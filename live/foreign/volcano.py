@@ -1,13 +1,13 @@
 """Volcano, which also schedules for Spark, Ray, Kubeflow and LeaderWorkerSet."""
 
-import math
 import re
 from collections.abc import Iterator
 from typing import Any
 
 import msgspec
 
-from ganger.domain.kube.quantities import milli
+from ganger.domain.kube.quantities import canonical_quantity, milli
+from ganger.domain.kube.resources import amounts_of
 from ganger.live.foreign.adapter import Adapter, ForeignGang, PodSet
 from ganger.live.kept_objects import (
     Kept,
@@ -30,6 +30,7 @@ _OF_GANG = " tasks in gang unschedulable: "
 class _VolcanoSpec(Kept):
     min_member: int = 1
     min_resources: dict[str, Quantity] = msgspec.field(default_factory=dict)
+    min_task_member: dict[str, int] = msgspec.field(default_factory=dict)
     priority_class_name: str = ""
 
 
@@ -61,11 +62,13 @@ class Volcano(Adapter):
     def gang(self, metadata: KeptMetadata, body: dict[str, Any]) -> ForeignGang:
         """Its PodGroup."""
         group = msgspec.convert(body, _VolcanoPodGroup)
+        pod_sets = _pod_sets(group.spec)
         return ForeignGang(
             group.spec.min_member,
             verdicts=list(_verdicts(group.status)),
             priority_class=group.spec.priority_class_name,
-            pod_sets=_pod_sets(group.spec),
+            pod_sets=pod_sets,
+            requests={} if pod_sets else _requests(group.spec),
         )
 
     def gang_of(self, pod: KeptPod) -> str | None:
@@ -92,18 +95,25 @@ def _verdicts(status: _VolcanoStatus) -> Iterator[Verdict]:
         yield verdict_in(newest, _SCHEDULER)._replace(condition=SCHEDULED, status=scheduled)
 
 
-def _pod_sets(spec: _VolcanoSpec) -> list[PodSet]:
-    """Its Pods, as far as the PodGroup says: they share what it needs in all.
+def _requests(spec: _VolcanoSpec) -> dict[str, str]:
+    """What its Pods request together.
 
-    That names most resources twice, as `cpu` and `requests.cpu`, and counts Pods like a resource.
+    `minResources` names most resources twice, as `cpu` and `requests.cpu`, and counts Pods like a resource.
     """
-    count = max(spec.min_member, 1)
-    each: dict[str, Quantity] = {
-        name: f"{math.ceil(milli(str(amount)) / count)}m"
+    return {
+        name: canonical_quantity(str(amount))
         for name, amount in spec.min_resources.items()
         if name != "pods" and not name.startswith(("requests.", "limits.", "count/"))
     }
-    if not each:
+
+
+def _pod_sets(spec: _VolcanoSpec) -> list[PodSet]:
+    """Its Pods, if all are of one task. Only then do they request equal parts."""
+    count, tasks, requests = max(spec.min_member, 1), list(spec.min_task_member.values()), _requests(spec)
+    if len(tasks) != 1 or tasks[0] < count or not requests:
         return []
+    if any(amount < 0 or amount % count for amount in amounts_of(requests).values()):
+        return []
+    each: dict[str, Quantity] = {name: f"{milli(amount) // count}m" for name, amount in requests.items()}
     container = KeptContainer(resources=KeptResources(requests=each))
     return [PodSet(count, KeptPodSpec(containers=[container]))]
