@@ -4,13 +4,19 @@ Some systems create the Pods of a gang only then, others keep them from being sc
 there is room for the gang can be asked all the same.
 """
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import count, islice
 from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.admission.priority import SYSTEM_CLASSES
+from ganger.domain.admission import faults
+from ganger.domain.admission.api_types.core import Pod
+from ganger.domain.admission.api_types.structs import decode
+from ganger.domain.admission.pods import pod_faults, set_defaults
+from ganger.domain.admission.priority import SYSTEM_CLASSES, default_class
+from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Event, Payload, PodAdded, PodGroupUpdated, PodUpdated
@@ -21,6 +27,9 @@ from ganger.worker.cluster import Cluster
 
 MOST_PLANNED_PODS: Final = 20_000
 """A larger gang without Pods is not judged. Each Pod is made in memory, and any user can ask for billions."""
+
+_NOT_NEEDED: Final = re.compile(r".*[cC]ontainers\[\d+\]\.(image|name|resources\.limits)")
+"""Fields which a Pod must have, but which do not decide whether it fits."""
 
 
 def if_admitted(cluster: Cluster, state: State, group: Group) -> State:
@@ -58,22 +67,65 @@ def planned_pods(cluster: Cluster, state: State, group: Group) -> tuple[int, int
     return sum(pods["number"] for pods in sets), _priority(state, sets[0]["spec"], spec)
 
 
+def why_not_planned(cluster: Cluster, state: State, group: Group) -> str:
+    """Why the Pods of a PodGroup that has none cannot be made in memory; empty if nothing prevents that."""
+    if not _is_without_pods(state, group):
+        return ""
+    sets = cluster.manifest_at(group.manifest)["spec"].get("podSets")
+    if not sets:
+        return "it does not say what each of its Pods requests"
+    for index, pods in enumerate(sets):
+        if fault := next(_faults(pods), None):
+            return f"it is invalid: spec.podSets[{index}].{fault}"
+        if pods["spec"].get("nodeName"):
+            return "its Pods have a nodeName, so no scheduler places them"
+    number = sum(pods["number"] for pods in sets)
+    if number > MOST_PLANNED_PODS:
+        return f"a gang of more than {MOST_PLANNED_PODS:,} Pods is not judged before its Pods exist"
+    return "" if number else "it asks for no Pods"
+
+
+def _is_without_pods(state: State, group: Group) -> bool:
+    return group.kind == POD_GROUP and not state.members_of(group.key).created
+
+
+def _faults(pods: Mapping[str, Any]) -> Iterator[str]:
+    """The errors in a set of Pods. An API server does not validate a template in a custom resource."""
+    if pods["number"] < 0:
+        yield str(faults.not_at_least("count", pods["number"], 0))
+    try:
+        pod = _with_defaults(pods)
+    except BadRequest as error:
+        yield f"template: {error}"
+        return
+    for fault in pod_faults(pod):
+        if not _NOT_NEEDED.fullmatch(fault.field):
+            yield f"template.{fault}"
+
+
+def _with_defaults(pods: Mapping[str, Any]) -> Pod:
+    """One Pod of a set, as an API server completes it. Raises BadRequest for a wrong type."""
+    metadata = {"labels": pods["labels"], "name": "a", "namespace": "a"}
+    pod = decode(Pod, POD, POD.version, {"metadata": metadata, "spec": pods["spec"]})
+    set_defaults(pod)
+    return pod
+
+
 def _pods_to_come(cluster: Cluster, state: State, group: Group) -> Iterator[Payload]:
     """The Pods of a PodGroup that has none, and the priority that it gets from them."""
-    if group.kind != POD_GROUP or state.members_of(group.key).created:
+    if not _is_without_pods(state, group) or why_not_planned(cluster, state, group):
         return
     manifest = cluster.manifest_at(group.manifest)
     spec = manifest["spec"]
-    sets = spec.get("podSets") or ()
-    if sum(max(pods["number"], 0) for pods in sets) > MOST_PLANNED_PODS:
-        return
+    sets = spec["podSets"]
     priorities = [_priority(state, pods["spec"], spec) for pods in sets]
-    if priorities and priorities[0] != group.priority:
+    if priorities[0] != group.priority:
         yield PodGroupUpdated(
             key=group.key, object=_raw({**manifest, "spec": {**spec, "priority": priorities[0]}})
         )
     numbers = count(1)
     for pods, priority in zip(sets, priorities, strict=True):
+        template = _with_defaults(pods).asked.dump()
         for number in islice(numbers, pods["number"]):
             name = f"member {number}"  # no Pod can be called so
             metadata = {
@@ -86,7 +138,7 @@ def _pods_to_come(cluster: Cluster, state: State, group: Group) -> Iterator[Payl
                 "apiVersion": POD.api_version,
                 "kind": POD.name,
                 "metadata": metadata,
-                "spec": {**pods["spec"], "priority": priority},
+                "spec": {**template, "priority": priority},
             }
             yield PodAdded(key=f"{group.namespace}/{name}", group=group.key, object=_raw(body))
 
@@ -95,7 +147,8 @@ def _priority(state: State, pod: Mapping[str, Any], group: Mapping[str, Any]) ->
     """The priority that a Pod will have."""
     if "priority" in pod:
         return int(pod["priority"])
-    name = pod.get("priorityClassName") or group.get("priorityClassName") or ""
+    name = pod.get("priorityClassName") or group.get("priorityClassName")
+    name = name or default_class(state.priority_classes) or ""
     found = state.priority_classes.get(name) or SYSTEM_CLASSES.get(name)
     return 0 if found is None else found.value
 

@@ -53,6 +53,7 @@ from ganger.queries.deleted import before_deletion
 from ganger.queries.missing_quota import with_missing_quota
 from ganger.queries.observed_preemptions import with_preemption, with_preemption_of_pod
 from ganger.queries.second_opinion import Opinion, SecondOpinion, entity_of, group_of
+from ganger.queries.unknown_room import shortage_in_all, why_unknown
 from ganger.queries.wait import wait_in, with_wait
 from ganger.queries.why import HelpSearch, PastCluster, search_with
 from ganger.worker.cluster import Cluster
@@ -303,8 +304,11 @@ class _Question:
         assert self.group is not None
         asked = SecondOpinion(self.cluster, self.group.subject, self.now, admitted=True)
         opinion = asked.on(self.state)
+        if unknown := why_unknown(self.cluster, self.state, self.group, opinion):
+            return f"cannot tell: {unknown}", None, False
         if opinion is None:
-            return "", None, False
+            shortage = shortage_in_all(self.cluster, self.state, self.group)
+            return shortage and f"there is no room for it: {shortage}", None, False
         agrees = None if self.refusal is None else asked.refused(self.state, self.refusal) or None
         if not opinion.refuses:
             if agrees and system.schedules:

@@ -6,6 +6,7 @@ from typing import Final
 
 from ganger.queries.held_gangs import held_gangs
 from ganger.queries.second_opinion import SecondOpinion
+from ganger.queries.unknown_room import why_unknown
 from ganger.replay.forks import Fork
 from ganger.replay.outcomes import WhatIfPart
 
@@ -16,18 +17,21 @@ _MOST: Final = 100
 class HeldOutcome(WhatIfPart, frozen=True, kw_only=True):
     """A gang that `system` holds, and what room there is for it alone at the end of both forks.
 
-    `room` is that with the change, as in `3 Pods fit on n1, n2`; empty if there is none.
+    `room` is that with the change, as in `3 Pods fit on n1, n2`; empty if there is none, or if `unknown` says
+    why ganger cannot tell.
     """
 
     group: str
     system: str
     room_without: str
     room: str
+    unknown_without: str
+    unknown: str
 
     @property
     def affected(self) -> bool:
-        """Whether the change makes room for it, or takes it."""
-        return bool(self.room) != bool(self.room_without)
+        """Whether the change makes room for it, or takes it, or may do so."""
+        return bool(self.room) != bool(self.room_without) or bool(self.unknown) != bool(self.unknown_without)
 
 
 def held_outcomes(without: Fork, changed: Fork) -> Iterator[HeldOutcome]:
@@ -39,15 +43,23 @@ def held_outcomes(without: Fork, changed: Fork) -> Iterator[HeldOutcome]:
     )
     for gang in islice(held, _MOST):
         subject = gang.group.subject
+        room_without, unknown_without = _room(without, subject)
+        room, unknown = _room(changed, subject)
         yield HeldOutcome(
             group=subject,
             system=gang.system.system,
-            room_without=_room(without, subject),
-            room=_room(changed, subject),
+            room_without=room_without,
+            room=room,
+            unknown_without=unknown_without,
+            unknown=unknown,
         )
 
 
-def _room(fork: Fork, subject: str) -> str:
+def _room(fork: Fork, subject: str) -> tuple[str, str]:
+    """The `room` for a group, and why that is `unknown`."""
+    group = fork.state.group_of(subject)
+    assert group is not None
     asked = SecondOpinion(fork.cluster, subject, fork.clock.now(), admitted=True)
     opinion = asked.on(fork.state)
-    return "" if opinion is None or opinion.refuses else opinion.room
+    room = "" if opinion is None or opinion.refuses else opinion.room
+    return room, why_unknown(fork.cluster, fork.state, group, opinion)

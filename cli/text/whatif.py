@@ -140,10 +140,15 @@ def _taint_eviction(eviction: TaintEviction) -> str:
 
 def _held(gang: HeldOutcome) -> str:
     """Whether there is room for a gang whose system decides when it may have Pods."""
-    if gang.room and not gang.room_without:
+    without = gang.room_without or ("ganger cannot tell" if gang.unknown_without else "there is no room")
+    if gang.unknown and gang.affected:
+        return f"Cannot tell whether {gang.group} fits with the change: {gang.unknown}. Without it, {without}"
+    if gang.unknown:
+        return f"Not simulated: {gang.system} holds {gang.group}. Cannot tell whether it fits: {gang.unknown}"
+    if gang.room and gang.affected:
         return f"There is room for {gang.group} with the change: {gang.room}. {gang.system} can let it start"
-    if gang.room_without and not gang.room:
-        return f"There is no room for {gang.group} with the change. Without it, {gang.room_without}"
+    if gang.affected:
+        return f"There is no room for {gang.group} with the change. Without it, {without}"
     room = "There is room for it" if gang.room else "There is no room for it"
     return f"Not simulated: {gang.system} holds {gang.group}. {room} with and without the change"
 

@@ -1,0 +1,156 @@
+"""Of a gang without Pods, `why` and `whatif` say only what follows from its object."""
+
+from contextlib import closing
+from copy import deepcopy
+from functools import reduce
+from operator import getitem
+from tempfile import TemporaryDirectory
+from typing import Any
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from advising import Advising
+from build import Manifest, node, pod
+from ganger.cli.text.whatif import render_whatif
+from ganger.domain.kube.kinds import POD_GROUP
+from ganger.queries.queue import queue_of
+from ganger.queries.why import why
+from ganger.replay.whatif import whatif
+from ganger.store.engine import Store, open_store
+from ganger.testing.manifests import priority_class
+from odd_input import paths
+
+GPU = "nvidia.com/gpu"
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+ROOM, NO_ROOM = "there is room for it", "there is no room for it"
+UNEQUAL = "cannot tell: it does not say what each of its Pods requests"
+INVALID = "cannot tell: it is invalid: spec.podSets[0]."
+NODES = [node(name, gpu=8, labels={"h": "1"}) for name in ("n1", "n2")]
+
+
+def _volcano(gpus: int, **tasks: int) -> Manifest:
+    return {
+        "apiVersion": "scheduling.volcano.sh/v1beta1",
+        "kind": "PodGroup",
+        "metadata": {"name": "g", "namespace": "default"},
+        "spec": {"minMember": 3, "minTaskMember": tasks, "minResources": {GPU: gpus}},
+        "status": {"phase": "Pending"},
+    }
+
+
+def _kueue(spec: Manifest | None = None, **pod_set: Any) -> Manifest:
+    template = {"spec": {"containers": [{"resources": {"limits": {GPU: 8}}}], **(spec or {})}}
+    return {
+        "apiVersion": "kueue.x-k8s.io/v1beta2",
+        "kind": "Workload",
+        "metadata": {"name": "g", "namespace": "default"},
+        "spec": {"podSets": [{"template": template, **pod_set}]},
+    }
+
+
+def _above(*values: str) -> Manifest:
+    term = {"matchExpressions": [{"key": "h", "operator": "Gt", "values": list(values)}]}
+    return {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [term]}}}
+
+
+def _finding(record: Advising) -> str:
+    return why(record.cluster, POD_GROUP, "default/g").finding
+
+
+@pytest.mark.parametrize(
+    ("gang", "finding"),
+    [
+        pytest.param(_volcano(12, worker=3), ROOM, id="one task fits"),
+        pytest.param(_volcano(15, worker=3), NO_ROOM, id="one task does not fit"),
+        pytest.param(_volcano(16, launcher=1, worker=2), UNEQUAL, id="a small launcher"),
+        pytest.param(_volcano(12, launcher=1, worker=2), UNEQUAL, id="one Pod may be too large"),
+        pytest.param(_volcano(16, worker=2), UNEQUAL, id="a member without a task"),
+        pytest.param(_volcano(16, worker=3), UNEQUAL, id="no equal parts"),
+        pytest.param(_volcano(16), UNEQUAL, id="no tasks"),
+        pytest.param(_volcano(17), f"{NO_ROOM}: it needs 17 {GPU} in all, the nodes have 16", id="the sum"),
+        pytest.param(_kueue(count=2), ROOM, id="a template fits"),
+        pytest.param(_kueue(count=3), NO_ROOM, id="limits are requests"),
+        pytest.param(_kueue(count=3, minCount=2), ROOM, id="partial admission"),
+        pytest.param(_kueue(count=2**31 - 1), "cannot tell: a gang of more than 20,000 Pods", id="huge"),
+        pytest.param(_kueue(count=0), "cannot tell: it asks for no Pods", id="empty"),
+        pytest.param(_kueue(count=-1), f"{INVALID}count: Invalid value: -1", id="negative"),
+        pytest.param(_kueue({"affinity": _above()}), f"{INVALID}template.spec.affinity.", id="Gt alone"),
+        pytest.param(_kueue({"overhead": {"cpu": "x"}}), f"{INVALID}template: ", id="no quantity"),
+        pytest.param(_kueue({"nodeName": "n1"}), "cannot tell: its Pods have a nodeName", id="nodeName"),
+    ],
+)
+def test_why_and_whatif_say_what_is_known(sqlite_store: Store, gang: Manifest, finding: str) -> None:
+    record = Advising(sqlite_store, *NODES, gang)
+    assert _finding(record).startswith(finding)
+    found = whatif(record.cluster, lambda _: [])
+    assert found.same
+    assert finding.partition(":")[0] in render_whatif(found).plain.lower()
+
+
+@pytest.mark.parametrize("gang", [_volcano(3, worker=3), _kueue()], ids=["Volcano", "Kueue"])
+def test_what_is_not_known_of_nodes_is_no_lack_of_room(sqlite_store: Store, gang: Manifest) -> None:
+    record = Advising(sqlite_store, gang)
+    assert _finding(record).startswith("cannot tell: no Node was read")
+    for gpus, taint, finding in (
+        (8, GPU, "cannot tell: it fits only with tainted nodes"),
+        (1, GPU, NO_ROOM),
+        (8, "node.kubernetes.io/not-ready", NO_ROOM),
+    ):
+        record.see(node("n1", gpu=gpus, taints=[{"key": taint, "effect": "NoSchedule"}]))
+        assert _finding(record).startswith(finding)
+
+
+def test_a_change_which_may_make_room_affects_the_gang(sqlite_store: Store) -> None:
+    record = Advising(sqlite_store, *NODES, pod("holder", gpu=1, node="n1"), _volcano(16))
+    found = whatif(record.cluster, lambda fork: fork.apply([node("n3", gpu=8)]))
+    assert not found.same
+    assert "Without it, there is no room" in render_whatif(found).plain
+
+
+def test_planned_pods_get_the_default_priority(sqlite_store: Store) -> None:
+    default = {**priority_class("usual", 5), "globalDefault": True}
+    cluster = Advising(sqlite_store, default, _kueue()).cluster
+    assert [each.priority for each in queue_of(cluster, cluster.state, cluster.clock.now()).waiters] == [5]
+
+
+def _full_pod_set() -> Manifest:
+    selector = {"matchExpressions": [{"key": "a", "operator": "In", "values": ["b"]}]}
+    term = {"topologyKey": "h", "labelSelector": selector, "matchLabelKeys": ["c"]}
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    spec = pod("p", cpu="1", gpu=1, ports=[{"containerPort": 80, "hostPort": 80}])["spec"] | {
+        "affinity": {**_above("0"), "podAffinity": {REQUIRED: [deepcopy(term)]}},
+        "nodeSelector": {"h": "1"},
+        "priority": 1,
+        "resourceClaims": [{"name": "d", "resourceClaimTemplateName": "d"}],
+        "schedulerName": "other",
+        "schedulingGroup": {"podGroupName": "other"},
+        "terminationGracePeriodSeconds": 1,
+        "tolerations": [{"key": "t", "operator": "Equal", "value": "1", "effect": "NoSchedule"}],
+        "topologySpreadConstraints": [{**term, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}],
+        "volumes": [{"name": "v", "ephemeral": {"volumeClaimTemplate": {"spec": claim}}}],
+    }
+    return {"count": 3, "template": {"metadata": {"labels": {"a": "b"}}, "spec": spec}}
+
+
+def test_the_full_template_is_judged(sqlite_store: Store) -> None:
+    assert _finding(Advising(sqlite_store, *NODES, _kueue(**_full_pod_set()))).startswith(NO_ROOM)
+
+
+ODD_VALUES: tuple[Any, ...] = (None, 0, -1, 2**64, "", "Gt", "a b", "1e400", [], {}, [{}])
+
+
+@given(st.sampled_from(list(paths(_full_pod_set()))), st.sampled_from(ODD_VALUES))
+def test_any_template_gets_an_answer(way: tuple[Any, ...], value: Any) -> None:
+    pod_set = _full_pod_set()
+    reduce(getitem, way[:-1], pod_set)[way[-1]] = value
+    with (
+        TemporaryDirectory() as folder,
+        closing(open_store(f"{folder}/log.db", create=True, durable=False)) as store,
+    ):
+        cluster = Advising(store, *NODES, _kueue(**pod_set)).cluster
+        held = whatif(cluster, lambda _: []).held
+        assert len(held) == len(queue_of(cluster, cluster.state, cluster.clock.now()).waiters)
+        if not any(cluster.log.of_type("NotUnderstood")):
+            assert why(cluster, POD_GROUP, "default/g").finding
