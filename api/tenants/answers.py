@@ -20,7 +20,8 @@ from ganger.api.auth.access import ACCESS, access_of
 from ganger.api.auth.rights import ResourceRight
 from ganger.api.cluster_prefix import KEY
 from ganger.api.errors import status_reply
-from ganger.api.tenants.names import WORD, NameIndex, is_attachment, is_volume, namespace_of
+from ganger.api.tenants.common_words import WORD
+from ganger.api.tenants.names import NameIndex, is_attachment, is_volume, namespace_of
 from ganger.api.tenants.records import filtered
 from ganger.api.tenants.texts import RefusalFilter, TextFilter, in_plain_words
 from ganger.domain.errors import Forbidden, GangerError

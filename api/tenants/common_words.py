@@ -5,6 +5,9 @@ from typing import Final
 
 from ganger.domain.kube.kinds import known_kind
 
+WORD: Final = re.compile(r"\w(?:[\w.-]*\w)?")
+"""A name, a uid, or the value of a label."""
+
 _OF_MESSAGES: Final = frozenset(
     """
     a access accommodate admission admit admitted affinity after again all allocate allowed already an and
@@ -40,9 +43,24 @@ _OF_MESSAGES: Final = frozenset(
 _FIGURE: Final = re.compile(r"[\d.-]+(?:T\d\d|Z|k|[KMGTPE]i?B?)?|(?:[\d.]+(?:ms|[hms]))+")
 """A number, a part of a time, a quantity or a duration."""
 
+_AFTER_A_KIND: Final = re.compile(
+    r"(?:pod|group|gang|job|task|workload|namespace|claim|set|deployment|queue)[ /]\Z", re.IGNORECASE
+)
+
+
+def may_be_name(found: re.Match[str]) -> bool:
+    """Whether a word may be a name where it stands. Also common words are in `job 17` and in `"storage"`."""
+    word, text, start, end = found[0], found.string, *found.span()
+    if not is_common(word):
+        return True
+    before = text[max(start - 20, 0) : start]
+    if before[-1:] + text[end : end + 1] in ('""', "''", "<>"):
+        return word == word.lower()
+    return word[0].isdigit() and bool(_AFTER_A_KIND.search(before))
+
 
 def is_common(word: str) -> bool:
     """Words such as `Insufficient` and `minCount` are common, too: names have no capital letters."""
     if word in _OF_MESSAGES or _FIGURE.fullmatch(word):
         return True
-    return word.isalpha() and (not word.islower() or known_kind(word) is not None)
+    return word.isascii() and word.isalpha() and (not word.islower() or known_kind(word) is not None)

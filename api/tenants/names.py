@@ -1,35 +1,23 @@
-"""Which namespaces have ever used a word. This tells whose name it is where a text gives no namespace."""
+"""The words of each namespace: those of its own manifests, and those which others wrote about its objects."""
 
 import re
 import threading
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Final, Self, TypeAlias, TypeVar
+from collections.abc import Iterator
+from itertools import chain
+from typing import Final, Self
 
 import msgspec
 
-from ganger.api.tenants.common_words import is_common
+from ganger.api.tenants.common_words import WORD, may_be_name
+from ganger.api.tenants.limited_words import LimitedWords
 from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
-from ganger.domain.log.events import NotUnderstood, VerdictObserved
+from ganger.domain.log.events import VerdictObserved
 from ganger.store.log import EventLog
 
-WORD: Final = re.compile(r"\w(?:[\w.-]*\w)?", re.ASCII)
-"""A name, a uid, or the value of a label."""
-
-WORDS_AT_ONCE: Final = 50_000
-WORDS_AN_EVENT: Final = 32
-"""The new words that the manifests of a namespace may add: at once, and with each manifest after that.
-The names in subjects and the words of free text are always added, since they must be hidden."""
-
-_Seen: TypeAlias = dict[str, int]
-"""Words, each with the position of the index when it last saw the word."""
-
-_Key = TypeVar("_Key")
-
-_LONGEST_WORD: Final = 253
 _NOTHING: Final = msgspec.Raw(b"")
-_NAME: Final = re.compile(r'"name":"([^"]+)"')
-_FREE_TEXT: Final = re.compile(rb'"(?:message|reason)":("(?:[^"\\]|\\.)*")')
+_FREE_TEXT: Final = re.compile(rb'"(?:message|reason)":("(?:[^"\\]++|\\.)*+")')
+_NUMBER_AS_NAME: Final = re.compile(r'"name":"(\d+)"')
 
 
 class _NamingManifest(msgspec.Struct):
@@ -68,6 +56,25 @@ def is_attachment(subject: str) -> bool:
     return subject.startswith(f"{VOLUME_ATTACHMENT.name}/")
 
 
+class _NamespaceWords:
+    """Each namespace has its own limits, so a tenant cannot use up those of another."""
+
+    def __init__(self) -> None:
+        self.last_seen = 0
+        self.own = LimitedWords()
+        self.told = LimitedWords()
+        self.told_alone = LimitedWords()
+
+    def add_free_text(self, document: bytes, position: int) -> None:
+        """Take the words of all messages and reasons in `document`, which is JSON."""
+        if texts := list(map(msgspec.json.decode, _FREE_TEXT.findall(document))):
+            self.told.add(self._foreign(chain.from_iterable(map(WORD.finditer, texts))), position)
+            self.told_alone.add(self._foreign(filter(None, map(WORD.fullmatch, texts))), position)
+
+    def _foreign(self, words: Iterator[re.Match[str]]) -> Iterator[str]:
+        return (found[0] for found in words if not self.own.has(found[0]) and may_be_name(found))
+
+
 class NameIndex:
     """The words of all manifests in a log, also of deleted objects. It is empty until `caught_up`."""
 
@@ -75,12 +82,9 @@ class NameIndex:
         self._lock = threading.Lock()
         self._position = 0
         self._begins_after = 0
-        self._allowed: dict[str, int] = {}
-        self._words: defaultdict[str | None, _Seen] = defaultdict(dict)
-        self._names: _Seen = {}
-        self._told: defaultdict[str, _Seen] = defaultdict(dict)
-        self._whole_messages: _Seen = {}
-        self._claimants: defaultdict[str, _Seen] = defaultdict(dict)
+        self._shared = LimitedWords()
+        self._namespaces: defaultdict[str, _NamespaceWords] = defaultdict(_NamespaceWords)
+        self._claimants: dict[str, dict[str, int]] = {}
 
     def caught_up(self, log: EventLog) -> Self:
         """The index, after it has read the events of `log` which are new."""
@@ -97,96 +101,66 @@ class NameIndex:
         return self
 
     def is_namespace(self, word: str) -> bool:
-        return word in self._words
+        return word in self._namespaces
 
-    def is_name(self, word: str) -> bool:
-        """Whether a namespace, an object in one, or its owner has this name."""
-        return word in self._names
+    def is_shared(self, word: str) -> bool:
+        """Whether a cluster-wide object has used `word`."""
+        return self._shared.has(word)
 
-    def namespaces_told(self, word: str) -> list[str]:
-        """The namespaces about whose objects others wrote `word`, if that is no common word."""
-        return list(self._told.get(word, ()))
+    def namespaces_with(self, word: str) -> list[str]:
+        """The namespaces which have used `word`."""
+        return [name for name, words in self._namespaces.copy().items() if words.own.has(word)]
 
-    def is_whole_message(self, word: str) -> bool:
-        return word in self._whole_messages
+    def namespaces_told(self, word: str, *, alone: bool = False) -> list[str]:
+        """The namespaces about whose objects others may have written `word`; `alone`: as a whole message."""
+        return [
+            name
+            for name, words in self._namespaces.copy().items()
+            if (words.told_alone if alone else words.told).may_have(word)
+        ]
 
     def claimants_of(self, subject: str) -> list[str]:
         """The namespaces which have ever claimed a PersistentVolume."""
         return list(self._claimants.get(subject, ()))
 
-    def namespaces_with(self, word: str) -> list[str | None]:
-        """The namespaces which have used `word`. None stands for cluster-wide objects."""
-        return [namespace for namespace, words in self._words.copy().items() if word in words]
-
     def _forget_before(self, position: int) -> None:
-        """Drop what an earlier prune has removed. An answer on its way can still have that of the last one.
+        """Drop what an earlier prune has removed. A running answer can still have that of the last one."""
+        self._shared.forget_before(position)
+        for name, words in self._namespaces.copy().items():
+            if words.last_seen < position:
+                del self._namespaces[name]
+            for each in (words.own, words.told, words.told_alone):
+                each.forget_before(position)
+        self._claimants = {
+            volume: left
+            for volume, seen in self._claimants.items()
+            if (left := {name: last for name, last in seen.items() if last >= position})
+        }
 
-        Other threads read without the lock, so no dictionary is emptied in place.
-        """
-        self._words = _each_since(self._words, position)
-        self._names = _since(self._names, position)
-        self._told = _each_since(self._told, position)
-        self._whole_messages = _since(self._whole_messages, position)
-        self._claimants = _each_since(self._claimants, position)
-        self._allowed.clear()
-
-    def _see(self, seen: _Seen, words: Iterable[str]) -> None:
-        seen.update(dict.fromkeys(words, self._position))
+    def _words_of(self, namespace: str) -> _NamespaceWords:
+        words = self._namespaces[namespace]
+        words.last_seen = self._position
+        return words
 
     def _add(self, line: bytes) -> None:
         event = _decode(line)
-        home = _claiming_namespace(event)
-        for subject in (*event.subjects, *(f"Pod/{key}" for key in event.payload.victims)):
-            namespace, key = namespace_of(subject), subject.split("/")[1:]
-            if namespace is None and event.type == NotUnderstood.__name__:
-                continue  # it can be the volume of a tenant
-            if is_volume(subject):
-                if event.payload.object is None:
-                    continue
-                namespace = home
-                self._see(self._claimants[subject], filter(None, [home]))
-            self._see(self._words[namespace], key)
-            if namespace is not None:
+        if home := _claiming_namespace(event):
+            self._claimants.setdefault(event.subjects[0], {})[home] = self._position
+        for subject in (*(f"Pod/{key}" for key in event.payload.victims), *event.subjects):
+            if namespace := namespace_of(subject):
                 home = namespace
-                self._see(self._names, key)
+                self._words_of(home).own.add(subject.split("/", 2)[1:], self._position)
         if home is not None and event.type == VerdictObserved.__name__:
-            self._add_free_text(home, line)
+            self._words_of(home).add_free_text(line, self._position)
         # An attachment has no namespace, but the name of its volume must stay in that of the claim.
         if (manifest := event.payload.object) is None or is_attachment(event.subjects[0]):
             return
         if home is None:
-            self._see(self._words[home], _words_in(manifest.metadata, manifest.spec, manifest.status))
+            self._shared.add(_words_in(manifest.metadata, manifest.spec, manifest.status), self._position)
         else:
-            self._add_manifest(home, manifest)
-
-    def _add_manifest(self, namespace: str, manifest: _NamingManifest) -> None:
-        """The words of its status are not its own: there a scheduler can name objects of other namespaces."""
-        known = self._words[namespace]
-        allowed = min(self._allowed.get(namespace, WORDS_AT_ONCE) + WORDS_AN_EVENT, WORDS_AT_ONCE)
-        most = len(known) + allowed
-        for word in _words_in(manifest.metadata, manifest.spec):
-            if len(known) < most or word in known:
-                known[word] = self._position
-        self._allowed[namespace] = most - len(known)
-        names = _NAME.findall(str(manifest.metadata, "utf-8"))
-        self._see(self._names, (name for name in names if name in known))
-        self._add_free_text(namespace, bytes(manifest.status))
-
-    def _add_free_text(self, namespace: str, document: bytes) -> None:
-        for text in map(msgspec.json.decode, _FREE_TEXT.findall(document)):
-            for word in WORD.findall(text):
-                if word not in self._words[namespace] and not is_common(word):
-                    self._told[word][namespace] = self._position
-                    if word == text:
-                        self._whole_messages[word] = self._position
-
-
-def _since(seen: _Seen, position: int) -> _Seen:
-    return {word: last for word, last in seen.items() if last >= position}
-
-
-def _each_since(by_key: Mapping[_Key, _Seen], position: int) -> defaultdict[_Key, _Seen]:
-    return defaultdict(dict, {key: left for key, seen in by_key.items() if (left := _since(seen, position))})
+            # The words of its status are not its own: there a scheduler can name objects of other namespaces.
+            self._words_of(home).own.add(_words_in(manifest.metadata, manifest.spec), self._position)
+            self._words_of(home).add_free_text(bytes(manifest.status), self._position)
 
 
 def _claiming_namespace(event: _NamingLine) -> str | None:
@@ -198,5 +172,6 @@ def _claiming_namespace(event: _NamingLine) -> str | None:
 
 
 def _words_in(*parts: msgspec.Raw) -> Iterator[str]:
-    words = WORD.findall(b" ".join(parts).decode())
-    return (word for word in words if len(word) <= _LONGEST_WORD and not word.isdecimal())
+    """Without most numbers, since each event has a new resourceVersion."""
+    text = b" ".join(parts).decode()
+    return chain(_NUMBER_AS_NAME.findall(text), (word for word in WORD.findall(text) if not word.isdecimal()))

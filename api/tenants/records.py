@@ -32,6 +32,8 @@ _KEPT: Final = frozenset(
 """Times, states, amounts, and records which have those."""
 
 _NODE_OR_AMOUNT = re.compile(r"Node/\S+|[\d.]+ (?:\w*B )?(?:cpu|memory|pods|GPUs?|[\w-]+\.[\w.-]+/\S+)")
+_PLAIN_REFERENCE = re.compile(r"[\w./-]+")
+"""A sentence can begin with a subject, too."""
 
 _WITHOUT_NAMES: Final = (NoneType, msgspec.UnsetType, int, float, Enum, range)
 
@@ -110,11 +112,8 @@ def _emptied(value: Any, texts: TextFilter) -> Any:
     if isinstance(value, _WITHOUT_NAMES):
         return value
     if isinstance(value, str):
-        return (
-            texts(value)
-            if not value or _NODE_OR_AMOUNT.fullmatch(value) or texts.namespace_in(value)
-            else HIDDEN
-        )
+        is_reference = texts.namespace_in(value) and (texts.hides(value) or _PLAIN_REFERENCE.fullmatch(value))
+        return texts(value) if not value or is_reference or _NODE_OR_AMOUNT.fullmatch(value) else HIDDEN
     if type(value) in (list, tuple):
         return type(value)(_emptied(each, texts) for each in value if isinstance(each, str))
     if isinstance(value, Mapping | msgspec.Raw):

@@ -5,16 +5,20 @@ tenants may use the same names. Other schedulers write free text, in which any w
 object which the log does not have. So their words are hidden unless they are common, or the user knows them.
 ganger quotes such text in its own sentences, whole or in parts. So these words are hidden in all texts.
 
+No word is hidden because another namespace uses it. The gap in a known sentence would tell that name, and a
+tenant could remove any word from the answers to others.
+
 A refusal repeats the request. If it hid only what others use, it would tell whether a guess is right. So its
 filter does not look at what is hidden.
 """
 
 import re
 from collections.abc import Callable, Container
+from functools import cache
 from typing import Final
 
-from ganger.api.tenants.common_words import is_common
-from ganger.api.tenants.names import WORD, NameIndex, is_attachment, namespace_of
+from ganger.api.tenants.common_words import WORD, is_common, may_be_name
+from ganger.api.tenants.names import NameIndex, is_attachment, namespace_of
 from ganger.domain.kube.wording import HIDDEN
 
 HIDDEN_KEY: Final = f"{HIDDEN}/{HIDDEN}"
@@ -25,10 +29,8 @@ _KIND_IN_TEXT = (
     r"(?i:\b[a-z]*(?:pod|group|gang|job|task|workload|namespace|serviceaccount|resourceclaim|volumeclaim)s?)"
 )
 
-_SUBJECT = re.compile(
-    rf"{_KIND}/{_NAMESPACE}(?:/\S+)?|(?:NotUnderstood|PodDisruptionBudget)/{_NAMESPACE}/[^/]+"
-)
-"""Kubernetes allows white space in the name of a PodDisruptionBudget and of an Event."""
+_SUBJECT = re.compile(rf"{_KIND}/{_NAMESPACE}(?:/.+)?", re.DOTALL)
+"""Only the namespace has a fixed form. Kubernetes allows almost any name for some kinds."""
 _KEY = re.compile(rf"(?P<namespace>{_NAMESPACE})/[^\s/]+")
 _KEY_IN_TEXT = re.compile(
     rf"(?<![\w./-])(?P<kind>{_KIND}/|{_KIND_IN_TEXT}(?:/|:? [<\"']?(?=[a-z])(?!affinity/)))?"
@@ -36,7 +38,6 @@ _KEY_IN_TEXT = re.compile(
 )
 _PATH = re.compile(rf"/namespaces/(?P<namespace>{_NAMESPACE})/(?P<plural>[a-z]+)/[^\s/?]+")
 _LINK = re.compile(r"/(?:ui|clusters)[/?]\S*")
-_BEFORE_A_NAME = re.compile(rf"(?:{_KIND_IN_TEXT}[:/]? ?|[\"<=]|(?<!\w)')$")
 _CUT = re.compile(r"[.-]* \.\.\.$")  # the end of a long Event, which can be in the middle of a name
 _UID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
@@ -60,6 +61,7 @@ class TextFilter:
         self._index = index
         self._cluster = cluster
         self._filtered: dict[str, str] = {}
+        self._namespaces_told = cache(index.namespaces_told)
 
     def namespace_in(self, text: str) -> str | None:
         """The namespace if all of `text` is a subject or a key with one, else None."""
@@ -105,31 +107,22 @@ class TextFilter:
 
     def _word(self, found: re.Match[str]) -> str:
         word = found[0]
-        may_be_name = self._is_quoted(found) or self._is_name(found)
-        return HIDDEN if may_be_name and not self._is_known(word) else word
+        is_foreign = may_be_name(found) and self._may_be_free_text(found) and not self._is_known(word)
+        return HIDDEN if is_foreign else word
 
     def _is_known(self, word: str) -> bool:
         """Whether an object which the user sees has `word`."""
-        namespaces = self._index.namespaces_with(word)
-        return word == self._cluster or any(each is None or self.sees(each) for each in namespaces)
+        index = self._index
+        return (
+            word == self._cluster or index.is_shared(word) or any(map(self.sees, index.namespaces_with(word)))
+        )
 
-    def _is_quoted(self, found: re.Match[str]) -> bool:
-        """Whether the word may come from free text. A plain word alone is a field or one of its states."""
-        word = found[0]
-        if word == found.string and word.isalpha() and not self._index.is_whole_message(word):
-            return False
-        if _CUT.match(found.string, found.end()):
-            return not is_common(word)
-        return any(map(self.sees, self._index.namespaces_told(word)))
-
-    def _is_name(self, found: re.Match[str]) -> bool:
-        """By the names in the log. A word without a hyphen is a name only in quotes or after a kind."""
-        word, text, start = found[0], found.string, found.start()
-        if word == "group" or text.startswith(("[", "-["), found.end()):  # `pod group`, `node-[1-4]`
-            return False
-        if "-" in word and not is_common(word):
-            return bool(self._index.namespaces_with(word) or (_UID.fullmatch(word) and word != text))
-        return self._index.is_name(word) and bool(_BEFORE_A_NAME.search(text[max(start - 20, 0) : start]))
+    def _may_be_free_text(self, found: re.Match[str]) -> bool:
+        """A uid in a sentence counts as that, too. A word alone is mostly a field or one of its states."""
+        word, text = found[0], found.string
+        if _CUT.match(text, found.end()) or (word != text and _UID.search(word)):
+            return True
+        return any(map(self.sees, self._namespaces_told(word, alone=word == text and word.isalpha())))
 
 
 class RefusalFilter(TextFilter):
@@ -150,4 +143,4 @@ class RefusalFilter(TextFilter):
 def _without_names(reference: str) -> str:
     if not _SUBJECT.fullmatch(reference):
         return HIDDEN_KEY
-    return reference.partition("/")[0] + f"/{HIDDEN}" * reference.count("/")
+    return reference.partition("/")[0] + f"/{HIDDEN}" * min(reference.count("/"), 2)

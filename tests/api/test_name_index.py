@@ -1,8 +1,13 @@
 """The memory of the index of names follows what the log has."""
 
+import tracemalloc
+
+import pytest
+
 from advising import Advising, refused
 from build import node, pod
-from ganger.api.tenants.names import WORDS_AN_EVENT, WORDS_AT_ONCE, NameIndex
+from ganger.api.tenants.limited_words import WORDS_AN_EVENT, WORDS_AT_ONCE, LimitedWords
+from ganger.api.tenants.names import NameIndex
 from ganger.replay.retention import prune
 from ganger.store.engine import Store
 
@@ -10,10 +15,9 @@ from ganger.store.engine import Store
 def _entries(index: NameIndex, name: str) -> list[bool]:
     return [
         index.is_namespace(f"{name}-team"),
-        index.is_name(name),
         bool(index.namespaces_with(name)),
         bool(index.namespaces_told(f"{name}-said")),
-        index.is_whole_message(f"{name}-said"),
+        bool(index.namespaces_told(f"{name}-said", alone=True)),
     ]
 
 
@@ -30,14 +34,33 @@ def test_pruned_names_stay_until_the_next_prune(sqlite_store: Store) -> None:
         assert all(_entries(index, "stays"))
 
 
-def test_huge_manifests_use_up_only_the_share_of_their_namespace(sqlite_store: Store) -> None:
-    words = [f"w{number}" for number in range(2 * WORDS_AT_ONCE)]
-    texts = ["x" * 1000, *(" ".join(words[part::4]) for part in range(4))]
-    huge = [pod("huge", annotations={"ganger.dev/run-seconds": text}) for text in texts]
+@pytest.mark.parametrize("separator", [" ", "-"], ids=["many words", "one word"])
+def test_huge_texts_take_little_memory_and_only_the_share_of_their_namespace(
+    sqlite_store: Store, monkeypatch: pytest.MonkeyPatch, separator: str
+) -> None:
+    monkeypatch.setattr("ganger.api.tenants.limited_words.WORDS_AT_ONCE", 100)
+    texts = [separator.join(f"w{part}x{number}" for number in range(10_000)) for part in range(3)]
+    huge = [
+        refused(pod("huge", annotations={"ganger.dev/run-seconds": text.upper()}), text) for text in texts
+    ]
     record = Advising(sqlite_store, *huge, pod("later"), pod("p", namespace="other", labels={"app": "web"}))
+    NameIndex().caught_up(record.cluster.log)  # fills the caches of the store
 
+    tracemalloc.start()
     index = NameIndex().caught_up(record.cluster.log)
+    size, _ = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
 
-    assert sum(bool(index.namespaces_with(word)) for word in words) <= WORDS_AT_ONCE + 5 * WORDS_AN_EVENT
-    assert index.namespaces_with(texts[0]) == []
+    assert size < sum(map(len, texts)) / 2
+    assert index.namespaces_told(texts[-1].split()[-1]) == ["default"]
     assert (index.namespaces_with("later"), index.namespaces_with("web")) == (["default"], ["other"])
+
+
+def test_any_word_may_be_a_dropped_one_until_its_event_is_forgotten() -> None:
+    words, many = LimitedWords(), list(map(str, range(WORDS_AT_ONCE + 100)))
+    for position in (1, 2):
+        words.add(many, position)
+    assert sum(map(words.has, many)) == WORDS_AT_ONCE + WORDS_AN_EVENT
+    for position, may_have in ((2, True), (3, False)):
+        words.forget_before(position)
+        assert words.may_have(many[-1]) is may_have

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
@@ -16,15 +16,14 @@ from starlette.types import Receive, Scope, Send
 import volumes
 from advising import Advising, refused
 from api_world import BOOK, CORE, PODS, Api
-from build import node, pod
+from build import Manifest, node, pod
 from claim_kinds import example
 from claim_users import GPU_NODE, gpu_user
 from devices import claim, request
 from ganger.api.auth.access import ACCESS, UserAccess
 from ganger.api.log_stream import Tail
 from ganger.api.tenants.answers import TenantFilter
-from ganger.api.tenants.common_words import is_common
-from ganger.api.tenants.names import WORD
+from ganger.api.tenants.common_words import WORD, is_common
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.events import NotUnderstood
 from ganger.replay.retention import prune
@@ -383,6 +382,72 @@ def test_free_text_has_no_names_even_if_the_log_lacks_their_objects(api: Api, is
         _checked(api, re.compile("zz"), "GET", url)
 
 
+@pytest.mark.parametrize(
+    ("text", "shown"),
+    [
+        ("twin-0 waits for big-llama", "twin-0 waits for (hidden)"),
+        ('for job llama in "zzteam"', 'for job (hidden) in "(hidden)"'),
+        ('pending{namespace="zzteam"} 1', 'pending{namespace="(hidden)"} 1'),
+        ("didn't find 't'", "didn't find '(hidden)'"),
+        ('2 nodes for job "nodes"', '2 nodes for job "(hidden)"'),
+        (
+            "17 nodes for job 17, JobSet 20-26 and <18>",
+            "17 nodes for job (hidden), JobSet (hidden) and <(hidden)>",
+        ),
+        ("waits for 模型 and Größe", "waits for (hidden) and (hidden)"),
+        ('job 42 waits for plugin "VolumeBinding"', None),
+    ],
+)
+def test_names_in_free_text(api: Api, text: str, shown: str | None) -> None:
+    Advising(api.served.cluster.log.store, node("n1"), refused(_owned(pod("twin-0"), ["42"]), text))
+    api.served.cluster.refresh()
+    assert api.get(f"{OURS}/pods/twin-0/why", **READER)["summary"] == (shown or text)
+
+
+def _owned(manifest: Manifest, names: Iterable[str]) -> Manifest:
+    owners = [{"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": name} for name in names]
+    return volumes.with_metadata(manifest, ownerReferences=owners)
+
+
+def test_names_stay_hidden_when_a_namespace_has_too_many_words(
+    api: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("ganger.api.tenants.limited_words.WORDS_AT_ONCE", 100)
+    many = [f"zzjob-{number}" for number in range(300)]
+    theirs = _owned(pod("zzholder", cpu="6", node="n1", namespace=THEIRS), many)
+    record = Advising(api.served.cluster.log.store, node("n1"), theirs)
+    record.see(refused(pod("a", cpu="4"), " ".join(many)), refused(pod("b"), "zzalone"))
+    api.served.cluster.refresh()
+    assert "why" in _filtered_routes(api, record.cluster.position)
+    assert "/ui/namespaces/default/pods/a" in _filtered_pages(api, record.cluster.position)
+    assert api.get(f"{OURS}/pods/a/why", **READER)["verdict"] == "Unschedulable"
+
+
+def test_no_word_of_the_other_tenant_changes_an_answer(api: Api) -> None:
+    past = simulate(api)[-1]
+    urls = [f"{OURS}/{each}/why?level=3&at={past}" for each in ("pods/web", "pods/urgent", "podgroups/train")]
+    before = [api.get(url, **READER) for url in urls]
+    api.served.cluster.apply([_owned(pod("zzall", namespace=THEIRS), set(WORD.findall(str(before))))])
+    assert [api.get(url, **READER) for url in urls] == before
+
+
+def test_a_pod_on_an_invented_node_uncovers_no_name(api: Api) -> None:
+    _named_by_a_scheduler(api).see(pod("p", node="zzbig-llama", namespace="third"))
+    api.served.cluster.refresh()
+    assert api.get(f"{OURS}/pods/a/why", **READER)["summary"] == "waits for (hidden)"
+
+
+def test_a_hidden_record_keeps_no_sentence_which_begins_with_a_subject(api: Api) -> None:
+    record = {"object": f"Pod/{THEIRS}/a", "own": "Pod/default/a", "text": "Pod/default/a blocks llama"}
+    shown = _from_a_new_route(api, JSONResponse(record)).json()
+    assert (shown["own"], shown["text"]) == ("Pod/default/a", "(hidden)")
+
+
+def test_the_metrics_name_no_tenant(api: Api) -> None:
+    simulate(api)
+    assert not secrets_of(api).search(api.client.get("/metrics", headers=ADMIN).raise_for_status().text)
+
+
 def test_free_text_changes_no_field_and_no_answer_to_other_tenants(api: Api) -> None:
     record = Advising(api.served.cluster.log.store, node("n1"))
     record.see(refused(pod("a"), "no verdict for a"), refused(pod("b", namespace=THEIRS), "it decides"))
@@ -423,7 +488,7 @@ def _from_a_new_route(api: Api, reply: Response, url: str = "/new") -> httpx2.Re
     async def app(scope: Scope, receive: Receive, send: Send) -> None:
         await TenantFilter(reply)({**scope, "app": api.app, ACCESS: access}, receive, send)
 
-    theirs = [pod(name, namespace=THEIRS) for name in ("llama", "big-llama", "twin-0", "nodes", "t")]
+    theirs = [pod(name, namespace=THEIRS) for name in ("llama", "twin-0")]
     api.served.cluster.apply([*theirs, pod("twin-0"), pod("a", namespace="batch")])
     return TestClient(app).get(url)
 
@@ -452,13 +517,10 @@ def test_new_fields_are_hidden_also_across_the_chunks_of_a_stream(api: Api) -> N
         ("Pods zzteam/a, zzteam/b use 6", "Pods in other namespaces use 6"),
         ("preempted by workload unrecorded/a", "preempted by a workload in another namespace"),
         ("evicts pruned/a", "evicts a job in another namespace"),
-        ("2 nodes for job nodes", "2 nodes for job (hidden)"),
         ("reclaimed for <zzteam/llama>", "reclaimed for <a job in another namespace>"),
-        ("twin-0 waits for big-llama", "twin-0 waits for (hidden)"),
-        ('for job llama in "zzteam"', 'for job (hidden) in "(hidden)"'),
-        ('pending{namespace="zzteam"} 1', 'pending{namespace="(hidden)"} 1'),
         ("by pod 0dfe27dd-c579-473d-a533-d5af012b0e4a on n1", "by pod (hidden) on n1"),
-        ("didn't find 't'", "didn't find '(hidden)'"),
+        ("volume pvc-0dfe27dd-c579-473d-a533-d5af012b0e4a", "volume (hidden)"),
+        ("NewKind/zzteam/a b/c\nd", "NewKind/(hidden)/(hidden)"),
         ("0/3 nodes match Pod's node affinity/selector", None),
         ("didn't match pod affinity/anti-affinity rules", None),
         ("Insufficient nvidia.com/gpu since 2026-01-01T00:00:00Z", None),
