@@ -5,7 +5,7 @@ kept the totals at most of them (`worker.past_totals`). What it has not kept is 
 """
 
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from itertools import chain, count
 from typing import Final, NamedTuple
 
@@ -18,7 +18,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, K
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.totals import Totals, totals_of
+from ganger.domain.state.totals import Amounts, Totals, totals_of
 from ganger.queries.holding import AttemptInTime, NodesHeld, story_of
 from ganger.queries.moments import Moment, begins_at
 from ganger.store.log import BEYOND
@@ -63,7 +63,7 @@ class RunningAndWaiting(TimelinePart, frozen=True, kw_only=True):
 
 class TimelineMoment(TimelinePart, frozen=True, kw_only=True):
     """The cluster at `time` (RFC 3339), as of `position`. `resources` has cpu, memory and all extended
-    resources, such as `nvidia.com/gpu`."""
+    resources, such as `nvidia.com/gpu`, which the cluster offers at some moment of the answer."""
 
     position: int
     time: str
@@ -121,12 +121,8 @@ def timeline(
     begin, end = span.begin, span.end
     step = round_step(begin.now, end.now, points)
     times = _round_times(begin.now, end.now, step)
-    past = [
-        _moment(time, *each) for time, each in zip(times, _totals_at(cluster, times, end, step), strict=True)
-    ]
-    answer = Timeline(
-        step_seconds=step // SECOND, moments=(*past, _moment(end.now, end.position, span.totals))
-    )
+    totals = [*_totals_at(cluster, times, end, step), (end.position, span.totals)]
+    answer = Timeline(step_seconds=step // SECOND, moments=tuple(_moments([*times, end.now], totals)))
     if about is None:
         return answer
     kind, key = about
@@ -149,7 +145,7 @@ def moments_at(cluster: Cluster, times: Sequence[int], step: int) -> list[Timeli
         head, totals = Moment(cluster.state.position, cluster.state.at), totals_of(cluster.state)
     past = list(_totals_at(cluster, [time for time in times if time < head.now], head, step))
     since_head = [(head.position, totals)] * (len(times) - len(past))
-    return [_moment(time, *each) for time, each in zip(times, past + since_head, strict=True)]
+    return _moments(times, past + since_head)
 
 
 # The time of an answer
@@ -225,21 +221,27 @@ def _round_times(begin: int, end: int, step: int) -> range:
 # Totals
 
 
-def _moment(time: int, position: int, totals: Totals) -> TimelineMoment:
+def _moments(times: Sequence[int], totals: Sequence[tuple[int, Totals]]) -> list[TimelineMoment]:
+    offered = {name for _, each in totals for name in each.resources}
+    return [_moment(time, *each, offered) for time, each in zip(times, totals, strict=True)]
+
+
+def _moment(time: int, position: int, totals: Totals, offered: Container[str]) -> TimelineMoment:
     return TimelineMoment(
         position=position,
         time=rfc3339_micro(time),
-        resources=resources_in(totals),
+        resources=resources_in(totals, offered),
         gangs=RunningAndWaiting(running=totals.gangs_running, waiting=totals.gangs_waiting),
         pods=RunningAndWaiting(running=totals.pods_running, waiting=totals.pods_waiting),
     )
 
 
-def resources_in(totals: Totals) -> dict[str, ResourceInTime]:
-    """The resources of `totals`, as answers have them."""
+def resources_in(totals: Totals, also: Container[str]) -> dict[str, ResourceInTime]:
+    """The resources of `totals`, as answers have them. One which is not offered must be in `also`."""
+    lacking = {name: Amounts(waiting=amount) for name, amount in totals.not_offered.items() if name in also}
     return {
         name: ResourceInTime(allocatable=each.allocatable, in_use=each.in_use, waiting=each.waiting)
-        for name, each in totals.resources.items()
+        for name, each in (totals.resources | lacking).items()
     }
 
 

@@ -90,10 +90,10 @@ class CourseRecorder:
             preempted_pods=self._preempted[job],
         )
 
-    def resources_at(self, time: int) -> dict[str, ResourceInTime]:
-        """The resources at `time`, which is not before the first record."""
+    def resources_at(self, time: int, wanted: str) -> dict[str, ResourceInTime]:
+        """The offered resources and `wanted` at `time`, which is not before the first record."""
         _, totals = self._totals[bisect_right(self._totals, time, key=lambda each: each[0]) - 1]
-        return resources_in(totals)
+        return resources_in(totals, [wanted])
 
     def _count_victims(self, state: State, events: Iterable[Event]) -> None:
         for event in events:

@@ -134,7 +134,10 @@ class _TwoForks:
             raise NotFound(f"{title(subject)} does not wait at position {state.position}")
         self._job = entity.name
         requested = {name for pod in state.pending_of(entity) for name, _ in pod.spec.shape.requests}
-        self._resource = min(requested & totals_of(state).resources.keys(), key=scarce_first, default=CPU)
+        totals = totals_of(state)
+        self._resource = min(
+            requested & {*totals.resources, *totals.not_offered}, key=scarce_first, default=CPU
+        )
         goal = goal_for(state, kind, key)
         self._without, self._changed = (CourseRecorder(fork, goal) for fork in self._forks)
 
@@ -199,8 +202,8 @@ class _TwoForks:
         for time in sorted({begin + (end - begin) * step // _MOMENTS for step in range(_MOMENTS + 1)}):
             yield ComparedMoment(
                 time=rfc3339_micro(time),
-                without=self._without.resources_at(time),
-                changed=self._changed.resources_at(time),
+                without=self._without.resources_at(time, self._resource),
+                changed=self._changed.resources_at(time, self._resource),
             )
 
 

@@ -24,7 +24,7 @@ LEAST_EVENTS: Final = 250
 """Events between two samples at least, so that a simulation of quiet years does little else than count.
 To fold so few events again takes some milliseconds."""
 
-TOTALS_FORMAT: Final = 1
+TOTALS_FORMAT: Final = 2
 """The version of the encoded totals."""
 
 _encode = msgspec.json.Encoder().encode  # unlike msgpack, it has no largest integer

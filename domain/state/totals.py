@@ -5,9 +5,13 @@ from typing import Final
 
 import msgspec
 
+from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
 from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.state import State
+
+MOST_NOT_OFFERED: Final = 16
+"""A Pod can request thousands of invented resources."""
 
 _NOT_EXTENDED: Final = (PODS, EPHEMERAL_STORAGE, "storage")
 _NOT_EXTENDED_PREFIXES: Final = ("hugepages-", "attachable-volumes-")
@@ -24,7 +28,9 @@ class Amounts(msgspec.Struct, frozen=True, array_like=True):
 class Totals(msgspec.Struct, frozen=True, array_like=True):
     """Amounts by resource, cpu and memory first, and how many gangs and Pods run and wait.
 
-    A gang runs if it has Pods on nodes, and waits if it has pending Pods: both can be true.
+    A gang runs if it has Pods on nodes, and waits if it has pending Pods: both can be true. `not_offered` is
+    what pending Pods request of some other resources, GPUs first. Nodes may offer these later. Until then,
+    their names are words of a tenant, which others must not see.
     """
 
     resources: dict[str, Amounts]
@@ -32,13 +38,16 @@ class Totals(msgspec.Struct, frozen=True, array_like=True):
     gangs_waiting: int
     pods_running: int
     pods_waiting: int
+    not_offered: dict[str, int] = {}
 
 
 def totals_of(state: State) -> Totals:
-    """The totals of `state`, with all extended resources that a node has or a pending Pod requests."""
+    """The totals of `state`, with all extended resources that a node has or a DeviceClass serves."""
     nodes = state.nodes.totals()
     waiting, pods = _requested(state)
-    names = sorted(filter(is_extended, {*nodes, *waiting}))
+    offered = {*nodes, *filter(state.devices.class_for, waiting)}
+    names = sorted(filter(is_extended, offered))
+    others = sorted(filter(is_extended, waiting.keys() - offered), key=scarce_first)
     return Totals(
         resources={
             name: Amounts(*nodes.get(name, (0, 0)), waiting.get(name, 0)) for name in (CPU, MEMORY, *names)
@@ -47,6 +56,7 @@ def totals_of(state: State) -> Totals:
         gangs_waiting=sum(not entity.is_pod for entity in state.queue.entities.values()),
         pods_running=sum(state.bound_priorities.values()),
         pods_waiting=pods,
+        not_offered={name: waiting[name] for name in others[:MOST_NOT_OFFERED]},
     )
 
 

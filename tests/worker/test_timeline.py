@@ -8,7 +8,7 @@ from build import START, Manifest, group, node, pod
 from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.kube.kinds import POD_GROUP, kind_named
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
-from ganger.domain.state.totals import Totals, totals_of
+from ganger.domain.state.totals import MOST_NOT_OFFERED, Totals, totals_of
 from ganger.queries.moments import Moment
 from ganger.queries.timeline import Timeline, TimelineMoment, timeline
 from ganger.store.engine import Store
@@ -65,6 +65,26 @@ def test_resources_gangs_and_pods_over_time(live: Live) -> None:
     assert (third.gangs.running, third.gangs.waiting) == (0, 1)
     assert (third.pods.running, third.pods.waiting) == (1, 2)
     assert list(third.resources) == ["cpu", "memory", GPU]
+
+
+def test_a_resource_is_shown_only_if_the_cluster_offers_it_at_some_moment(sqlite_store: Store) -> None:
+    greedy = pod("greedy")
+    invented = {f"a.io/r{number}": "1" for number in range(100)}
+    greedy["spec"]["containers"][0]["resources"] = {"limits": invented}
+    live = Live(sqlite_store).apply(node("n1"), greedy, *gang("big", 1)).settle().wait(10)
+    assert len(totals_of(live.cluster.state).not_offered) == MOST_NOT_OFFERED
+    assert {name for each in timeline(live.cluster).moments for name in each.resources} == {"cpu", "memory"}
+
+    moments = timeline(live.apply(node("n2", gpu=8)).settle().cluster).moments
+
+    assert {name for each in moments for name in each.resources} == {"cpu", "memory", GPU}
+    assert (told(moments[0]), told(moments[-1])) == ((0, 0, 8), (8, 8, 0))
+
+
+def test_a_device_class_offers_a_resource(sqlite_store: Store) -> None:
+    serving = {"apiVersion": "resource.k8s.io/v1", "kind": "DeviceClass", "metadata": {"name": "gpu"}}
+    live = Live(sqlite_store).apply({**serving, "spec": {"extendedResourceName": GPU}}, pod("a", gpu=1))
+    assert told(timeline(live.cluster).moments[-1]) == (0, 0, 1)
 
 
 # The samples are those of folding every moment
