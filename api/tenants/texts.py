@@ -42,6 +42,7 @@ _CUT = re.compile(r"[.-]* \.\.\.$")  # the end of a long Event, which can be in 
 _UID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 _NAMESAKES = re.compile(r"; found in namespaces? [^;]*")
+_ATTACHMENTS = re.compile(rf"(?<=uses VolumeAttachment ){WORD.pattern}(?:, {WORD.pattern})*")
 _SELECTOR = re.compile(rf"({re.escape(HIDDEN)} on \S+ must not run in the same \S+ as) Pods with [^;]*")
 _ONE = re.compile(rf"\b({_KIND}|{_KIND_IN_TEXT})[ /]{re.escape(HIDDEN_KEY)}")
 _SEVERAL = re.compile(rf"\bPods {re.escape(HIDDEN_KEY)}(?:, {re.escape(HIDDEN_KEY)})*")
@@ -87,7 +88,7 @@ class TextFilter:
         if _LINK.fullmatch(text):
             return _PATH.sub(self._path, text)
         text = _KEY_IN_TEXT.sub(self._key, _PATH.sub(self._path, _NAMESAKES.sub("", text)))
-        text = WORD.sub(self._word, text)
+        text = WORD.sub(self._word, _ATTACHMENTS.sub(HIDDEN, text))
         return in_plain_words(_SELECTOR.sub(r"\1 this Pod", text)) if HIDDEN in text else text
 
     def _path(self, found: re.Match[str]) -> str:

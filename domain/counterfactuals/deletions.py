@@ -1,7 +1,7 @@
 """Delete other Pods and groups that run."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from itertools import islice
 
 import msgspec
@@ -69,6 +69,7 @@ def _units(context: SearchContext) -> Iterator[_Unit]:
     for pod in state.pods.values():
         if not pod.terminal and not context.is_own(pod):
             members.setdefault(state.entity_name(pod), []).append(pod)
+    offered = state.nodes.totals()
     for subject, pods in members.items():
         running = [pod for pod in pods if pod.node is not None]
         if running:
@@ -77,19 +78,20 @@ def _units(context: SearchContext) -> Iterator[_Unit]:
                 max(pod.spec.priority for pod in running),
                 tuple(pods),
                 len(running),
-                _held(context, running),
+                _held(context, running, offered),
                 context.claims.held_by(running),
             )
 
 
-def _held(context: SearchContext, running: Sequence[Pod]) -> dict[str, int]:
-    """The held amounts of the resources that the waiting Pods request; if there are none, of any resource."""
+def _held(context: SearchContext, running: Sequence[Pod], offered: Container[str]) -> dict[str, int]:
+    """The held amounts of the resources that the waiting Pods request; if there are none, of `offered`."""
     total: Counter[str] = Counter()
     for pod in running:
         for resource, amount in pod.spec.shape.requests:
             total[resource] += int(amount)
     asked = {resource for shape in context.shapes for resource, _ in shape.requests}
-    return {name: total[name] for name in sorted(total) if name in asked} or dict(sorted(total.items()))
+    shown = offered if asked.isdisjoint(total) else asked
+    return {name: total[name] for name in sorted(total) if name in shown}
 
 
 def _remove(context: SearchContext, units: Sequence[_Unit]) -> CandidateChange:

@@ -33,7 +33,7 @@ from ganger.worker.loop import Worker
 from html_pages import Page
 from observed import FOREIGN, NATIVE, read_changes
 from tokens import bearer, require_tokens, token_of
-from two_tenants import THEIRS, observe, secrets_of, simulate
+from two_tenants import HOST, THEIRS, observe, secrets_of, simulate
 
 READER, ADMIN = bearer("ada"), bearer("root")
 OURS = f"{BOOK}/namespaces/default"
@@ -204,6 +204,30 @@ def test_why_hides_which_pod_of_the_other_tenant_holds_a_device(api: Api) -> Non
     for url in (f"{OURS}/pods/p/why?level=3", "/ui/namespaces/default/pods/p"):
         assert "zzholder holds 2 devices" in api.client.get(url, headers=ADMIN).text
         _checked(api, secrets_of(api), "GET", url)
+
+
+def test_why_names_no_attachment(api: Api) -> None:
+    left = [volumes.with_metadata(volumes.attachment(name, "n1"), name=f"zz{name}") for name in "ab"]
+    disks = [each for name in "abx" for each in volumes.disk(name)]
+    for manifests in ([volumes.host("n1"), volumes.limit("n1", 2), *disks, *left], [volumes.user("p", "x")]):
+        api.served.cluster.apply(manifests)
+        api.settle()
+    for url in (f"{OURS}/pods/p/why?level=3", "/ui/namespaces/default/pods/p"):
+        assert "VolumeAttachment zza, zzb" in api.client.get(url, headers=ADMIN).text
+        assert "VolumeAttachment (hidden)" in _checked(api, secrets_of(api), "GET", url).text
+
+
+def test_no_answer_has_the_resources_and_keys_which_the_other_tenant_invents(api: Api) -> None:
+    every = {"labelSelector": {}, "namespaceSelector": {}}
+    terms = [{**every, "topologyKey": key} for key in ("zzcorp.example/zzkey", HOST)]
+    repels = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
+    theirs = [pod("zzruns", namespace=THEIRS, node="n1", affinity=repels), pod("zzwaits", namespace=THEIRS)]
+    for each in theirs:
+        each["spec"]["containers"][0]["resources"] = {"limits": {"zzcorp.example/zzgpu": "1"}}
+    api.served.cluster.apply([node("n1"), *theirs, pod("a")])
+    api.settle()
+    assert "why" in _filtered_routes(api, api.served.cluster.position)
+    assert "/ui" in _filtered_pages(api, api.served.cluster.position)
 
 
 def test_no_advice_and_no_unreadable_object_names_it(api: Api, sqlite_store: Store) -> None:

@@ -40,9 +40,10 @@ class InterPodAffinity(TopologyFilter, TopologyScore):
             yield from (
                 f"it must not run in the same {_others(term)}" for term in peer.terms.anti_affinity[:_MOST]
             )
+        labels = {node.name: node.labels for node in cluster.nodes}
         for pod in cluster.pods_with_rules:
             for term in () if pod.peer.terms is None else pod.peer.terms.anti_affinity:
-                if near(term, peer, cluster.namespaces):
+                if term.topology_key in labels.get(pod.node, ()) and near(term, peer, cluster.namespaces):
                     yield f"Pod {pod.pod} on {pod.node} must not run in the same {_others(term)}"
                     return
 
