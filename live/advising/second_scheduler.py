@@ -18,6 +18,7 @@ from ganger.domain.explaining.waiting.advice import advice_on, advice_on_binding
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.nodes.plugins import inter_pod_affinity, pod_topology_spread
 from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
@@ -28,6 +29,8 @@ from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.worker.cluster import Cluster
 
 ATTEMPT_TOLD_WITHIN_US: Final = 10 * SECOND
+
+_LIFTED_BY_OTHER_PODS: Final = (inter_pod_affinity.FAR, pod_topology_spread.REASON)
 
 
 class _ToldAttempt(NamedTuple):
@@ -85,13 +88,25 @@ class SecondScheduler:
 
     def _on_binding(self, pod: Pod, node: str, at: int) -> ev.Advised | None:
         advice = advice_on_binding(self.state, pod, node, at)
-        if advice is None:
+        if advice is None or (advice.message in _LIFTED_BY_OTHER_PODS and self._may_overtake(pod)):
             return None
         group = self.state.groups.get(pod.group or "")
         not_judged = unknown_plugins(self._cluster, [pod], group)
         if pod.spec.shape.peer is not None and lacks_other_namespaces(self.state):
             not_judged.append(UNREAD_PODS)  # its affinity may be to those
         return with_not_judged(advice, tuple(not_judged))
+
+    def _may_overtake(self, pod: Pod) -> bool:
+        """Whether other Pods of its group, or equal ones, may have a node whose binding is on its way.
+
+        A scheduler binds in parallel. The last of these bindings is judged with all the others.
+        """
+        state = self.state
+        if pod.group is not None:
+            return len(state.members_of(pod.group).pending) > 1
+        singles = (entity for entity in state.queue.entities.values() if entity.is_pod)
+        others = (other for entity in singles for other in state.pending_of(entity) if other is not pod)
+        return any(other.spec == pod.spec for other in others)
 
     def _on_verdict(self, verdict: ev.VerdictObserved) -> ev.Advised | None:
         if not _tells_attempt(verdict):

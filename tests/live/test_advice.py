@@ -176,3 +176,15 @@ def test_replay_finds_wrong_advice(sqlite_store: Store, wrong: dict[str, Any]) -
     divergence = replay(StoredLog(record.cluster.log)).divergence
     assert divergence is not None
     assert divergence.position == event.position
+
+
+@pytest.mark.parametrize("gang", ["g", None])
+@pytest.mark.parametrize(("nodes", "differs"), [("aab", []), ("aaa", ["Pod/default/p2"])])
+def test_spread_is_judged_at_the_last_of_parallel_bindings(
+    record: Advising, gang: str | None, nodes: str, differs: list[str]
+) -> None:
+    rule = {"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}
+    spread = [{**rule, "labelSelector": {"matchLabels": {"app": "x"}}}]
+    pods = [pod(f"p{n}", group=gang, labels={"app": "x"}, topologySpreadConstraints=spread) for n in range(3)]
+    record.see(*(node(zone, labels={"zone": zone}) for zone in "ab"), group("g", 3), *pods)
+    assert [each.entity for each in record.see(*map(bound, pods, nodes))] == differs
