@@ -11,6 +11,10 @@ from ganger.domain.kube.kinds import Kind, kind_named
 ROOT = "/ui"
 
 
+class PageLink(str):
+    """A link which ganger made. The filter for tenants must tell it from a message that looks like one."""
+
+
 class Links:
     """The links on one page. `at` is the moment that it shows, as the user wrote it; None for now."""
 
@@ -23,7 +27,7 @@ class Links:
         """The page at `path` below the root; parameters that are None or empty are left out."""
         parameters: Mapping[str, object] = {"at": self._at} | query
         given = {name: value for name, value in parameters.items() if value not in (None, "")}
-        return f"{self._prefix}{ROOT}{path}" + (f"?{urlencode(given)}" if given else "")
+        return PageLink(f"{self._prefix}{ROOT}{path}" + (f"?{urlencode(given)}" if given else ""))
 
     def cluster(self, name: str) -> str:
         """The first page of another cluster."""
@@ -46,7 +50,7 @@ class Links:
 
 
 def _prefix_of(cluster: str) -> str:
-    return f"/clusters/{quote(cluster, safe='')}"
+    return PageLink(f"/clusters/{quote(cluster, safe='')}")
 
 
 def path_of(kind: Kind, key: str) -> str:

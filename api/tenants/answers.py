@@ -158,14 +158,13 @@ class _FilteredAnswer:
     def _filter_headers(self) -> None:
         del self._headers["etag"]  # it is a hash of what was not filtered
         self._start["headers"] = [
-            (
-                name,
-                self.texts(is_refusal=name == b"warning")(value.decode()).encode()
-                if name in (b"location", b"warning")
-                else value,
-            )
-            for name, value in self._start["headers"]
+            (name, self._filtered_header(name, value)) for name, value in self._start["headers"]
         ]
+
+    def _filtered_header(self, name: bytes, value: bytes) -> bytes:
+        if name == b"location":
+            return self.texts(is_refusal=False).link(value.decode()).encode()
+        return self.texts(is_refusal=True)(value.decode()).encode() if name == b"warning" else value
 
     def _filtered_body(self, body: bytes) -> bytes:
         """Raises Forbidden for a media type which cannot be filtered."""

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 import msgspec
 
+from ganger.api.pages.links import PageLink
 from ganger.api.tenants.texts import TextFilter
 from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
 from ganger.domain.kube.wording import HIDDEN
@@ -49,7 +50,7 @@ def filtered(value: Any, texts: TextFilter, *, hidden: bool = False) -> Any:
     if isinstance(value, _WITHOUT_NAMES):
         return value
     if isinstance(value, str):
-        shown = texts(value)
+        shown = texts.link(value) if isinstance(value, PageLink) else texts(value)
         return value if shown == value else shown  # Markup stays Markup only if it is unchanged
     if isinstance(value, msgspec.Raw):
         return filtered(msgspec.json.decode(value), texts, hidden=hidden)

@@ -37,7 +37,6 @@ _KEY_IN_TEXT = re.compile(
     rf"(?P<namespace>{_NAMESPACE})/{WORD.pattern}"
 )
 _PATH = re.compile(rf"/namespaces/(?P<namespace>{_NAMESPACE})/(?P<plural>[a-z]+)/[^\s/?]+")
-_LINK = re.compile(r"/(?:ui|clusters)[/?]\S*")
 _CUT = re.compile(r"[.-]* \.\.\.$")  # the end of a long Event, which can be in the middle of a name
 _UID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
@@ -84,9 +83,11 @@ class TextFilter:
             self._filtered[text] = _without_names(text) if self.hides(text) else self._sentences(text)
         return self._filtered[text]
 
+    def link(self, url: str) -> str:
+        """For a link which ganger made. Its query repeats the request, so only its path is filtered."""
+        return _PATH.sub(self._path, url)
+
     def _sentences(self, text: str) -> str:
-        if _LINK.fullmatch(text):
-            return _PATH.sub(self._path, text)
         text = _KEY_IN_TEXT.sub(self._key, _PATH.sub(self._path, _NAMESAKES.sub("", text)))
         text = WORD.sub(self._word, _ATTACHMENTS.sub(HIDDEN, text))
         return in_plain_words(_SELECTOR.sub(r"\1 this Pod", text)) if HIDDEN in text else text

@@ -369,6 +369,17 @@ def test_a_guess_in_the_request_uncovers_no_name(api: Api, guess: str) -> None:
         assert right.splitlines() == wrong.replace("yy", "zz").splitlines(), url
 
 
+@pytest.mark.parametrize(
+    "url", ["/ui", "/ui/find?object=pod/a", "/ui/namespaces/default/pods/a/whatif?change=delete"]
+)
+def test_a_message_with_the_words_of_links_breaks_no_link(api: Api, url: str) -> None:
+    record = Advising(api.served.cluster.log.store, node("n1"), pod("b", cpu="6", node="n1"))
+    record.see(refused(pod("a", cpu="4"), "see /clusters/default/ui"))
+    api.served.cluster.refresh()
+    shown, whole = (api.client.get(f"/clusters/default{url}", headers=each) for each in (READER, ADMIN))
+    assert Page(shown.raise_for_status().text).links == Page(whole.text).links
+
+
 def test_a_refusal_shows_the_form_of_a_subject(api: Api) -> None:
     url = f"{BOOK}/log?subject=pod/"
     assert api.refused("GET", url, headers=READER) == api.refused("GET", url, headers=ADMIN)
@@ -385,6 +396,8 @@ FREE_TEXTS = (
     "zzllama",
     "waits for zzalpaca of zzteam",
     "/zzqueue/zzsub",
+    "/ui/namespaces/default/pods/zzpage?at=zzquery",
+    "/clusters/zzcluster",
     "blocked by zzgone/zzone, zzrank[0] and zzweb.zzteam.svc\nzzteam_zzjob",
     "0/1 nodes are available: 1 held by zzplugin, zzpart. preemption: zzrest",
     "no room " * 125 + "zzlong" * 9,
