@@ -39,6 +39,7 @@ _KEY_IN_TEXT = re.compile(
 _PATH = re.compile(rf"/namespaces/(?P<namespace>{_NAMESPACE})/(?P<plural>[a-z]+)/[^\s/?]+")
 _CUT = re.compile(r"[.-]* \.\.\.$")  # the end of a long Event, which can be in the middle of a name
 _UID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+_BEFORE_ANY_UID: Final = "Preempted by "  # in a simulated cluster, a manifest can give any text as its uid
 
 _NAMESAKES = re.compile(r"; found in namespaces? [^;]*")
 _ATTACHMENTS = re.compile(rf"(?<=uses VolumeAttachment ){WORD.pattern}(?:, {WORD.pattern})*")
@@ -122,7 +123,8 @@ class TextFilter:
     def _may_be_free_text(self, found: re.Match[str]) -> bool:
         """A uid in a sentence counts as that, too. A word alone is mostly a field or one of its states."""
         word, text = found[0], found.string
-        if _CUT.match(text, found.end()) or (word != text and _UID.search(word)):
+        may_be_uid = text.startswith(_BEFORE_ANY_UID) or (word != text and _UID.search(word))
+        if may_be_uid or _CUT.match(text, found.end()):
             return True
         return any(map(self.sees, self._namespaces_told(word, alone=word == text and word.isalpha())))
 

@@ -16,7 +16,7 @@ from starlette.types import Receive, Scope, Send
 import volumes
 from advising import Advising, refused
 from api_world import BOOK, CORE, PODS, Api
-from build import Manifest, node, pod
+from build import Manifest, group, node, pod
 from claim_kinds import example
 from claim_users import GPU_NODE, gpu_user
 from devices import claim, request
@@ -28,7 +28,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.events import NotUnderstood
 from ganger.replay.retention import prune
 from ganger.store.engine import Store
-from ganger.testing.manifests import budget
+from ganger.testing.manifests import budget, priority_class
 from ganger.worker.loop import Worker
 from html_pages import Page
 from observed import FOREIGN, NATIVE, read_changes
@@ -204,6 +204,24 @@ def test_why_hides_which_pod_of_the_other_tenant_holds_a_device(api: Api) -> Non
     for url in (f"{OURS}/pods/p/why?level=3", "/ui/namespaces/default/pods/p"):
         assert "zzholder holds 2 devices" in api.client.get(url, headers=ADMIN).text
         _checked(api, secrets_of(api), "GET", url)
+
+
+@pytest.mark.parametrize(("namespace", "shown"), [(THEIRS, "(hidden)"), ("default", "llama")])
+@pytest.mark.parametrize("is_gang", [False, True])
+def test_an_event_has_only_the_uid_of_a_visible_preemptor(
+    api: Api, namespace: str, shown: str, is_gang: bool
+) -> None:
+    high: Manifest = {"namespace": namespace, "priorityClassName": "high"}
+    first, *members = (
+        [group("g", 1, **high), pod("p", cpu="8", group="g", **high)]
+        if is_gang
+        else [pod("p", cpu="8", **high)]
+    )
+    api.served.cluster.apply([node("n1"), priority_class("high", 9), pod("a", cpu="8", node="n1")])
+    api.served.cluster.apply([volumes.with_metadata(first, uid="llama"), *members])
+    api.settle()
+    events = api.get(f"{CORE}/namespaces/default/events", **READER)
+    assert f"Preempted by {first['kind'].lower()} {shown} on node" in str(events)
 
 
 def test_why_names_no_attachment(api: Api) -> None:
