@@ -79,6 +79,9 @@ def _record(fields: Mapping[str, Any], texts: TextFilter, *, hidden: bool) -> di
             name: filtered(each, texts, hidden=True) if name in _KEPT else _emptied(each, texts)
             for name, each in fields.items()
         }
+    if "source" in fields and isinstance(fields.get("lacks"), list):
+        # ClusterObserved names the namespace which was read, and quotes errors of the API server.
+        fields = {**fields, "lacks": _emptied(fields["lacks"], texts)}
     as_written = _AS_WRITTEN if "metadata" in fields else ("apiVersion",)
     return {name: each if name in as_written else filtered(each, texts) for name, each in fields.items()}
 

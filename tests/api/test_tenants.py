@@ -25,7 +25,7 @@ from ganger.api.log_stream import Tail
 from ganger.api.tenants.answers import TenantFilter
 from ganger.api.tenants.common_words import WORD, is_common
 from ganger.domain.kube.kinds import kind_named
-from ganger.domain.log.events import NotUnderstood
+from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.replay.retention import prune
 from ganger.store.engine import Store
 from ganger.testing.manifests import budget, priority_class
@@ -222,6 +222,12 @@ def test_an_event_has_only_the_uid_of_a_visible_preemptor(
     api.settle()
     events = api.get(f"{CORE}/namespaces/default/events", **READER)
     assert f"Preempted by {first['kind'].lower()} {shown} on node" in str(events)
+
+
+def test_no_answer_tells_what_could_not_be_read_of_a_cluster(api: Api) -> None:
+    lacks = (f"pods were read in namespace {THEIRS} only", "webhook zzhook.zzteam.svc is down")
+    api.served.cluster.append_observed([ClusterObserved(source="api", lacks=lacks)])
+    assert "log" in _filtered_routes(api, 1)
 
 
 def test_why_names_no_attachment(api: Api) -> None:
