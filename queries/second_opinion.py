@@ -109,16 +109,29 @@ class SecondOpinion:
         """Whether ganger refuses it, or part of it, on what there was at the `refusal` of a scheduler.
 
         `state` is the present one. None if it was not there, or if that moment was pruned and has no advice.
-        With `listed` the refusal was not watched.
+        With `listed` the refusal may be older than its position.
         """
         sources = "" if state.observed is None else state.observed.source
-        if listed or not {"watch", "audit"} & set(sources.split()):
+        has_history = bool({"watch", "audit"} & set(sources.split()))
+        if listed and has_history and self._refused_when_recorded(state, refusal):
+            return True
+        if listed or not has_history:
             return self._refuses(self._before_later_nodes(state, refusal))
         seen = self._seen(state, refusal)
         answer = next(map(self._refuses, seen), None)
         if answer is None and refusal.position < self.cluster.log.begins_after():
             return self._advised_refusal(state)
         return answer or any(self._is_tried(then) and self._refuses(then) for then in seen) or answer
+
+    def _refused_when_recorded(self, state: State, refusal: Refusal) -> bool:
+        """Whether ganger refuses all its present members on a State near `refusal`.
+
+        A recorder which catches up gives advice only at the end. Room can have become free by then.
+        """
+        entity = self._entity(state)
+        return entity is not None and any(
+            then.position >= entity.changed and self._refuses(then) for then in self._seen(state, refusal)
+        )
 
     def _advised_refusal(self, state: State) -> bool | None:
         """Whether the last advice refuses it. A prune keeps that advice."""

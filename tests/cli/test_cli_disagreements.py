@@ -215,3 +215,13 @@ def test_a_prune_keeps_a_disagreement_that_lasts(
     record.see(node("n5"))
     assert ganger("log", "prune", "--before", str(record.cluster.position)).code == 0
     assert [bool(each["manifests"]) for each in _listed(ganger)["items"]] == [True] * count
+
+
+@pytest.mark.parametrize(("order", "count"), [(1, 0), (-1, 1)], ids=["room came later", "room came first"])
+def test_a_refusal_of_which_the_recorder_learns_late(
+    ganger: Ganger, record: Advising, order: int, count: int
+) -> None:
+    ended = {**pod("on-n2", cpu="1", node="n2", namespace="other"), "status": {"phase": "Succeeded"}}
+    record.adviser.pause()
+    (advice,) = record.see(*[refused(pod("a", cpu="8")), ended][::order])
+    assert (advice.listed, advice.agreement, len(_listed(ganger)["items"])) == (True, "differs", count)
