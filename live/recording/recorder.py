@@ -95,7 +95,8 @@ class Recorder:
         if self._writer.written_at is not None:
             unended = [gap for _, gap in gaps_by_kind(cluster.log) if gap.until is None]
             self._gaps.resume(self._resources, unended, self._writer.written_at)
-        unlisted = set(map(Scope.of, self._collections)) - versions.keys()
+        versions |= {scope: "" for scope in versions if self._writer.is_outdated(scope.name)}
+        unlisted = {scope for scope in map(Scope.of, self._collections) if not versions.get(scope)}
         self._advice = RecorderAdvice(cluster, self._gaps, unlisted)
         self._sorter = Sorter()
         self._reflectors = Reflectors(

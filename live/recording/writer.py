@@ -9,7 +9,7 @@ from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from ganger.domain.errors import Forbidden, Unfoldable
 from ganger.domain.log.events import ClusterObserved, Event, Payload
@@ -19,6 +19,9 @@ from ganger.live.observer import ObjectName, Observation, Observer, deletion_of
 from ganger.store.recorder_pages import RecorderPages
 from ganger.worker.cluster import Cluster
 
+OBSERVER_REVISION: Final = 1
+"""Raise it if the same objects give other events than before. Each record is then listed again, once."""
+
 
 class _Memory(NamedTuple):
     """All that a recorder knows."""
@@ -26,6 +29,8 @@ class _Memory(NamedTuple):
     journal: Journal
     observer: Observer
     versions: Journaled[str, str]
+    revisions: Journaled[str, int]
+    """For each of `versions`, the OBSERVER_REVISION which wrote it."""
 
 
 class RecordWriter:
@@ -53,6 +58,10 @@ class RecordWriter:
     def versions(self) -> dict[str, str]:
         """The resourceVersions that were written last, by the names that the caller gave them."""
         return {name: version for name, version in self._recall().versions.items() if version}
+
+    def is_outdated(self, name: str) -> bool:
+        """Whether the objects up to the version `name` were read by other rules, so that a list is needed."""
+        return self._recall().revisions.get(name) != OBSERVER_REVISION
 
     def count(self, api_group: str, kind: str, namespace: str | None) -> int:
         """How many objects of a kind are remembered."""
@@ -122,7 +131,9 @@ class RecordWriter:
         if self._memory is None:
             journal = Journal(self._pages.read())
             observer = Observer(journal, self._keep, on_seen=self._unlisted.discard)
-            self._memory = _Memory(journal, observer, journal.open("versions", str, str))
+            self._memory = _Memory(
+                journal, observer, journal.open("versions", str, str), journal.open("revisions", str, int)
+            )
         return self._memory
 
     def _commit(
@@ -135,7 +146,7 @@ class RecordWriter:
         listing: bool,
     ) -> list[Event]:
         for name, version in versions.items():
-            memory.versions[name] = version
+            memory.versions[name], memory.revisions[name] = version, OBSERVER_REVISION
         body, complete = memory.journal.next_page()
         events = self._cluster.append_observed(
             payloads, partial(self._pages.add, body=body, complete=complete, at=now), listing=listing

@@ -113,6 +113,19 @@ def test_a_restart_lists_nothing_and_tells_nothing_again(recording: Recording) -
     assert asked - {plural for _, plural in RESOURCES} == {"api", "apis"}
 
 
+def test_a_recorder_with_other_rules_lists_again_once(
+    recording: Recording, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lists = []
+    for revision in (1, 2, 2):
+        monkeypatch.setattr("ganger.live.recording.writer.OBSERVER_REVISION", revision)
+        with recording.running() as recorder:
+            lists.append({kind.lists for kind in recorder.progress.figures().kinds.values()})
+
+    assert lists == [{1}, {1}, {0}]
+    assert recording.types().count("PodAdded") == 1
+
+
 def test_why_and_history_name_a_gap_in_which_changes_were_lost(recording: Recording) -> None:
     cluster, server = recording.cluster, recording.server
     with recording.running():
