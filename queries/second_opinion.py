@@ -129,9 +129,10 @@ class SecondOpinion:
         A recorder which catches up gives advice only at the end. Room can have become free by then.
         """
         entity = self._entity(state)
-        return entity is not None and any(
-            then.position >= entity.changed and self._refuses(then) for then in self._seen(state, refusal)
-        )
+        if entity is None:
+            return False
+        complete = max((pod.arrival for pod in state.pending_of(entity)), default=0)
+        return any(then.position >= complete and self._refuses(then) for then in self._seen(state, refusal))
 
     def _advised_refusal(self, state: State) -> bool | None:
         """Whether the last advice refuses it. A prune keeps that advice."""

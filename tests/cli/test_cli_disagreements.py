@@ -222,6 +222,8 @@ def test_a_refusal_of_which_the_recorder_learns_late(
     ganger: Ganger, record: Advising, order: int, count: int
 ) -> None:
     ended = {**pod("on-n2", cpu="1", node="n2", namespace="other"), "status": {"phase": "Succeeded"}}
+    waiting = refused(pod("a", cpu="8"))
+    waiting["status"]["nominatedNodeName"] = "n2"
     record.adviser.pause()
-    (advice,) = record.see(*[refused(pod("a", cpu="8")), ended][::order])
+    (advice,) = record.see(*[waiting, ended][::order])
     assert (advice.listed, advice.agreement, len(_listed(ganger)["items"])) == (True, "differs", count)
