@@ -19,14 +19,18 @@ from ganger.domain.admission.priority import SYSTEM_CLASSES, default_class
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.envelope import canonical
-from ganger.domain.log.events import Event, Payload, PodAdded, PodGroupUpdated, PodUpdated
+from ganger.domain.log.events import Event, Payload, PodGroupUpdated, PodUpdated
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.queries.planned_claims import PlannedClaims, number_of_claims
 from ganger.worker.cluster import Cluster
 
 MOST_PLANNED_PODS: Final = 20_000
 """A larger gang without Pods is not judged. Each Pod is made in memory, and any user can ask for billions."""
+
+MOST_PLANNED_CLAIMS: Final = 2_000
+"""The same for the claims of these Pods, which take longer to judge."""
 
 _NOT_NEEDED: Final = re.compile(r".*[cC]ontainers\[\d+\]\.(image|name|resources\.limits)")
 """Fields which a Pod must have, but which do not decide whether it fits."""
@@ -82,7 +86,22 @@ def why_not_planned(cluster: Cluster, state: State, group: Group) -> str:
     number = sum(pods["number"] for pods in sets)
     if number > MOST_PLANNED_PODS:
         return f"a gang of more than {MOST_PLANNED_PODS:,} Pods is not judged before its Pods exist"
+    if sum(pods["number"] * number_of_claims(pods["spec"]) for pods in sets) > MOST_PLANNED_CLAIMS:
+        return f"a gang with more than {MOST_PLANNED_CLAIMS:,} claims is not judged before its Pods exist"
     return "" if number else "it asks for no Pods"
+
+
+def volumes_left_out(cluster: Cluster, state: State, group: Group) -> Iterator[str]:
+    """A clause for each volume that the planned Pods of `group` lack, since it cannot be judged."""
+    for pods in _planned_sets(cluster, state, group):
+        for name, why in PlannedClaims(cluster, state, group.namespace, pods["spec"]).left_out.items():
+            yield f"its ephemeral volume {name} {why}"
+
+
+def _planned_sets(cluster: Cluster, state: State, group: Group) -> list[Mapping[str, Any]]:
+    if not _is_without_pods(state, group) or why_not_planned(cluster, state, group):
+        return []
+    return list(cluster.manifest_at(group.manifest)["spec"]["podSets"])
 
 
 def _is_without_pods(state: State, group: Group) -> bool:
@@ -112,12 +131,12 @@ def _with_defaults(pods: Mapping[str, Any]) -> Pod:
 
 
 def _pods_to_come(cluster: Cluster, state: State, group: Group) -> Iterator[Payload]:
-    """The Pods of a PodGroup that has none, and the priority that it gets from them."""
-    if not _is_without_pods(state, group) or why_not_planned(cluster, state, group):
+    """The Pods of a PodGroup that has none, their claims, and the priority that it gets from them."""
+    sets = _planned_sets(cluster, state, group)
+    if not sets:
         return
     manifest = cluster.manifest_at(group.manifest)
     spec = manifest["spec"]
-    sets = spec["podSets"]
     priorities = [_priority(state, pods["spec"], spec) for pods in sets]
     if priorities[0] != group.priority:
         yield PodGroupUpdated(
@@ -126,6 +145,7 @@ def _pods_to_come(cluster: Cluster, state: State, group: Group) -> Iterator[Payl
     numbers = count(1)
     for pods, priority in zip(sets, priorities, strict=True):
         template = _with_defaults(pods).asked.dump()
+        claims = PlannedClaims(cluster, state, group.namespace, pods["spec"])
         for number in islice(numbers, pods["number"]):
             name = f"member {number}"  # no Pod can be called so
             metadata = {
@@ -134,13 +154,7 @@ def _pods_to_come(cluster: Cluster, state: State, group: Group) -> Iterator[Payl
                 "namespace": group.namespace,
                 "uid": f"{group.uid}-{number}",
             }
-            body = {
-                "apiVersion": POD.api_version,
-                "kind": POD.name,
-                "metadata": metadata,
-                "spec": {**template, "priority": priority},
-            }
-            yield PodAdded(key=f"{group.namespace}/{name}", group=group.key, object=_raw(body))
+            yield from claims.with_pod(metadata, {**template, "priority": priority}, group.key)
 
 
 def _priority(state: State, pod: Mapping[str, Any], group: Mapping[str, Any]) -> int:

@@ -9,8 +9,9 @@ from ganger.domain.kube.resources import amounts_of
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
+from ganger.live.advising.unread_kinds import how_to_read, unread_kinds
 from ganger.live.advising.unread_objects import unread_nodes
-from ganger.queries.if_admitted import why_not_planned
+from ganger.queries.if_admitted import volumes_left_out, why_not_planned
 from ganger.queries.second_opinion import Opinion
 from ganger.worker.cluster import Cluster
 
@@ -23,7 +24,7 @@ def why_unknown(cluster: Cluster, state: State, group: Group, opinion: Opinion |
     `opinion` is that on `state` with the group admitted.
     """
     if opinion is not None and not opinion.refuses:
-        return ""
+        return _unjudged_claims(cluster, state, group, opinion)
     if (unread := unread_nodes(cluster, state)) is not None:
         return unread.text
     if opinion is None:
@@ -34,7 +35,12 @@ def why_unknown(cluster: Cluster, state: State, group: Group, opinion: Opinion |
 
 
 def shortage_in_all(cluster: Cluster, state: State, group: Group) -> str:
-    """What all nodes together lack for a gang that only says the sum of its requests; empty if nothing."""
+    """What all nodes together lack for a gang that only says the sum of its requests; empty if nothing.
+
+    The sum includes Pods that already run. Devices of a DeviceClass are not among the resources of a node.
+    """
+    if state.members_of(group.key).bound:
+        return ""
     requests = amounts_of(cluster.manifest_at(group.manifest)["spec"].get("requests") or {})
     nodes = state.nodes
     for resource in sorted(requests, key=scarce_first):
@@ -42,10 +48,20 @@ def shortage_in_all(cluster: Cluster, state: State, group: Group) -> str:
             max(int(nodes.facts(name).allocatable.get(resource, 0)) - nodes.used(name).get(resource, 0), 0)
             for name in nodes.names()
         )
-        if requests[resource] > free:
+        if requests[resource] > free and state.devices.class_for(resource) is None:
             needs, have = readable_pair(resource, requests[resource], free)
             return f"it needs {needs} {resource} in all, the nodes have {have} free"
     return ""
+
+
+def _unjudged_claims(cluster: Cluster, state: State, group: Group, opinion: Opinion) -> str:
+    """Why the room that `opinion` has found proves nothing; empty if all volumes and devices were judged."""
+    fits = f"{opinion.room} by what ganger judges"
+    if volume := next(volumes_left_out(cluster, state, group), None):
+        return f"{fits}, but {volume}"
+    pods = [opinion.before.pods[place.pod] for place in opinion.decision.bindings]
+    unread = unread_kinds(opinion.before, pods)
+    return f"{fits}, but its claims may decide. {how_to_read(unread)}" if unread else ""
 
 
 def _fits_without_taints(opinion: Opinion) -> bool:

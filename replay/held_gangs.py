@@ -61,5 +61,5 @@ def _room(fork: Fork, subject: str) -> tuple[str, str]:
     assert group is not None
     asked = SecondOpinion(fork.cluster, subject, fork.clock.now(), admitted=True)
     opinion = asked.on(fork.state)
-    room = "" if opinion is None or opinion.refuses else opinion.room
-    return room, why_unknown(fork.cluster, fork.state, group, opinion)
+    unknown = why_unknown(fork.cluster, fork.state, group, opinion)
+    return "" if unknown or opinion is None or opinion.refuses else opinion.room, unknown

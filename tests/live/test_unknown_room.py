@@ -11,11 +11,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+import devices
+import volumes
 from advising import Advising
 from build import Manifest, node, pod
 from ganger.cli.text.whatif import render_whatif
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.queries.queue import queue_of
+from ganger.queries.unknown_room import shortage_in_all
 from ganger.queries.why import why
 from ganger.replay.whatif import whatif
 from ganger.store.engine import Store, open_store
@@ -82,11 +85,75 @@ def _finding(record: Advising) -> str:
     ],
 )
 def test_why_and_whatif_say_what_is_known(sqlite_store: Store, gang: Manifest, finding: str) -> None:
-    record = Advising(sqlite_store, *NODES, gang)
+    _check_answers(Advising(sqlite_store, *NODES, gang), finding)
+
+
+def _check_answers(record: Advising, finding: str) -> None:
     assert _finding(record).startswith(finding)
     found = whatif(record.cluster, lambda _: [])
     assert found.same
     assert finding.partition(":")[0] in render_whatif(found).plain.lower()
+
+
+def _with_device(count: int) -> Manifest:
+    entries = [{"name": "d", "resourceClaimTemplateName": "one"}]
+    return _kueue({"containers": [{}], "resourceClaims": entries}, count=count)
+
+
+def _with_volume(**spec: Any) -> Manifest:
+    template = {"spec": volumes.claim("", **spec)["spec"]}
+    return _kueue({"volumes": [{"name": "v", "ephemeral": {"volumeClaimTemplate": template}}]}, count=2)
+
+
+TEMPLATE = volumes.with_metadata(
+    devices.resource("ResourceClaimTemplate", "one", spec=devices.claim("")["spec"]), namespace="default"
+)
+DEVICES = [devices.resource("DeviceClass", "gpu", extendedResourceName=GPU), devices.pool(devices.gpus(4))]
+DEFAULT_CLASS = volumes.with_metadata(
+    volumes.storage_class("usual"), annotations={"storageclass.kubernetes.io/is-default-class": "true"}
+)
+LOCAL = [
+    volumes.local_class(),
+    *({**volumes.volume(name, "local"), "status": {"phase": "Available"}} for name in "ab"),
+]
+FITS_BUT = "cannot tell: 2 Pods fit on n1, n2 by what ganger judges, but its"
+VOLUME = f"{FITS_BUT} ephemeral volume v"
+
+
+@pytest.mark.parametrize(
+    ("objects", "finding"),
+    [
+        pytest.param([*DEVICES, TEMPLATE, _with_device(4)], f"{ROOM}: 4 Pods fit on n1", id="a device each"),
+        pytest.param([*DEVICES, TEMPLATE, _with_device(5)], f"{NO_ROOM}: 4 of the 5", id="too few devices"),
+        pytest.param([*DEVICES, _with_device(2)], f"{FITS_BUT} claims may decide", id="unread template"),
+        pytest.param([TEMPLATE, _with_device(2)], f"{FITS_BUT} claims may decide", id="unread devices"),
+        pytest.param([_with_device(2001)], "cannot tell: a gang with more than 2,000 claims", id="huge"),
+        pytest.param([*DEVICES, _volcano(17)], UNEQUAL, id="a sum with devices"),
+        pytest.param([DEFAULT_CLASS, _with_volume(storageClassName=None)], ROOM, id="default class"),
+        pytest.param([*LOCAL, _with_volume(of="local")], ROOM, id="a volume each"),
+        pytest.param([*LOCAL[:2], _with_volume(of="local")], f"{NO_ROOM}: 1 of the 2", id="too few volumes"),
+        pytest.param([_with_volume(of="other")], f"{VOLUME} has no known StorageClass", id="no class"),
+        pytest.param(
+            [_with_volume(accessModes=[])], f"{INVALID}template.spec.volumes[0]", id="invalid claim"
+        ),
+        pytest.param(
+            [volumes.storage_class("now", delayed=False), _with_volume(of="now")],
+            f"{VOLUME} is bound before",
+            id="Immediate",
+        ),
+    ],
+)
+def test_planned_pods_have_their_claims(sqlite_store: Store, objects: list[Manifest], finding: str) -> None:
+    _check_answers(Advising(sqlite_store, *NODES, *objects), finding)
+
+
+@pytest.mark.parametrize(("group", "is_short"), [("g", False), ("other", True)])
+def test_a_gang_does_not_lack_what_its_own_pods_use(sqlite_store: Store, group: str, is_short: bool) -> None:
+    runs = volumes.with_metadata(
+        pod("a", gpu=8, node="n1"), annotations={"scheduling.k8s.io/group-name": group}
+    )
+    cluster = Advising(sqlite_store, *NODES, _volcano(16), runs).cluster
+    assert bool(shortage_in_all(cluster, cluster.state, cluster.state.groups["default/g"])) is is_short
 
 
 @pytest.mark.parametrize("gang", [_volcano(3, worker=3), _kueue()], ids=["Volcano", "Kueue"])
@@ -123,7 +190,7 @@ def _full_pod_set() -> Manifest:
         "affinity": {**_above("0"), "podAffinity": {REQUIRED: [deepcopy(term)]}},
         "nodeSelector": {"h": "1"},
         "priority": 1,
-        "resourceClaims": [{"name": "d", "resourceClaimTemplateName": "d"}],
+        "resourceClaims": [{"name": "d", "resourceClaimTemplateName": "one"}],
         "schedulerName": "other",
         "schedulingGroup": {"podGroupName": "other"},
         "terminationGracePeriodSeconds": 1,
@@ -149,7 +216,7 @@ def test_any_template_gets_an_answer(way: tuple[Any, ...], value: Any) -> None:
         TemporaryDirectory() as folder,
         closing(open_store(f"{folder}/log.db", create=True, durable=False)) as store,
     ):
-        cluster = Advising(store, *NODES, _kueue(**pod_set)).cluster
+        cluster = Advising(store, *NODES, *DEVICES, TEMPLATE, DEFAULT_CLASS, _kueue(**pod_set)).cluster
         held = whatif(cluster, lambda _: []).held
         assert len(held) == len(queue_of(cluster, cluster.state, cluster.clock.now()).waiters)
         if not any(cluster.log.of_type("NotUnderstood")):
