@@ -2,25 +2,28 @@
 
 Changes from outside are rewritten, and every decision is repeated on them. It must be the same as the
 recorded one, except for names in texts, or the log is not exported. Attempts of another scheduler version
-cannot be repeated: their findings are rewritten, and their texts removed.
+cannot be repeated: their findings are rewritten, and their texts removed. The same holds for advice on a
+moment before the log begins.
 """
 
+import itertools
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import BinaryIO
 
 from ganger.domain.errors import GangerError
-from ganger.domain.log.envelope import decode_line, encode_line
-from ganger.domain.log.events import ALL_ADVICE, Advised, GroupAttempted, Payload, SchedulerConfigured
+from ganger.domain.log.envelope import Envelope, decode_line, encode_line
+from ganger.domain.log.events import ALL_ADVICE, Advised, Event, GroupAttempted, Payload, SchedulerConfigured
 from ganger.domain.log.hash_chain import chain
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.log.upcasters import CURRENT, draft
 from ganger.domain.redaction.claims import derived_names, selector_words
 from ganger.domain.redaction.pseudonyms import Collector, Pseudonyms, with_codes
+from ganger.domain.redaction.rebuilt_state import can_be_rebuilt, not_carried, rebuilt_state
 from ganger.domain.redaction.redaction import Redactor, numeric_keys, without_texts
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import FORMAT, encode_state
+from ganger.domain.state.snapshot_codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.live.advising.logged_advice import advice_in
 from ganger.replay.advise_again import AdviceAgain
@@ -32,6 +35,7 @@ from ganger.store.files.archive import event_row, header_line, start_rows
 from ganger.store.fork_origins import read_origin
 from ganger.store.log import EventLog
 from ganger.store.tables import ATTEMPT
+from ganger.store.verify import check_beginning
 from ganger.worker.cluster import IMPORT, USER
 from ganger.worker.cluster import SCHEDULER as SCHEDULER_ACTOR
 from ganger.worker.controllers.manager import ACTOR as CONTROLLER_MANAGER
@@ -66,17 +70,20 @@ def redact_log(
     """Write the events after `after` up to `until` or the head, with pseudonyms.
 
     Returns the head, and the pseudonym of every piece of a name: `codes` with new ones. `carried` are the
-    positions of the events that a window carries. The log is read twice from its first event on. Raises
-    CannotRedact, and CorruptLog where the log is broken.
+    positions of the events that a window carries. The frozen `log` is read twice from its first event on.
+    Raises CannotRedact, and CorruptLog where the log is broken.
     """
-    if log.begins_after():
-        raise _begins_late(log)
+    saved = _saved_state(log)
+    if after <= saved.position:
+        after, carried = saved.position, [stored.position for stored in log.carried()]
     last = log.head().position if until is None else until
     collector = Collector()
     numeric: dict[str, None] = {}
     selected: set[str] = set()
     collecting = Redactor(collector, numeric)
-    for stored in log.read(0, last):
+    for payload in not_carried(saved):
+        collecting.payload(payload)
+    for stored in itertools.chain(log.carried(), log.read(saved.position, last)):
         payload = CURRENT.event(stored.type, stored.line).payload
         if isinstance(payload, SchedulerConfigured) and payload.added_plugins:
             raise _has_plugins(payload, stored.position)
@@ -86,7 +93,7 @@ def redact_log(
         selected.update(selector_words(payload))
     codes = with_codes(codes, collector.pieces)
     writing = _RedactedLog(
-        log, Redactor(Pseudonyms(codes), numeric, selected), after, frozenset(carried), last
+        log, saved, Redactor(Pseudonyms(codes), numeric, selected), after, frozenset(carried), last
     )
     with spool() as rows:
         for row in writing.rows(progress):
@@ -106,15 +113,32 @@ def _has_plugins(config: SchedulerConfigured, position: int) -> CannotRedact:
     )
 
 
+def _saved_state(log: EventLog) -> State:
+    """The State before the first event. Raises CannotRedact unless the carried events lead to it."""
+    start = log.start()
+    if start is None:
+        return State()
+    check_beginning(log)
+    saved = decode_state(start.state.state)
+    if saved.observed is None or not can_be_rebuilt(saved, _carried_events(log)):
+        raise _begins_late(log)
+    return saved
+
+
+def _carried_events(log: EventLog) -> Iterator[Event]:
+    return (CURRENT.event(stored.type, stored.line) for stored in log.carried())
+
+
 def _begins_late(log: EventLog) -> CannotRedact:
-    """The error for a log that begins with a State: names in it cannot be distinguished from other texts."""
+    """The error for a log that begins with a State which cannot be rebuilt."""
     begins = log.begins_after()
     with log.store.reading() as connection:
         origin = read_origin(connection, log.stream)
     if origin is None:
         return CannotRedact(
             f"the log begins with a saved state, after position {begins}, which cannot be redacted: export"
-            f" this window from the original log, with `ganger log export --redact --since {begins}`"
+            f" this window from the original log, with `ganger log export --redact --since {begins}`."
+            " If that log was pruned, first restore a backup from before its first prune"
         )
     return CannotRedact(
         f"the log begins with a saved state, after position {begins} of cluster {origin.parent!r}, which"
@@ -126,7 +150,7 @@ class _RedactedLog:
     """The second pass: rewrites every event, folds it, and adds it to a new hash chain."""
 
     def __init__(
-        self, log: EventLog, redactor: Redactor, after: int, carried: frozenset[int], last: int
+        self, log: EventLog, saved: State, redactor: Redactor, after: int, carried: frozenset[int], last: int
     ) -> None:
         self.beginning: Beginning | None = None
         self.head = EMPTY_HEAD
@@ -136,9 +160,10 @@ class _RedactedLog:
         self._carried_at = carried
         self._carried: list[bytes] = []
         self._last = last
-        self._state = State()
+        self._begins = saved.position
+        self._state = rebuilt_state(saved, _carried_events(log), redactor.payload)
         self._again = DecisionsAgain(self._state, log.of_type(ATTEMPT, until=last))
-        logged = log.history(ALL_ADVICE, until=last)
+        logged = log.history(ALL_ADVICE, after=self._begins, until=last)
         advice = ((each.position, redactor.advice(advice_in(each))) for each in logged)
         self._advice = AdviceAgain(self._state, advice)
         self._expected: deque[Payload] = deque()
@@ -147,18 +172,19 @@ class _RedactedLog:
     def rows(self, progress: Progress | None) -> Iterator[bytes]:
         """The lines of the file for the events after the beginning. The beginning is known after they were
         read."""
-        checker = ChainChecker()
-        for stored in self._log.read(0, self._last):
+        for stored in self._log.carried():
+            payload = CURRENT.event(stored.type, stored.line).payload
+            self._chained(stored, decode_line(stored.line), self._redactor.payload(payload))
+        self.head = Head(self._begins, self.head.hash, self._state.at)
+        if 0 < self._begins == self._after:
+            self.beginning = self._begin()
+        checker = ChainChecker(self._log.before_first())
+        for stored in self._log.read(self._begins, self._last):
             self._again.look()
             self._advice.look()
             envelope = checker.check(stored)
-            written = self._rewritten(stored, envelope.batch)
-            made = draft(written, actor=self._actor(envelope.actor), cause=envelope.cause)
-            line = encode_line(made, position=stored.position, batch=envelope.batch, at=stored.at)
-            self.head = Head(stored.position, chain(self.head.hash, line), stored.at)
+            line = self._chained(stored, envelope, self._rewritten(stored, envelope.batch))
             fold(self._state, (CURRENT.event(stored.type, line),))
-            if stored.position in self._carried_at:
-                self._carried.append(line)
             if stored.position == self._after:
                 self.beginning = self._begin()
             if stored.position > self._after:
@@ -167,6 +193,15 @@ class _RedactedLog:
                 progress(stored.position)
         if self._expected:
             raise self._differs(self._last)
+
+    def _chained(self, stored: StoredEvent, envelope: Envelope, payload: Payload) -> bytes:
+        """The line of `stored` with another `payload`. It becomes the head."""
+        made = draft(payload, actor=self._actor(envelope.actor), cause=envelope.cause)
+        line = encode_line(made, position=stored.position, batch=envelope.batch, at=stored.at)
+        self.head = Head(stored.position, chain(self.head.hash, line), stored.at)
+        if stored.position in self._carried_at:
+            self._carried.append(line)
+        return line
 
     def _rewritten(self, stored: StoredEvent, batch: int) -> Payload:
         payload = CURRENT.event(stored.type, stored.line).payload
@@ -195,7 +230,7 @@ class _RedactedLog:
 
     def _advised_again(self, position: int, redacted: Advised) -> Advised:
         again = self._advice.take(position)
-        if redacted.scheduler != SCHEDULER:
+        if redacted.scheduler != SCHEDULER or redacted.snapshot < self._begins:
             return redacted
         if again is None or without_texts(again) != redacted:
             raise self._differs(position)

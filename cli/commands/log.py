@@ -283,16 +283,18 @@ def _export_window(
     if codebook is None:
         beginning = beginning_at(cluster, begin)
         return export_log(cluster.log, out, beginning=beginning, until=end, progress=show)
-    head, codes = redact_log(
-        cluster.log,
-        out,
-        codes=codebook.codes,
-        spool=TemporaryFile,
-        after=begin,
-        carried=carried_positions(cluster.log, cluster.state_at(begin)) if begin else (),
-        until=end,
-        progress=show,
-    )
+    carried = carried_positions(cluster.log, cluster.state_at(begin)) if begin else ()
+    with cluster.log.frozen() as log:
+        head, codes = redact_log(
+            log,
+            out,
+            codes=codebook.codes,
+            spool=TemporaryFile,
+            after=begin,
+            carried=carried,
+            until=end,
+            progress=show,
+        )
     codebook.keep(codes)
     return head
 

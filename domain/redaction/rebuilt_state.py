@@ -1,0 +1,100 @@
+"""The State at which a record begins, made again from the events that the record carries.
+
+A saved State cannot be redacted, since names in it cannot be distinguished from other texts. But events can.
+So the carried events are redacted, and folded with gaps between their positions. What the missing events have
+left in the saved State is copied from it: positions, times, counts, the phases of Pods, and names of kinds.
+No other text is copied.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import chain
+from typing import Final, TypeVar
+
+import msgspec
+
+from ganger.domain.errors import CorruptLog
+from ganger.domain.kube.kinds import POD
+from ganger.domain.log import events as ev
+from ganger.domain.log.envelope import canonical
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.state import State
+
+_Record = TypeVar("_Record")
+
+_OF_ENTITIES: Final = (
+    "arrival attempts changed incomplete_us snapshot timestamp verdict wakes_on woken".split()
+)
+
+
+def can_be_rebuilt(saved: State, carried: Iterable[ev.Event]) -> bool:
+    """Whether `rebuilt_state` without pseudonyms is `saved`.
+
+    The condition PodScheduled may differ: ganger derives some of them from objects that are gone.
+    """
+    try:
+        state = rebuilt_state(saved, carried, lambda payload: payload)
+    except CorruptLog:
+        return False
+    for old, new in _pairs(saved.pods, state.pods):
+        new.condition = old.condition
+    return encode_state(state) == encode_state(saved)
+
+
+def rebuilt_state(
+    saved: State, carried: Iterable[ev.Event], redacted: Callable[[ev.Payload], ev.Payload]
+) -> State:
+    """`saved` as if all its events were `redacted`. Raises CorruptLog if `carried` are too few."""
+    state = State()
+    state.other_objects = {kind: {} for kind in saved.other_objects}
+    present = (event for event in carried if _is_present(saved, event))
+    last = (ev.Event(saved.position, saved.at, each) for each in not_carried(saved))
+    for event in chain(present, last):
+        state.position = event.position - 1
+        fold(state, [ev.Event(event.position, event.at, redacted(event.payload))])
+    _copy_numbers(saved, state)
+    return state.copy()  # which derives the indexes again
+
+
+def not_carried(saved: State) -> Iterator[ev.Payload]:
+    """Facts in `saved` whose events a record may not carry."""
+    for kind, namespace in sorted(saved.listed):
+        yield ev.KindListed(kind=kind, namespace=namespace)
+    for pod in saved.pods.values():
+        if pod.terminal:
+            status = msgspec.Raw(canonical({"phase": pod.phase}))
+            yield ev.PodUpdated(key=pod.key, group=pod.group, node=pod.node, status=status)
+
+
+def _is_present(saved: State, event: ev.Event) -> bool:
+    """Whether `event` is about the cluster or an object of `saved`, and not one that is gone."""
+    record: Pod | Group | None
+    match event.payload:
+        case ev.PodAdded(key=key) | ev.PodUpdated(key=key) | ev.PodPlaced(pod=key) | ev.PodNominated(pod=key):
+            record = saved.pods.get(key)
+        case ev.VerdictObserved(subject=subject):
+            kind, _, key = subject.partition("/")
+            record = saved.pods.get(key) if kind == POD.name else saved.group_of(subject)
+        case other:
+            return isinstance(other, ev.Added | ev.Updated | ev.ClusterObserved)
+    return record is not None and record.arrival <= event.position
+
+
+def _copy_numbers(saved: State, state: State) -> None:
+    state.position, state.at = saved.position, saved.at
+    state.queue.last_changes[:] = saved.queue.last_changes
+    for old, new in _pairs(saved.pods, state.pods):
+        new.phase, new.started_us, new.revision = old.phase, old.started_us, old.revision
+    for entity, again in _pairs(saved.queue.entities, state.queue.entities):
+        for field in _OF_ENTITIES:
+            setattr(again, field, getattr(entity, field))
+    since = [absence for absence, _ in _pairs(saved.absent, state.absent)]
+    state.absent = dict(zip(sorted(state.absent), since, strict=True))
+
+
+def _pairs(old: Mapping[str, _Record], new: Mapping[str, _Record]) -> list[tuple[_Record, _Record]]:
+    """Each saved record with the rebuilt one. Pseudonyms have the order of the names."""
+    if len(old) != len(new):
+        raise CorruptLog("the carried events do not lead to the saved state")
+    return [(old[name], new[code]) for name, code in zip(sorted(old), sorted(new), strict=True)]
