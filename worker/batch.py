@@ -224,6 +224,10 @@ class Batch:
         """Delete an object as a user does, with protection and grace period."""
         return self._remove(delete(self, kind, key, now=self.now, grace=grace))
 
+    def remove(self, kind: Kind, key: str) -> None:
+        """Remove an existing object at once, whatever its finalizers are."""
+        self._remove(Removal(kind=kind, key=key, object=None))
+
     def end_pod(self, key: str) -> RequestOutcome:
         """End a terminating Pod, as the kubelet does."""
         return self._remove(ended(self, key))
@@ -237,7 +241,7 @@ class Batch:
         if status["phase"] in TERMINAL_PHASES and pod.group in self._state.deleting_groups:
             stored = as_stored(pod, self._manifest_at(pod.manifest))
             self._done["Pod", key] = {**stored, "status": status}
-            self._release_group_of(stored)
+            self._release(POD_GROUP, pod.group)
 
     def overwrite(self, kind: Kind, key: str, manifest: dict[str, Any]) -> None:
         """Replace an existing object with its status, as a simulated controller does: without admission.
@@ -246,7 +250,7 @@ class Batch:
         """
         metadata = manifest["metadata"]
         if kind is not POD and metadata.get("deletionTimestamp") and not metadata.get("finalizers"):
-            self._remove(Removal(kind=kind, key=key, object=None))
+            self.remove(kind, key)
         elif manifest != self.get(kind.name, key):
             self._record(kind, key, manifest)
             self.payloads.append(_object_payload(kind, "Updated", key, manifest))
@@ -268,6 +272,8 @@ class Batch:
         kind, key = removal.kind, removal.key
         before = self.get(kind.name, key)
         assert before is not None
+        if kind is POD:
+            before = self._with_group(key, before)
         if removal.object is not None:
             if removal.changed:
                 self.payloads.append(self._marking(removal, before))
@@ -280,6 +286,14 @@ class Batch:
         elif kind in (POD_GROUP, COMPOSITE_POD_GROUP):
             self._release_parent_of(before)
         return RequestOutcome(kind, key, "deleted", None)
+
+    def _with_group(self, key: str, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
+        """A Pod's manifest with its group. Members of the gangs of other systems do not name it there."""
+        pod = self._state.pods.get(key)
+        if pod is None or pod.group is None or pod.uid != manifest["metadata"].get("uid"):
+            return manifest
+        group = {"podGroupName": pod.group.partition("/")[2]}
+        return {**manifest, "spec": {**manifest["spec"], "schedulingGroup": group}}
 
     def _marking(self, removal: Removal, before: Mapping[str, Any]) -> ev.Payload:
         """The event for a deletion that begins, or that still has finalizers after one was removed."""
