@@ -17,7 +17,7 @@ from ganger.live.advising.scheduler_verdicts import verdicts_about, verdicts_abo
 from ganger.queries.find import owner_of
 from ganger.worker.cluster import Cluster
 
-_REASONS: Final = ("Preempted", "PreemptionByScheduler")
+PREEMPTION_REASONS: Final = ("Preempted", "PreemptionByScheduler")
 _UID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _TOGETHER_US: Final = 60 * SECOND
 """Pods that are preempted within this time count as one preemption."""
@@ -64,7 +64,7 @@ def with_preemption_of_pod(cluster: Cluster, state: State, told: Explanation) ->
 def _last_preemption(
     cluster: Cluster, state: State, said: Iterable[VerdictObserved]
 ) -> ObservedPreemption | None:
-    found = [words for words in said if words.reason in _REASONS]
+    found = [words for words in said if words.reason in PREEMPTION_REASONS]
     if not found:
         return None
     at = max(words.since for words in found)
