@@ -10,6 +10,7 @@ from ganger.domain.state.state import State
 from ganger.queries.history import attempt_of
 from ganger.queries.moments import Moment
 from ganger.replay.log_window import beginning_at
+from ganger.replay.record_again import RecordAgain
 from ganger.replay.requests_again import RequestsAgain
 from ganger.store.branch import Branch, BranchSnapshots
 from ganger.store.chain import Head
@@ -42,7 +43,8 @@ class Fork:
         self.cluster = Cluster(
             self.branch, BranchSnapshots(self.branch, body, format=FORMAT), clock=self.clock
         )
-        self.requests = RequestsAgain(parent.log, moment.position, head)
+        has_record = parent.is_observed and moment.position < head
+        self.requests = (RecordAgain if has_record else RequestsAgain)(parent, self.cluster, head)
         self.attempts = 0
         self._worker = Worker(self.cluster, limits=LIMITS)
         self.cluster.listen(self._count)
@@ -68,7 +70,7 @@ class Fork:
         asked = self.requests.next_due
         if asked is None or asked > self.clock.now():
             return False
-        self.requests.repeat(self.cluster)
+        self.requests.repeat()
         return True
 
     def next_act(self) -> int | None:
@@ -109,6 +111,11 @@ class Pace:
     def is_over(self, fork: Fork) -> bool:
         """Whether `fork` has reached the end of the log."""
         return self.turn(fork) is None and fork.requests.next_position is None
+
+
+def pace_of(parent: Cluster, after: int, until: int) -> Pace | None:
+    """The pace of `parent` between two positions; None for a record, which has no attempts to wait for."""
+    return None if parent.is_observed else Pace(parent.log, after, until)
 
 
 def keep(fork: Fork, name: str) -> Head:

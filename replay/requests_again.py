@@ -32,17 +32,17 @@ _Update = TypeVar("_Update", bound=ev.Updated)
 
 
 class RequestsAgain:
-    """The requests in `log` after position `after` up to `until`, in the order of the log.
+    """The requests to `parent` from the beginning of `fork` up to position `until`, in the order of the log.
 
-    `made` counts those that were made, `dropped` those that were no longer possible, such as changes of a
+    `made` has the positions of those that were made. Others were no longer possible, such as changes of a
     deleted object.
     """
 
-    def __init__(self, log: EventLog, after: int, until: int) -> None:
-        self._events = _asked(log, after, until)
+    def __init__(self, parent: Cluster, fork: Cluster, until: int) -> None:
+        self._fork = fork
+        self._events = _asked(parent.log, fork.position, until)
         self._next = next(self._events, None)
-        self.made = 0
-        self.dropped = 0
+        self.made: set[int] = set()
 
     @property
     def next_due(self) -> int | None:
@@ -54,19 +54,25 @@ class RequestsAgain:
         """The position of the next request in the log; None if there is none left."""
         return None if self._next is None else self._next.position
 
-    def repeat(self, cluster: Cluster) -> None:
+    @property
+    def without_end(self) -> list[str]:
+        """The keys of Pods which go on running in the fork because a record does not have their run time."""
+        return []
+
+    def repeat(self) -> None:
         """Make the next request, if there is one."""
         stored = self._next
         if stored is None:
             return
         self._next = next(self._events, None)
-        batch = cluster.new_batch()
-        if _ask(batch, cluster.state, CURRENT.event(stored.type, stored.line).payload):
-            self.made += 1
-        else:
-            self.dropped += 1
+        batch = self._fork.new_batch()
+        if self._make(batch, CURRENT.event(stored.type, stored.line)):
+            self.made.add(stored.position)
         if batch.payloads:
-            cluster.append(batch.payloads, actor=decode_line(stored.line).actor)
+            self._fork.append(batch.payloads, actor=decode_line(stored.line).actor)
+
+    def _make(self, batch: Batch, event: ev.Event) -> bool:
+        return _ask(batch, self._fork.state, event.payload)
 
 
 def _asked(log: EventLog, after: int, until: int) -> Iterator[StoredEvent]:
@@ -91,7 +97,7 @@ def _ask(batch: Batch, state: State, payload: Payload) -> bool:
             return _delete(batch, state, payload, None)
         case ev.PodUpdated():
             pod = state.pods.get(payload.key)
-            return pod is not None and _update_pod(batch, state, pod, payload)
+            return pod is not None and update_pod(batch, state, pod, payload)
         case ev.Updated():
             record = record_of(state, ev.kind_of(payload), payload.key)
             if record is None or record.uid != _uid_in(payload.object):
@@ -143,7 +149,7 @@ def _delete(
     return True
 
 
-def _update_pod(batch: Batch, state: State, pod: Pod, updated: ev.PodUpdated) -> bool:
+def update_pod(batch: Batch, state: State, pod: Pod, updated: ev.PodUpdated) -> bool:
     """Change a Pod. It keeps its node and phase in this fork, unless the change says that it has ended."""
     foreign = state.stage_of(pod) is PodStage.FOREIGN
     node = pod.bound_to or (updated.node if foreign else None)

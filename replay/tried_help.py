@@ -23,7 +23,7 @@ from ganger.queries.moments import Moment
 from ganger.queries.timeline import ResourceInTime
 from ganger.queries.trial_fork import make
 from ganger.replay.courses import CourseRecorder, JobCourse, StartInFork
-from ganger.replay.forks import Pace, advance_together, forks_of
+from ganger.replay.forks import advance_together, forks_of, pace_of
 from ganger.replay.log_window import end_of_batch
 from ganger.replay.outcomes import WhatIfPart
 from ganger.replay.whatif import as_wanted
@@ -125,7 +125,7 @@ class _TwoForks:
         self._subject = subject
         self._moment = moment._replace(position=end_of_batch(cluster.log, moment.position))
         self._forks = forks_of(cluster, self._moment, 2, head=head)
-        self._pace = Pace(cluster.log, self._moment.position, head)
+        self._pace = pace_of(cluster, self._moment.position, head)
         self._objects_recorded = 0
         state = self._forks[0].state
         kind, key = subject.split("/", 1)

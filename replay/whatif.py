@@ -15,7 +15,7 @@ from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.queries import moments
 from ganger.queries.why import PastCluster, why
-from ganger.replay.forks import Fork, Pace, advance_together, forks_of, keep
+from ganger.replay.forks import Fork, advance_together, forks_of, keep, pace_of
 from ganger.replay.gangs_below_minimum import BelowMinimum, below_minimum
 from ganger.replay.held_gangs import HeldOutcome, held_outcomes
 from ganger.replay.log_window import end_of_batch
@@ -75,13 +75,15 @@ class ComparedWithLog(WhatIfPart, frozen=True, kw_only=True):
     """Compares the unchanged fork with the log after the moment of the fork, up to its end.
 
     `requests` counts those that were made again in it. In the changed fork `dropped` of them were no longer
-    possible. `elsewhere` are Pods on another node than in the log.
+    possible. `elsewhere` are Pods on another node than in the log. `without_end` are Pods which the scheduler
+    of a record preempted, and which go on running in one of the forks.
     """
 
     until: LogMoment
     requests: int
     dropped: int
     elsewhere: tuple[MovedPod, ...]
+    without_end: tuple[str, ...] = ()
 
 
 class WhatIf(WhatIfPart, frozen=True, kw_only=True):
@@ -154,8 +156,7 @@ def whatif(
     complete = True
     if moment.position < head.position:
         stop = head.at if until is None else min(head.at, until)
-        # A record has no attempts of ganger, so there are none to wait for.
-        pace = None if parent.is_observed else Pace(parent.log, moment.position, head.position)
+        pace = pace_of(parent, moment.position, head.position)
         complete = advance_together(forks, pace=pace, until=stop, late=late)
         recorded = _recorded(parent, forks, stop)
     complete = complete and advance_together(forks, until=until, late=late)
@@ -241,9 +242,10 @@ def _recorded(parent: Cluster, forks: Sequence[Fork], stop: int) -> ComparedWith
     log = parent.state_at(position)
     return ComparedWithLog(
         until=LogMoment(position=position, time=rfc3339_micro(stop)),
-        requests=without.requests.made,
-        dropped=changed.requests.dropped - without.requests.dropped,
+        requests=len(without.requests.made),
+        dropped=len(without.requests.made - changed.requests.made),
         elsewhere=tuple(_elsewhere(log, without.state, stop)),
+        without_end=tuple(sorted({key for fork in forks for key in fork.requests.without_end})),
     )
 
 
@@ -254,8 +256,9 @@ def _elsewhere(log: State, again: State, now: int) -> Iterator[MovedPod]:
         if pod.deletion is not None or log.lane_of(pod, now) is Lane.ACTIVE:
             continue
         here = again.pods.get(key)
-        if here is None or here.node != pod.node:
-            yield MovedPod(pod=key, log=pod.node, again=None if here is None else here.node)
+        node = None if here is None else here.node
+        if node != pod.node:
+            yield MovedPod(pod=key, log=pod.node, again=node)
 
 
 def _differences(without: OutcomeTracker, changed: OutcomeTracker) -> tuple[list[OutcomeDifference], int]:

@@ -81,12 +81,17 @@ def _log(recorded: ComparedWithLog | None) -> Iterator[str]:
     requests = number_of(recorded.requests, "later request", "later requests")
     yield f"{recorded.requests} {requests} repeated, {upto}"
     if recorded.dropped:
-        yield f"{recorded.dropped} of them do not apply after the change"
+        verb = number_of(recorded.dropped, "does", "do")
+        yield f"{recorded.dropped} of them {verb} not apply after the change"
     elsewhere = [
-        f"{each.pod} on {each.again or 'no node'}, not {each.log or 'no node'}" for each in recorded.elsewhere
+        f"{each.pod} on {each.again or 'no node'} (log: {each.log or 'no node'})"
+        for each in recorded.elsewhere
     ]
     if elsewhere:
         yield f"without the change, the simulation differs from the log: {listed(elsewhere, what='Pods')}"
+    if recorded.without_end:
+        pods = listed(recorded.without_end, what="Pods")
+        yield f"preempted in the log, so the run time is unknown and taken as unlimited: {pods}"
 
 
 def _row(divergence: OutcomeDifference) -> list[Cell]:
