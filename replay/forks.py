@@ -199,7 +199,9 @@ def _next_due(forks: Sequence[Fork], pace: Pace | None) -> int | None:
     first, *_ = forks
     turn = None if pace is None else pace.turn(first)
     waits = turn is not None and turn > first.clock.now()
-    return earliest(turn if waits else first.requests.next_due, *(fork.next_act() for fork in forks))
+    # In forks of a record, the same Pod can end at different times.
+    request = earliest(*(fork.requests.next_due for fork in forks))
+    return earliest(turn if waits else request, *(fork.next_act() for fork in forks))
 
 
 def _only_timeouts_are_left(forks: Sequence[Fork]) -> bool:

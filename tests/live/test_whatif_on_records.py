@@ -249,3 +249,12 @@ def test_tried_help_schedules_in_both_forks_and_keeps_the_run_time(sqlite_store:
     courses = tried.own.without, tried.own.changed
     assert [each.waited_us for each in courses] == [100 * SECOND, 30 * SECOND]
     assert all(each.periods[-1].end for each in courses)
+
+
+def test_a_pod_ends_in_the_changed_fork_while_nothing_is_due_in_the_other(sqlite_store: Store) -> None:
+    first, train = pod("first", cpu="8", node="n1"), pod("train", cpu="8")
+    night = Night(sqlite_store, first, ETL, train)
+    night.run(first, 0, 60)
+    night.run(ETL, 60, 80)
+    night.run(train, 80, 90)
+    assert "train Scheduled after 80s, on n1 Scheduled after 20s, on extra" in night.text(_more)
