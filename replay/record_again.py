@@ -1,7 +1,7 @@
 """Makes the requests of a record again in a fork, without what followed from the record's own scheduler."""
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 from msgspec import UNSET
@@ -18,6 +18,8 @@ from ganger.worker.batch import Batch
 from ganger.worker.cluster import OBSERVER, Cluster
 from ganger.worker.controllers.controller import existing
 from ganger.worker.loop import earliest
+
+_JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 
 
 class RecordAgain(RequestsAgain):
@@ -139,9 +141,11 @@ class RecordAgain(RequestsAgain):
 
 
 def _maker_of(key: str, pod: Mapping[str, Any]) -> str:
-    """What a Pod shares with its replacement: the uid of its controller, or its key if it has none."""
+    """What a Pod shares with its replacement: its controller and its index in a Job, or else its key."""
     owners = pod["metadata"].get("ownerReferences") or ()
-    return next((each["uid"] for each in owners if each.get("controller") and each.get("uid")), key)
+    maker = next((each["uid"] for each in owners if each.get("controller") and each.get("uid")), key)
+    labels = pod["metadata"].get("labels") or {}
+    return f"{maker}/{labels.get(_JOB_INDEX, '')}"
 
 
 def _as_created(creation: ev.PodAdded, changed: ev.PodUpdated) -> ev.PodAdded:

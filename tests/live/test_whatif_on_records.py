@@ -258,3 +258,17 @@ def test_a_pod_ends_in_the_changed_fork_while_nothing_is_due_in_the_other(sqlite
     night.run(ETL, 60, 80)
     night.run(train, 80, 90)
     assert "train Scheduled after 80s, on n1 Scheduled after 20s, on extra" in night.text(_more)
+
+
+def test_a_replacement_in_an_indexed_job_has_the_index_of_its_victim(sqlite_store: Store) -> None:
+    short, long, short_again, long_again = (
+        _of_job(name, name, cpu="4", labels={"batch.kubernetes.io/job-completion-index": name[-1]})
+        for name in ("a-0", "a-1", "b-0", "b-1")
+    )
+    night = Night(sqlite_store, _in_phase(short, "Running"), _in_phase(long, "Running"))
+    night.evict(1, long)
+    night.evict(6, short)
+    night.at(12, short_again, long_again)
+    night.run(short_again, 20, 50)
+    night.run(long_again, 50, 150)
+    assert night.fork(_more, 60) == {"a-0": "Succeeded", "a-1": "Running"}
