@@ -22,6 +22,15 @@ OUTCOMES = {
 }
 """What an attempt's result is called in the history."""
 
+_DISRUPTED_BY = {
+    "DeletionByDeviceTaintManager": "kube-controller-manager",
+    "DeletionByPodGC": "kube-controller-manager",
+    "DeletionByTaintManager": "kube-controller-manager",
+    "EvictionByEvictionAPI": "kube-apiserver",
+    "TerminationByKubelet": "kubelet",
+}
+"""What writes the condition DisruptionTarget, for the reasons that do not come from a scheduler."""
+
 
 def summary_of(
     payload: ev.Payload,
@@ -58,7 +67,8 @@ def summary_of(
             kind, _, key = payload.subject.partition("/")
             told = ": ".join(filter(None, (payload.reason, payload.message)))
             told = told or f"{payload.condition} is {payload.status or 'not set'}"
-            return f"{payload.scheduler} says{_of(kind, key, subject)}: {told}"
+            author = _DISRUPTED_BY.get(payload.reason, payload.scheduler)
+            return f"{author} says{_of(kind, key, subject)}: {told}"
         case ev.ClusterObserved():
             return "the log begins to follow a cluster"
         case ev.KindListed():

@@ -6,6 +6,7 @@ import pytest
 
 from advising import Advising
 from build import Manifest, node, pod
+from ganger.domain.explaining.event_summaries import summary_of
 from ganger.domain.explaining.explanation import VerdictKind
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.queries.why import why
@@ -76,3 +77,18 @@ def test_a_single_pod_was_preempted(sqlite_store: Store, change: str, then: Mani
     record = Advising(sqlite_store, node("n1"), _target())
     record.write([{"type": change, "object": then}])
     assert ("it was preempted at " in why(record.cluster, POD, "default/p").note) is is_told
+
+
+@pytest.mark.parametrize(
+    ("reason", "author"),
+    [
+        ("PreemptionByScheduler", "default-scheduler"),
+        ("EvictionByEvictionAPI", "kube-apiserver"),
+        ("DeletionByTaintManager", "kube-controller-manager"),
+        ("TerminationByKubelet", "kubelet"),
+    ],
+)
+def test_history_names_what_has_disrupted_a_pod(sqlite_store: Store, reason: str, author: str) -> None:
+    cluster = Advising(sqlite_store, node("n1"), _target(reason=reason)).cluster
+    (said,) = cluster.log.of_type("VerdictObserved")
+    assert summary_of(cluster.event(said.position).payload, "Pod/default/p") == f"{author} says: {reason}"
