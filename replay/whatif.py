@@ -13,6 +13,7 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
+from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.queries import moments
 from ganger.queries.why import PastCluster, why
 from ganger.replay.forks import Fork, advance_together, forks_of, keep, pace_of
@@ -93,7 +94,7 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     event in either fork. `recorded` is None for a fork of the current state. `taint_evictions` are not
     simulated: the Pods stay. Neither is what other systems do with the gangs that they hold: of these, `held`
     says whether there would be room. `still_waiting` are the first of those that wait in both
-    forks, by name.
+    forks, by name. `unread_pods` is true if only the Pods of some namespaces were read.
     """
 
     fork: LogMoment
@@ -108,6 +109,7 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     held: tuple[HeldOutcome, ...] = ()
     still_waiting: tuple[StillWaiting, ...] = ()
     not_judged: tuple[UnjudgedStart, ...] = ()
+    unread_pods: bool = False
 
     @property
     def same(self) -> bool:
@@ -176,6 +178,7 @@ def whatif(
         held=tuple(held_outcomes(without, changed)),
         still_waiting=tuple(_still_waiting(changed, {each.entity for each in found})),
         not_judged=tuple(_unjudged_starts(courses[1])),
+        unread_pods=lacks_other_namespaces(without.state),
     )
 
 

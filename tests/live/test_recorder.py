@@ -12,6 +12,7 @@ from advising import refused
 from build import group, node, pod
 from changing_api_server import ChangingApiServer
 from claim_users import disk_user, gpu_user
+from ganger.cli.text.whatif import render_whatif
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import (
     CLAIM_KINDS,
@@ -36,6 +37,7 @@ from ganger.live.recording.writer import RecordWriter
 from ganger.queries.gaps import gaps_between
 from ganger.queries.history import history
 from ganger.queries.why import why
+from ganger.replay.whatif import whatif
 from ganger.store.engine import Store
 from ganger.store.errors import ConnectionLost, StoreFull
 from ganger.store.snapshots import Snapshots
@@ -275,6 +277,16 @@ def test_refusals_get_advice(recording: Recording, namespaces: tuple[str, ...], 
 
     assert recorder.progress.figures().agreements == {"agrees": 1, agreement: 1}
     assert len(list(recording.cluster.log.of_type("Advised"))) == 2
+
+
+@pytest.mark.parametrize("namespaces", [(), ("default",)])
+def test_whatif_warns_of_unread_namespaces(recording: Recording, namespaces: tuple[str, ...]) -> None:
+    recording.server.put(POD, refused(pod("waits")))
+    with recording.running(*namespaces) as recorder:
+        recording.until(lambda: recorder.progress.figures().agreements.total() == 1)
+
+    text = render_whatif(whatif(recording.cluster, lambda _: [])).plain
+    assert ("other namespaces were not read" in text) is bool(namespaces)
 
 
 def test_a_list_has_one_snapshot_at_its_end(recording: Recording, monkeypatch: pytest.MonkeyPatch) -> None:
