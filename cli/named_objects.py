@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from ganger.cli.console import note
 from ganger.cli.options import is_given
 from ganger.cli.targets import NamedObject, split_name
-from ganger.domain.kube.kinds import Kind, known_kind
+from ganger.domain.kube.kinds import POD, Kind, known_kind
 from ganger.domain.kube.wording import so_many
 
 if TYPE_CHECKING:
@@ -40,6 +40,11 @@ def find_object(
     more = f", and {so_many(len(others), 'other object')}" if others else ""
     verb = "has made" if first.asked else "is"
     note(f"{first.asked or name} {verb} {first.kind.singular}/{first.key}{more}")
+    if cluster.is_observed and first.kind is POD and not first.key.endswith(f"/{name}"):
+        from ganger.queries.observed_preemptions import lost_pods
+
+        if (lost := lost_pods(cluster, state, name, first.key.partition("/")[0])) is not None:
+            note(f"of its deleted Pods, {lost.text}")
     return first.kind, first.key
 
 

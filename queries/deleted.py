@@ -1,6 +1,6 @@
 """Deleted Pods and groups: what the log has of them, and when their deletion began."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice, takewhile
 from typing import Any, Final, NamedTuple
 
@@ -25,6 +25,7 @@ NEWEST: Final = 500
 _TOGETHER_US: Final = 60 * SECOND
 """Members which end within this time end together."""
 
+_KINDS: Final = (COMPOSITE_POD_GROUP, POD_GROUP, POD)
 _BINDINGS: Final = (PodBound.__name__, PodPlaced.__name__)
 
 
@@ -38,9 +39,11 @@ class DeletedObject(NamedTuple):
     started: bool
 
 
-def deleted_like(cluster: Cluster, state: State, part: str, namespace: str | None) -> Iterator[DeletedObject]:
+def deleted_like(
+    cluster: Cluster, state: State, part: str, namespace: str | None, kinds: Sequence[Kind] = _KINDS
+) -> Iterator[DeletedObject]:
     """What was deleted before `state` and has `part` in its name: groups first, each kind newest first."""
-    for kind in (COMPOSITE_POD_GROUP, POD_GROUP, POD):
+    for kind in kinds:
         present = records_of(state, kind.name)
         keys = keys_with(
             cluster.log.store, cluster.log.stream, kind.name, part, page=NEWEST, newest_first=True

@@ -8,6 +8,7 @@ know.
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
+from itertools import islice
 from typing import Any, Final, NamedTuple
 
 from ganger.domain.errors import NotFound
@@ -53,6 +54,7 @@ _SHORT: Final[Mapping[str, str]] = {
     "vj": "vcjob",
 }
 _KIND_OF_OWNER: Final = {"vcjob": "job"}
+_MOST_DELETED_PODS: Final = 100
 _MOST_LISTED: Final = 10
 _SIMILAR: Final = 0.75
 """How much of two words must be the same, for difflib."""
@@ -170,6 +172,12 @@ def made_by(
             raise NotFound(f"{text}; {hint}" if hint else text, name=name, kind=workload)
         found = elsewhere
     return [FoundObject(each_kind, key, asked) for each_kind, key in _as_gangs(state, found)]
+
+
+def deleted_pods_of(cluster: Cluster, state: State, name: str, namespace: str) -> list[DeletedObject]:
+    """The newest deleted Pods of the workloads with this name."""
+    gone = islice(deleted_like(cluster, state, name, namespace, [POD]), _MOST_DELETED_PODS)
+    return [each for each in gone if _is_made_by(_made(each.metadata), name)]
 
 
 def owned_like(cluster: Cluster, state: State, part: str) -> list[FoundObject]:

@@ -1,8 +1,8 @@
-"""Preemptions that another scheduler made, or Kueue: which Pods had to end, when, and for what."""
+"""Preemptions and other evictions in a real cluster: which Pods had to end, when, and for what."""
 
 import re
 from collections.abc import Iterable
-from itertools import takewhile
+from itertools import chain, takewhile
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -11,10 +11,10 @@ from ganger.domain.explaining.explanation import Explanation, VerdictKind, title
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import named, number_of
 from ganger.domain.log.events import VerdictObserved
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.objects import DISRUPTION_TARGET, Group, Pod
 from ganger.domain.state.state import State
 from ganger.live.advising.scheduler_verdicts import verdicts_about, verdicts_about_pod
-from ganger.queries.find import owner_of
+from ganger.queries.find import deleted_pods_of, owner_of
 from ganger.worker.cluster import Cluster
 
 PREEMPTION_REASONS: Final = ("Preempted", "PreemptionByScheduler")
@@ -26,18 +26,21 @@ _TOGETHER_US: Final = 60 * SECOND
 class ObservedPreemption(NamedTuple):
     """When `pods` were preempted, by name; none stands for the whole object.
 
-    `by` is what took their place, if that is still there.
+    `by` is what took their place, if that is still there. `reason` can also be that of another eviction.
     """
 
     at: int
     pods: tuple[str, ...]
     by: str | None
+    reason: str
 
     @property
     def text(self) -> str:
         """`batch-0, batch-1 were preempted at 2026-12-17T07:27:14Z by PodGroup urgent`."""
         by = "" if self.by is None else f" by {title(self.by)}"
         pods = f"{named(self.pods)} {number_of(len(self.pods), 'was', 'were')}" if self.pods else "it was"
+        if self.reason not in PREEMPTION_REASONS:
+            return f"{pods} evicted at {rfc3339(self.at)} ({self.reason})"
         return f"{pods} preempted at {rfc3339(self.at)}{by}"
 
 
@@ -53,25 +56,41 @@ def with_preemption(cluster: Cluster, state: State, group: Group, told: Explanat
 
 
 def with_preemption_of_pod(cluster: Cluster, state: State, told: Explanation) -> Explanation:
-    """`told`, which is about a Pod, with its preemption, unless Kubernetes has taken that back."""
-    said = verdicts_about_pod(cluster, state, told.object.subject, told.object.uid)
-    found = _last_preemption(cluster, state, takewhile(lambda words: words.status == "True", said))
+    """`told`, which is about a Pod, with its preemption or eviction."""
+    found = _last_preemption(cluster, state, _about_end(cluster, state, told.object.subject, told.object.uid))
     if found is None:
         return told
     return replace(told, note="; ".join(filter(None, (told.note, found._replace(pods=()).text))))
 
 
+def lost_pods(cluster: Cluster, state: State, workload: str, namespace: str) -> ObservedPreemption | None:
+    """The last preemption or eviction of deleted Pods of a workload. Their replacements do not show it."""
+    pods = deleted_pods_of(cluster, state, workload, namespace)
+    said = (_about_end(cluster, state, f"Pod/{pod.key}", pod.metadata["uid"]) for pod in pods)
+    return _last_preemption(cluster, state, chain.from_iterable(said))
+
+
+def _about_end(cluster: Cluster, state: State, pod: str, uid: str) -> Iterable[VerdictObserved]:
+    """What was said last of a Pod, unless Kubernetes has taken that back."""
+    return takewhile(lambda words: words.status == "True", verdicts_about_pod(cluster, state, pod, uid))
+
+
 def _last_preemption(
     cluster: Cluster, state: State, said: Iterable[VerdictObserved]
 ) -> ObservedPreemption | None:
-    found = [words for words in said if words.reason in PREEMPTION_REASONS]
+    found = [words for words in said if words.reason in PREEMPTION_REASONS or _is_eviction(words)]
     if not found:
         return None
-    at = max(words.since for words in found)
-    together = [words for words in found if words.since > at - _TOGETHER_US]
+    at, reason = max((words.since, words.reason) for words in found)
+    alike = PREEMPTION_REASONS if reason in PREEMPTION_REASONS else (reason,)
+    together = [words for words in found if words.reason in alike and words.since > at - _TOGETHER_US]
     pods = {words.subject.rpartition("/")[2] for words in together if words.subject.startswith("Pod/")}
     by = next((by for words in together if (by := _preemptor(cluster, state, words)) is not None), None)
-    return ObservedPreemption(at, tuple(sorted(pods)), by)
+    return ObservedPreemption(at, tuple(sorted(pods)), by, reason)
+
+
+def _is_eviction(words: VerdictObserved) -> bool:
+    return words.condition == DISRUPTION_TARGET and words.status == "True" and bool(words.reason)
 
 
 def _preemptor(cluster: Cluster, state: State, words: VerdictObserved) -> str | None:

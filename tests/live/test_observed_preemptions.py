@@ -6,6 +6,7 @@ import pytest
 
 from advising import Advising
 from build import Manifest, node, pod
+from ganger.cli.named_objects import find_object
 from ganger.domain.explaining.event_summaries import summary_of
 from ganger.domain.explaining.explanation import VerdictKind
 from ganger.domain.kube.kinds import POD, POD_GROUP
@@ -92,3 +93,21 @@ def test_history_names_what_has_disrupted_a_pod(sqlite_store: Store, reason: str
     cluster = Advising(sqlite_store, node("n1"), _target(reason=reason)).cluster
     (said,) = cluster.log.of_type("VerdictObserved")
     assert summary_of(cluster.event(said.position).payload, "Pod/default/p") == f"{author} says: {reason}"
+
+
+@pytest.mark.parametrize(
+    ("reason", "verb"), [("PreemptionByScheduler", "preempted"), ("EvictionByEvictionAPI", "evicted")]
+)
+def test_a_replacement_does_not_hide_what_ended_the_first_pod(
+    sqlite_store: Store, capsys: pytest.CaptureFixture[str], reason: str, verb: str
+) -> None:
+    record = Advising(sqlite_store, node("n1"))
+    pods = {"etl-a": _target("a", reason=reason), "etl2-a": _target("b", reason=reason), "etl-b": pod("p")}
+    for name, made in pods.items():
+        made["metadata"] |= {"name": name, "ownerReferences": [{"kind": "Job", "name": name[:-2]}]}
+    record.see(*pods.values())
+    record.write([{"type": "DELETED", "object": pods[name]} for name in ("etl-a", "etl2-a")])
+
+    assert find_object(record.cluster, ("job/default/etl",), "default", None) == (POD, "default/etl-b")
+    assert f"of its deleted Pods, etl-a was {verb} at " in capsys.readouterr().err
+    assert f"it was {verb} at " in why(record.cluster, POD, "default/etl-a").note
