@@ -51,7 +51,9 @@ def with_preemption(cluster: Cluster, state: State, group: Group, told: Explanat
     found = _last_preemption(cluster, state, verdicts_about(cluster, state, group))
     if found is None:
         return told
-    verdict = VerdictKind.PARTLY_SCHEDULED if told.verdict is VerdictKind.SCHEDULED else told.verdict
+    done = sum(pod.group == group.key and pod.phase == "Succeeded" for pod in state.pods.values())
+    is_short = told.verdict is VerdictKind.SCHEDULED and told.quorum.scheduled + done < told.quorum.min_count
+    verdict = VerdictKind.PARTLY_SCHEDULED if is_short else told.verdict
     return replace(told, verdict=verdict, note="; ".join(filter(None, (told.note, found.text))))
 
 

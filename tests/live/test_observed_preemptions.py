@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from advising import Advising
-from build import Manifest, node, pod
+from build import Manifest, group, node, pod
 from ganger.cli.named_objects import find_object
 from ganger.domain.explaining.event_summaries import summary_of
 from ganger.domain.explaining.explanation import VerdictKind
@@ -111,3 +111,16 @@ def test_a_replacement_does_not_hide_what_ended_the_first_pod(
     assert find_object(record.cluster, ("job/default/etl",), "default", None) == (POD, "default/etl-b")
     assert f"of its deleted Pods, etl-a was {verb} at " in capsys.readouterr().err
     assert f"it was {verb} at " in why(record.cluster, POD, "default/etl-a").note
+
+
+@pytest.mark.parametrize(("phase", "verdict"), [("Succeeded", "Scheduled"), ("Failed", "PartlyScheduled")])
+def test_a_member_which_has_done_its_work_is_not_missing(
+    sqlite_store: Store, phase: str, verdict: str
+) -> None:
+    victim, stays, replacement = (pod(name, group="g", node="n1") for name in "abc")
+    record = Advising(
+        sqlite_store, node("n1"), group("g", 2), victim | {"status": _target()["status"]}, stays
+    )
+    record.write([{"type": "DELETED", "object": victim}])
+    record.see(replacement, replacement | {"status": {"phase": phase}})
+    assert why(record.cluster, POD_GROUP, "default/g").verdict == verdict
