@@ -54,7 +54,7 @@ def render_whatif(found: WhatIf) -> Text:
 
 def _not_judged(found: WhatIf) -> Iterator[str]:
     if found.unread_pods:
-        yield "The Pods of other namespaces were not read. The nodes may have less room than is simulated"
+        yield "No Pods of other namespaces were read. If there are any, the nodes have less room"
     if refused := [each for each in found.not_judged if each.said]:
         entities = listed(each.entity for each in refused)
         reasons = listed(dict.fromkeys(reason for each in refused for reason in each.said))

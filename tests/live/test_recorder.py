@@ -286,7 +286,7 @@ def test_whatif_warns_of_unread_namespaces(recording: Recording, namespaces: tup
         recording.until(lambda: recorder.progress.figures().agreements.total() == 1)
 
     text = render_whatif(whatif(recording.cluster, lambda _: [])).plain
-    assert ("other namespaces were not read" in text) is bool(namespaces)
+    assert ("No Pods of other namespaces were read" in text) is bool(namespaces)
 
 
 def test_a_list_has_one_snapshot_at_its_end(recording: Recording, monkeypatch: pytest.MonkeyPatch) -> None:
