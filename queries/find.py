@@ -8,6 +8,7 @@ know.
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
+from functools import cache
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
@@ -221,18 +222,17 @@ def named_like(
     candidates = list(_candidates(state))
     near = [each for each in candidates if not each.kind.namespaced or each.key.startswith(f"{namespace}/")]
     places = (namespace,) if only else (namespace, None)
+    deleted_in = cache(lambda place: list(deleted_like(cluster, state, text, place)))
     for place in places:
         like = [each for each in (near if place else candidates) if text in each.key.rpartition("/")[2]]
-        if not _has_name(cluster, state, like, text) and (
-            gone := _deleted_named(cluster, state, text, place)
-        ):
+        if not _has_name(cluster, state, like, text) and (gone := _deleted_named(deleted_in(place), text)):
             return gone
         if like:
             break
     if found := _named_like(cluster, state, near if only else candidates, text, namespace):
         return found
     for place in places:
-        if found := _only_deleted(list(deleted_like(cluster, state, text, place)), text):
+        if found := _only_deleted(deleted_in(place), text):
             return found
     where = f"in namespace {namespace} " if only else ""
     elsewhere = [each for each in candidates if text in each.key.rpartition("/")[2]]
@@ -308,9 +308,8 @@ def _deleted_of(
     )
 
 
-def _deleted_named(cluster: Cluster, state: State, text: str, namespace: str | None) -> list[FoundObject]:
+def _deleted_named(gone: Sequence[DeletedObject], text: str) -> list[FoundObject]:
     """The deleted objects that `text` names: exactly, else as their workload."""
-    gone = list(deleted_like(cluster, state, text, namespace))
     if exact := [each for each in gone if each.key.partition("/")[2] == text]:
         return _only_deleted(exact, text)
     return _deleted_gangs([each for each in gone if _is_made_by(_made(each.metadata), text)], text)

@@ -62,13 +62,14 @@ class Volcano(Adapter):
     def gang(self, metadata: KeptMetadata, body: dict[str, Any]) -> ForeignGang:
         """Its PodGroup."""
         group = msgspec.convert(body, _VolcanoPodGroup)
-        pod_sets = _pod_sets(group.spec)
+        requests = _requests(group.spec)
+        pod_sets = _pod_sets(group.spec, requests)
         return ForeignGang(
             group.spec.min_member,
             verdicts=list(_verdicts(group.status)),
             priority_class=group.spec.priority_class_name,
             pod_sets=pod_sets,
-            requests={} if pod_sets else _requests(group.spec),
+            requests={} if pod_sets else requests,
         )
 
     def gang_of(self, pod: KeptPod) -> str | None:
@@ -107,9 +108,9 @@ def _requests(spec: _VolcanoSpec) -> dict[str, str]:
     }
 
 
-def _pod_sets(spec: _VolcanoSpec) -> list[PodSet]:
+def _pod_sets(spec: _VolcanoSpec, requests: dict[str, str]) -> list[PodSet]:
     """Its Pods, if all are of one task. Only then do they request equal parts."""
-    count, tasks, requests = max(spec.min_member, 1), list(spec.min_task_member.values()), _requests(spec)
+    count, tasks = max(spec.min_member, 1), list(spec.min_task_member.values())
     if len(tasks) != 1 or tasks[0] < count or not requests:
         return []
     if any(amount < 0 or amount % count for amount in amounts_of(requests).values()):

@@ -96,16 +96,18 @@ def _differing(cluster: Cluster, first: int, last: int) -> Iterator[Advised]:
     found: Iterable[Advised]
     if _is_recorded(cluster):
         logged = cluster.log.history(DIFFERING_ADVICE, after=first, newest_first=True)
-        found = chain(map(advice_in, logged), _lasting_from_before(cluster))
+        found = chain(map(advice_in, logged), _lasting_from_before(cluster, first))
     else:
         made = {finding_digest(each): each for each in _advice_now(cluster) if each.agreement == DIFFERS}
         found = sorted(made.values(), key=lambda advice: -advice.snapshot)
     return (advice for advice in found if first <= advice.snapshot <= last)
 
 
-def _lasting_from_before(cluster: Cluster) -> Iterator[Advised]:
+def _lasting_from_before(cluster: Cluster, first: int) -> Iterator[Advised]:
     """The differences whose State was pruned, and which ganger still finds on the first State of the log."""
     begins = cluster.log.begins_after()
+    if first > begins:
+        return
     logged = map(advice_in, cluster.log.history(DIFFERING_ADVICE))
     entities = {advice.entity for advice in takewhile(lambda advice: advice.snapshot < begins, logged)}
     if entities:
