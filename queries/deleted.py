@@ -93,8 +93,9 @@ def before_deletion(log: EventLog, kind: Kind, key: str, last: int) -> int:
 
 def _ends_or_marks_pod(stored: StoredEvent) -> bool:
     payload = CURRENT.event(stored.type, stored.line).payload
-    return ends_pod(payload) or (
-        isinstance(payload, PodUpdated)
-        and payload.object is not UNSET
-        and read_pod(payload.object).metadata.deletion_timestamp is not None
-    )
+    return ends_pod(payload) or (isinstance(payload, PodUpdated) and has_deletion_timestamp(payload))
+
+
+def has_deletion_timestamp(payload: PodAdded | PodUpdated) -> bool:
+    """Whether this event has the manifest of a Pod which is being deleted."""
+    return payload.object is not UNSET and read_pod(payload.object).metadata.deletion_timestamp is not None

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.explaining.explanation import Explanation, VerdictKind, title
+from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import named, number_of
 from ganger.domain.log.events import VerdictObserved
@@ -17,7 +18,7 @@ from ganger.live.advising.scheduler_verdicts import verdicts_about, verdicts_abo
 from ganger.queries.find import deleted_pods_of, owner_of
 from ganger.worker.cluster import Cluster
 
-PREEMPTION_REASONS: Final = ("Preempted", "PreemptionByScheduler")
+PREEMPTION_REASONS: Final = ("Preempted", PREEMPTED)
 _UID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _TOGETHER_US: Final = 60 * SECOND
 """Pods that are preempted within this time count as one preemption."""

@@ -1,12 +1,12 @@
 """What a record says about the end of a Pod: whether it finished, was deleted or was preempted, and when."""
 
 import msgspec
-from msgspec import UNSET
 
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import DISRUPTION_TARGET, TERMINAL_PHASES
-from ganger.domain.state.stored_manifests import read_pod, read_status
+from ganger.queries.deleted import has_deletion_timestamp
+from ganger.queries.history import phase_in
 from ganger.queries.observed_preemptions import PREEMPTION_REASONS
 from ganger.store.log import EventLog
 
@@ -68,14 +68,9 @@ def life_of(log: EventLog, key: str, *, after: int, until: int, placed: int | No
 def _note_change(life: PodLife, changed: ev.PodAdded | ev.PodUpdated, at: int) -> None:
     if changed.node is not None:
         life.placed = life.placed or at
-    phase = None
-    if changed.object is not UNSET:
-        manifest = read_pod(changed.object)
-        phase = manifest.status.phase
-        if manifest.metadata.deletion_timestamp is not None:
-            life.stopped = life.stopped or at
-    elif changed.status is not UNSET:
-        phase = read_status(changed.status).phase
+    if has_deletion_timestamp(changed):
+        life.stopped = life.stopped or at
+    phase = phase_in(changed)
     if phase in TERMINAL_PHASES:
         if life.stopped is None and life.placed is not None:
             life.phase = phase
