@@ -49,7 +49,7 @@ _AFTER_A_KIND: Final = re.compile(
 
 
 def may_be_name(found: re.Match[str]) -> bool:
-    """Whether a word may be a name where it stands. Also common words are in `job 17` and in `"storage"`."""
+    """Whether a word may be a name in its text. A common word may be one, as in `job 17` or `"storage"`."""
     word, text, start, end = found[0], found.string, *found.span()
     if not is_common(word):
         return True
