@@ -49,8 +49,8 @@ def test_why_has_both_opinions_of_every_refused_pod(tmp_path: Path) -> None:
                 told = why(cluster, POD, real.pod, level=0)
             assert told.scheduler is not None
             assert told.scheduler.message == real.message
-            assert told.finding, refused
-            assert told.agrees, refused
+            assert told.finding, real
+            assert told.agrees, real
             count += 1
     assert count == 47
 

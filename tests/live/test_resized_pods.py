@@ -1,15 +1,19 @@
 """A Pod which is being resized takes of its node what kube-scheduler counts for it."""
 
+from pathlib import Path
+
 import pytest
 
 from build import Manifest, node, pod
 from ganger.domain.log.envelope import canonical
 from ganger.live.api_server.watched_pods import pod_in
+from ganger.live.kept_objects import whole
 from ganger.live.observer import Observation
 from ganger.live.recording.writer import Keep, RecordWriter
 from ganger.store.engine import Store
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
+from observed import added, observed
 
 
 def _requests(amount: int) -> Manifest:
@@ -50,3 +54,9 @@ def test_each_step_of_a_resize(sqlite_store: Store, keep: Keep, where: str) -> N
         used = cluster.state.nodes.used("n1")
         assert (used["cpu"], used["memory"]) == (counted + 10, counted + 10), step
         assert writer.write([seen], {}) == [], step
+
+
+def test_a_dump_counts_a_resize_too(tmp_path: Path) -> None:
+    shrinks = whole(_resized("container", 1, 3, 3).object)
+    with observed(tmp_path, added(node("n1"), shrinks), listed=True) as cluster:
+        assert cluster.state.nodes.used("n1")["cpu"] == 13
