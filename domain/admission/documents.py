@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 import yaml
 
+from ganger.domain.admission.encodings import as_utf8
 from ganger.domain.errors import BadRequest
 from ganger.domain.log.envelope import has_encoding
 
@@ -128,8 +129,9 @@ class _NotJson(Exception):
 def _decoded(text: str | bytes, source: str) -> str:
     if isinstance(text, str):
         return text
+    text = as_utf8(text)
     try:
-        return text.decode("utf-8-sig")
+        return text.decode()
     except UnicodeDecodeError as error:
         line = text.count(b"\n", 0, error.start) + 1
         column = error.start - (text.rfind(b"\n", 0, error.start) + 1) + 1

@@ -14,6 +14,7 @@ from typing import BinaryIO, Final, Literal, Protocol, cast
 
 import zstandard
 
+from ganger.domain.admission.encodings import TELLING_BYTES, converter_to_utf8
 from ganger.store.errors import BadArchive, TooLarge
 
 MOST_WINDOW: Final = 128 << 20
@@ -64,6 +65,19 @@ def decompressed(file: BinaryIO, *, growth: int | None = MOST_GROWTH) -> BinaryI
         return buffered
     reader = _through_gzip if begin.startswith(_GZIP) else _through_zstd
     return io.BufferedReader(_Decompressed(buffered, reader, growth), _BUFFER)
+
+
+def as_utf8_stream(file: BinaryIO) -> BinaryIO:
+    """The rest of `file` as `as_utf8` converts it, piece by piece. Closing the result closes `file`.
+
+    The result has `peek`. It cannot seek, unless `file` can and needs no conversion.
+    """
+    beginning = file.read(TELLING_BYTES)
+    convert = converter_to_utf8(beginning)
+    if convert is None and isinstance(file, io.BufferedReader) and file.seekable():
+        file.seek(-len(beginning), io.SEEK_CUR)
+        return file
+    return io.BufferedReader(_Converted(file, beginning, convert or (lambda piece, _: piece)), _BUFFER)
 
 
 def read_lines(file: BinaryIO, *, most: int = MOST_LINE) -> Iterator[bytes]:
@@ -133,6 +147,36 @@ class _Decompressed(io.RawIOBase):
 
     def _bad(self, why: str) -> BadArchive:
         return BadArchive(f"cannot be decompressed: {why}", line=self._lines + 1)
+
+
+class _Converted(io.RawIOBase):
+    """What `convert` makes of `beginning` and the rest of `file`."""
+
+    def __init__(self, file: BinaryIO, beginning: bytes, convert: Callable[[bytes, bool], bytes]) -> None:
+        self._file = file
+        self._convert = convert
+        # `read1` does not wait for a full buffer, nor lose what came before a damaged part.
+        self._read: Callable[[int], bytes] = getattr(file, "read1", file.read)
+        self._beginning = beginning
+        self._ready = memoryview(b"")
+        self._has_ended = False
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: bytearray | memoryview) -> int:  # type: ignore[override]
+        while not self._ready and not self._has_ended:
+            piece, self._beginning = self._beginning + self._read(_BUFFER), b""
+            self._has_ended = not piece
+            self._ready = memoryview(self._convert(piece, self._has_ended))
+        count = min(len(buffer), len(self._ready))
+        buffer[:count] = self._ready[:count]
+        self._ready = self._ready[count:]
+        return count
+
+    def close(self) -> None:
+        self._file.close()
+        super().close()
 
 
 class _Counted:

@@ -1,0 +1,57 @@
+"""Converts text as editors and Windows save it to UTF-8. `>` in PowerShell writes UTF-16.
+
+Without a byte order mark, the zero bytes around the first character tell the encoding, as in YAML 1.2 (5.2).
+"""
+
+import codecs
+import re
+from collections.abc import Callable
+from typing import Final
+
+TELLING_BYTES: Final = 8
+"""How many bytes at the beginning of a text tell its encoding."""
+
+_ENCODINGS: Final = (
+    (rb"\xef\xbb\xbf", "utf-8-sig"),
+    (rb"\xff\xfe\0\0|\0\0\xfe\xff", "utf-32"),
+    (rb"\xff\xfe|\xfe\xff", "utf-16"),
+    # A second character of zero is no text: a tar archive begins so if its first name is short.
+    (rb"[\t-~]\0\0\0(?!\0\0\0\0)", "utf-32-le"),
+    (rb"\0\0\0[\t-~](?!\0\0\0\0)", "utf-32-be"),
+    (rb"[\t-~]\0(?!\0\0)", "utf-16-le"),
+    (rb"\0[\t-~](?!\0\0)", "utf-16-be"),
+)
+
+_KEEP_INVALID: Final = "ganger-keep-invalid"
+
+
+def as_utf8(content: bytes) -> bytes:
+    """`content` in UTF-8 without a byte order mark, if it is UTF-8, UTF-16 or UTF-32; else unchanged.
+
+    What is invalid in its encoding becomes invalid UTF-8, so that the reader of the text can name the line.
+    """
+    convert = converter_to_utf8(content[:TELLING_BYTES])
+    return content if convert is None else convert(content, True)
+
+
+def converter_to_utf8(beginning: bytes) -> Callable[[bytes, bool], bytes] | None:
+    """`as_utf8` piece by piece, for the text with this `beginning`; None if it needs no conversion.
+
+    The function takes the next piece, and whether that is the last one.
+    """
+    for pattern, encoding in _ENCODINGS:
+        if re.match(pattern, beginning):
+            errors = "surrogateescape" if encoding == "utf-8-sig" else _KEEP_INVALID
+            decoder = codecs.getincrementaldecoder(encoding)(errors)
+            return lambda piece, last: decoder.decode(piece, last).encode(errors="surrogateescape")
+    return None
+
+
+def _keep_invalid(error: UnicodeError) -> tuple[str, int]:
+    """The character that `surrogateescape` encodes as 0xff, a byte that UTF-8 never has."""
+    if not isinstance(error, UnicodeDecodeError):
+        raise error
+    return "\udcff", error.end
+
+
+codecs.register_error(_KEEP_INVALID, _keep_invalid)
