@@ -1,0 +1,52 @@
+"""A URL or another location as it is printed: without its secrets.
+
+The text is not parsed, since the locations that are printed most are the malformed ones. A password can
+contain any character, so where its end is in doubt, more is hidden.
+"""
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+HIDDEN: Final = "***"
+
+_HARMLESS: Final = frozenset({
+    "application_name", "connect_timeout", "dbname", "host", "hostaddr", "immutable", "mode", "port",
+    "sslcert", "sslkey", "sslmode", "sslrootcert", "target_session_attrs", "timeout", "uri", "user",
+})  # fmt: skip
+"""The parameters that are printed. Any other can be a secret, or the misspelled name of one."""
+
+_SCHEME: Final = re.compile(r"\s*[A-Za-z][\w+.-]*://")
+_PARAMETER: Final = re.compile(r"(?:^|(?<=[\s?&;#,'\"]))([\w%.-]+)\s*=|(?i:password|token|secret)\s*=")
+_NO_PARAMETER: Final = re.compile(r"[?&#](?![\w%.-]+=|$)")
+_NO_PORT: Final = re.compile(r"(?:\[[^\]]*\]|[^:/?]|:\d+(?=[,/?]|$))*+:(?![/?]|$)")
+
+
+def shown(location: str) -> str:
+    """`location` with `***` for all that can be a secret. It can be a URL, with or without a scheme, the
+    `key=value` form of libpq, a path, or a malformed one of these."""
+    parts, position = [], 0
+    for start, end in sorted(_secrets(location)):
+        if start > position or not parts:
+            parts += [location[position:start], HIDDEN]
+        position = max(position, end)
+    return "".join([*parts, location[position:]])
+
+
+def _secrets(location: str) -> Iterator[tuple[int, int]]:
+    """The start and end of each part to hide. They can overlap."""
+    scheme = _SCHEME.match(location)
+    start, end = scheme.end() if scheme else 0, len(location)
+    at = location.rfind("@")
+    if at >= 0 and (colon := location.find(":", start, at)) >= 0:
+        yield colon + 1, at
+    elif at >= 0 and scheme and not scheme[0].startswith(("postgres", "sqlite")):
+        yield start, at  # a token in place of the user
+    if scheme and (found := _NO_PORT.match(location, max(start, at + 1))):
+        yield found.end(), end  # user:password, and the host is missing
+    if scheme and (found := _NO_PARAMETER.search(location, max(start, at))):
+        yield found.end(), end
+    for found in _PARAMETER.finditer(location):
+        if found[1] not in _HARMLESS:
+            yield found.end(), end
+            break
