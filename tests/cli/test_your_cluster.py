@@ -1,4 +1,4 @@
-"""docs/your-cluster.md and the README's first screen: each output on them is what the command prints."""
+"""The README and the pages about real clusters: each output on them is what the command prints."""
 
 import json
 import os
@@ -23,7 +23,7 @@ NOW = "Thu, 17 Dec 2026 07:47:10 GMT"
 
 COMMANDS = [
     pytest.param(page, command, id=f"{page.stem}: {command}")
-    for page in (ROOT / "README.md", PAGE)
+    for page in (PAGE, ROOT / "docs" / "other-schedulers.md", ROOT / "docs" / "whatif.md")
     for command in re.findall(r"^    \$ (.+)$", page.read_text(encoding="utf-8"), flags=re.MULTILINE)
 ]
 
@@ -106,6 +106,21 @@ def test_the_page_shows_what_a_command_prints(
     )
     assert done.returncode in (0, 1), done.stdout
     golden_block(page, f"$ {command}", done.stdout)
+
+
+def test_the_readme_shows_lines_of_the_answer(tmp_path: Path) -> None:
+    """A line with `…` alone stands for lines that are left out."""
+    readme = (ROOT / "README.md").read_text(encoding="utf-8")
+    ((command, shown),) = re.findall(r"^    \$ (.+)\n((?:    .*\n)+)", readme, flags=re.MULTILINE)
+    (tmp_path / "examples").symlink_to(ROOT / "examples")
+    environment = {"HOME": str(tmp_path), "PATH": str(Path(sys.executable).parent), "TZ": "UTC"}
+    done = subprocess.run(
+        command.split(), cwd=tmp_path, env=environment, capture_output=True, text=True, check=False
+    )
+    lines = [line.removeprefix("    ") for line in shown.splitlines(keepends=True)]
+    pattern = "".join(r"(?:.*\n)+" if line.strip() == "…" else re.escape(line) for line in lines)
+    assert done.returncode == 1, done.stderr
+    assert re.fullmatch(pattern, done.stdout), done.stdout
 
 
 def test_the_saved_file_answers_as_the_cluster_does(prod: ScriptedApiServer, tmp_path: Path) -> None:
