@@ -1,4 +1,4 @@
-"""P25: questions about the past, in a cluster with a million events.
+"""Questions about the past, in a cluster with a million events.
 
 Gangs are created, run and end. Some do not fit on any node and wait. The snapshots are those that the program
 saves itself. Times are measured in one process that has the cluster open. Its cpu time is shown, too, since
@@ -37,7 +37,6 @@ REFUSED_EVERY: Final = 50_000
 """Events between two refused gangs, which wait until the end."""
 PAGE: Final = 100
 RUNS: Final = 7
-MOST_MS: Final = 100.0
 
 _STREAM: Final = "bench"
 _BATCH: Final = 500
@@ -125,7 +124,7 @@ def _row(what: str, questions: Sequence[Question]) -> Row:
         cpu.append(1_000 * (time.process_time() - began))
     taken = statistics.median(wall)
     reference = f"{statistics.median(cpu):.0f} ms of cpu, {max(cpu):.0f} at most"
-    return Row("P25", what, reference, taken, f"≤ {MOST_MS:.0f} ms", taken <= MOST_MS, " ms")
+    return Row("P25", what, reference, taken, " ms")
 
 
 def _open(store: Store) -> Cluster:

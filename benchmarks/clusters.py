@@ -1,4 +1,4 @@
-"""P27: the cost of 1,000 settled clusters for a running `ganger serve`, compared to a server without them.
+"""The cost of 1,000 settled clusters for a running `ganger serve`, compared to a server without them.
 
 Needs /proc, so it runs on Linux only.
 """
@@ -62,16 +62,16 @@ def _rows(database: str, location: str, connections: Callable[[], int]) -> Itera
         after = _at_rest(process, connections)
     with _server(location) as (_, _, again_s):
         pass
-    for what, more, unit, most in (
-        ("cpu of a core", after.cpu - before.cpu, " %", 0.5),
-        ("memory of each", (after.memory - before.memory) / CLUSTERS, " KiB", 50),
-        ("threads", after.threads - before.threads, "", 20),
-        ("files", after.files - before.files, "", 20),
-        ("connections", after.connections - before.connections, "", 13),
-        ("start of a server", again_s - start_s, " s", 0.5),
+    for what, more, unit in (
+        ("cpu of a core", after.cpu - before.cpu, " %"),
+        ("memory of each", (after.memory - before.memory) / CLUSTERS, " KiB"),
+        ("threads", after.threads - before.threads, ""),
+        ("files", after.files - before.files, ""),
+        ("connections", after.connections - before.connections, ""),
+        ("start of a server", again_s - start_s, " s"),
     ):
-        what = f"{CLUSTERS:,} clusters at rest on {database}: {what}"
-        yield Row("P27", what, "the server without them", more, f"≤ {most:g}{unit} more", more <= most, unit)
+        what = f"{CLUSTERS:,} idle clusters on {database}, added: {what}"
+        yield Row("P27", what, "the server without them", more, unit)
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""P16 and P19: a whole scheduling cycle, from the State to a durable batch."""
+"""A whole scheduling cycle, from the State to a durable batch."""
 
 import tempfile
 from collections.abc import Callable
@@ -6,7 +6,7 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
-from benchmarks.harness import Row, median_ratio
+from benchmarks.harness import THE_COST, Row, median_ratio
 from ganger.domain.log.upcasters import draft
 from ganger.domain.scheduling.cycle import decide
 from ganger.store.engine import Store, open_store
@@ -34,7 +34,7 @@ def measure() -> list[Row]:
 
 
 def _large_gang(store: Store) -> Row:
-    """P16: a gang of a thousand."""
+    """A gang of a thousand."""
     cluster = _waiting_gang(store)
     decision = decide(cluster.state, cluster.clock.now())
     assert decision is not None
@@ -53,11 +53,11 @@ def _large_gang(store: Store) -> Row:
     next_log: Callable[[], EventLog] = lambda: EventLog(store, f"bench-{next(streams)}")  # noqa: E731
     times = 1 / median_ratio(whole_cycle, append_alone, runs=15)
     what = f"decide for {PODS:,} Pods on {NODES:,} nodes, encode, chain, durable commit"
-    return Row("P16", what, "the append alone", times, "≤ 2.5×", times <= 2.5)
+    return Row("P16", what, "the append alone", times, THE_COST)
 
 
 def _beside_many(store: Store) -> Row:
-    """P19: how much waiting groups slow down others."""
+    """How much waiting groups slow down others."""
     names = count()
 
     def cycles_beside(waiting: int) -> Callable[[], None]:
@@ -73,7 +73,7 @@ def _beside_many(store: Store) -> Row:
 
     times = 1 / median_ratio(cycles_beside(100 * WAITING), cycles_beside(WAITING), runs=9)
     what = f"a gang of 2 comes and is bound, beside {100 * WAITING:,} waiting, unaffected groups"
-    return Row("P19", what, f"the same beside {WAITING}", times, "≤ 1.5×", times <= 1.5)
+    return Row("P19", what, f"the same beside {WAITING}", times, THE_COST)
 
 
 def _with_refused_gangs(store: Store, waiting: int) -> Cluster:

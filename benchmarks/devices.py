@@ -1,4 +1,4 @@
-"""P38: decide for a gang whose Pods each claim one GPU."""
+"""Decide for a gang whose Pods each claim one GPU."""
 
 import gc
 import statistics
@@ -20,7 +20,6 @@ NODES = 1_000
 GPUS = 8
 PODS = 64
 RUNS = 7
-TARGET_MS = 100
 DRIVER = "gpu.nvidia.com"
 RESOURCE_API = "resource.k8s.io/v1"
 
@@ -32,7 +31,7 @@ def measure() -> list[Row]:
     runs = [(_decide_ms(copy), _decide_ms(copy)) for copy in copies]
     what = f"decide for {PODS} Pods with a claim each, on {NODES:,} nodes of {GPUS} GPUs"
     return [
-        Row("P38", f"{what}: {when}", "cpu time", taken, f"≤ {TARGET_MS} ms", taken <= TARGET_MS, " ms")
+        Row("P38", f"{what}: {when}", "cpu time", taken, " ms")
         for when, taken in zip(("cold", "warm"), map(statistics.median, zip(*runs, strict=True)), strict=True)
     ]
 

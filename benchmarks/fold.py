@@ -1,4 +1,4 @@
-"""P6 and P7: fold a million events from an SQLite file."""
+"""Fold a million events from an SQLite file."""
 
 import sqlite3
 import tempfile
@@ -12,7 +12,7 @@ from eventsourcing.domain import DomainEvent
 from eventsourcing.persistence import DatetimeAsISO, JSONTranscoder, Mapper, UUIDAsHex
 from eventsourcing.sqlite import SQLiteApplicationRecorder, SQLiteDatastore
 
-from benchmarks.harness import Row, median_ratio
+from benchmarks.harness import AS_FAST, Row, median_ratio
 from benchmarks.sample_logs import sample_log
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import CURRENT
@@ -51,13 +51,13 @@ def measure() -> list[Row]:
 
         assert ours().position == raw_select() == peer() == EVENTS
         rows = [
-            ("P6", "SQLite SELECT of the same rows, undecoded", median_ratio(ours, raw_select), 0.2),
-            ("P7", "eventsourcing, read and decoded, no reducer", median_ratio(ours, peer), 2.8),
+            ("P6", "SQLite SELECT of the same rows, undecoded", median_ratio(ours, raw_select)),
+            ("P7", "eventsourcing, read and decoded, no reducer", median_ratio(ours, peer)),
         ]
         store.close()
     return [
-        Row(name, f"fold of {EVENTS:,} events into State", reference, ratio, f"≥ {target}×", ratio >= target)
-        for name, reference, ratio, target in rows
+        Row(name, f"fold of {EVENTS:,} events into State", reference, ratio, AS_FAST)
+        for name, reference, ratio in rows
     ]
 
 

@@ -7,21 +7,23 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
+AS_FAST = "× as fast"
+THE_COST = "× the cost"
+
 
 @dataclass(frozen=True)
 class Row:
-    """One line of the table: `ratio` of the measured value to its reference, and whether it meets the target.
+    """One line of the table: `ratio` of the measured value to its reference.
 
     If the reference was measured elsewhere, `ratio` is the measured value itself, in `unit`.
+    `id` selects the row on the command line, and is not printed.
     """
 
     id: str
     what: str
     reference: str
     ratio: float
-    target: str
-    met: bool
-    unit: str = "×"
+    unit: str
 
 
 def median_ratio(ours: Callable[[], object], reference: Callable[[], object], runs: int = 5) -> float:

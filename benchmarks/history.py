@@ -1,4 +1,4 @@
-"""P17 and P18: the history of an object over HTTP, and in a growing log."""
+"""The history of an object over HTTP, and in a growing log."""
 
 import asyncio
 import tempfile
@@ -12,7 +12,7 @@ from fastapi import FastAPI
 from pydantic import BaseModel
 from starlette.types import ASGIApp, Message
 
-from benchmarks.harness import Row, median_ratio
+from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio
 from benchmarks.sample_logs import running, sample_log
 from ganger.api.app import create_app
 from ganger.api.clusters import Clusters, Existing
@@ -55,7 +55,7 @@ def _log(store: Store, stream: str, drafts: Iterator[Draft]) -> EventLog:
 
 
 def _page(store: Store) -> Row:
-    """P17: stored bytes are sent without decoding them."""
+    """Stored bytes are sent without decoding them."""
     clusters = Clusters(store, "one-node", clock=SystemClock, work=False)
     app, modelled = create_app(clusters), _with_model(clusters)
     with asyncio.Runner() as runner:
@@ -74,7 +74,7 @@ def _page(store: Store) -> Row:
         faster = median_ratio(ours, response_model, runs=21)
     clusters.close()
     what = f"history page of {PAGE:,} events over HTTP"
-    return Row("P17", what, "the same page through a response model", faster, "≥ 5×", faster >= 5)
+    return Row("P17", what, "the same page through a response model", faster, AS_FAST)
 
 
 class LoggedEvent(BaseModel):
@@ -155,7 +155,7 @@ async def _get(app: ASGIApp, path: str, query: bytes) -> bytes:
 
 
 def _one_object(long: EventLog, short: EventLog) -> Row:
-    """P18: an index finds the events of an object, however many other events there are."""
+    """An index finds the events of an object, however many other events there are."""
 
     def in_long() -> list[Any]:
         return list(long.history(OLD))
@@ -166,4 +166,4 @@ def _one_object(long: EventLog, short: EventLog) -> Row:
     assert [each.type for each in islice(in_long(), 3)] == [each.type for each in islice(in_short(), 3)]
     slower = 1 / median_ratio(in_long, in_short, runs=101)
     what = f"history of one Pod in a log of {EVENTS:,} events"
-    return Row("P18", what, f"in one of {EVENTS // TIMES:,}", slower, "≤ 1.5×", slower <= 1.5)
+    return Row("P18", what, f"in one of {EVENTS // TIMES:,}", slower, THE_COST)

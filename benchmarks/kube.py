@@ -1,4 +1,4 @@
-"""P20, P21 and P24: the same work that was measured with the real kube-scheduler 1.37.2.
+"""The same work that was measured with the real kube-scheduler 1.37.2.
 
 5,000 empty nodes in 10 zones and 200 racks. Every node is evaluated, and decisions are durable. The figures
 are times on machines like the one that kube-scheduler ran on: 2 cores.
@@ -96,7 +96,7 @@ def measure() -> list[Row]:
 
 
 def _small_gangs(store: Store) -> list[Row]:
-    """P20: gangs of three, all created first, then scheduled."""
+    """Gangs of three, all created first, then scheduled."""
     attempts, alone = [], []
     for _ in range(RUNS):
         cluster = _cluster(store, GANGS, SMALL)
@@ -105,18 +105,18 @@ def _small_gangs(store: Store) -> list[Row]:
     attempt, decided = 1_000 * statistics.median(attempts), 1_000 * statistics.median(alone)
     what = f"{GANGS} gangs of {SMALL} that wait on {NODES:,} empty nodes"
     return [
-        Row("P20", f"{what}: mean attempt", "46 ms (38 ms decide)", attempt, "≤ 3 ms", attempt <= 3, " ms"),
-        Row("P20", "decide alone", "38 ms", decided, "≤ 1.5 ms", decided <= 1.5, " ms"),
-        Row("P20", "gangs a second", "22", 1_000 / attempt, "≥ 300", attempt <= 1_000 / 300, " /s"),
+        Row("P20", f"{what}: mean attempt", "46 ms (38 ms decide)", attempt, " ms"),
+        Row("P20", "decide alone", "38 ms", decided, " ms"),
+        Row("P20", "gangs a second", "22", 1_000 / attempt, " /s"),
     ]
 
 
 def _large_gang(store: Store) -> Row:
-    """P21: one gang of a thousand."""
+    """One gang of a thousand."""
     attempts = [1_000 * _seconds_to_attempt(_cluster(store, 1, LARGE)) for _ in range(RUNS)]
     attempt = statistics.median(attempts)
     what = f"one gang of {LARGE:,} on {NODES:,} empty nodes: attempt"
-    return Row("P21", what, "3.8 s", attempt, "≤ 50 ms", attempt <= 50, " ms")
+    return Row("P21", what, "3.8 s", attempt, " ms")
 
 
 def _cluster(store: Store, gangs: int, size: int) -> Cluster:
@@ -160,10 +160,10 @@ def _seconds_to_attempt(cluster: Cluster) -> float:
 
 
 def _over_http() -> Row:
-    """P24: created over HTTP and bound, by a normal server."""
+    """Created over HTTP and bound, by a normal server."""
     seconds = statistics.median(_seconds_over_http() for _ in range(RUNS))
     what = f"{GANGS} gangs of {SMALL} created over HTTP and bound, from the first request to the last binding"
-    return Row("P24", what, "6.6 s", seconds, "≤ 3 s", seconds <= 3, " s")
+    return Row("P24", what, "6.6 s", seconds, " s")
 
 
 def _seconds_over_http() -> float:

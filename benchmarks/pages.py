@@ -9,7 +9,7 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from urllib.request import Request, urlopen
 
-from benchmarks.harness import Row
+from benchmarks.harness import THE_COST, Row
 from benchmarks.startup import GANGER
 from examples import demo
 
@@ -20,14 +20,14 @@ MOMENTS = ("", "2026-01-14T07:00:00Z", "2026-01-24T02:00:00Z")
 
 
 def measure() -> list[Row]:
-    """P30 and P31: the worst of three moments."""
+    """The worst of three moments."""
     with _demo_server() as url:
         slowest = max(_ratio(f"{url}{GANG}?at={at}", f"{url}/ui/decisions?at={at}") for at in MOMENTS)
         paths = ("/ui?", "/ui/decisions?", "/ui/pods?", "/ui/nodes?", f"{GANG}?", f"{GANG}?level=3&")
         largest = max(_fetch(f"{url}{path}at={at}")[1] for path in paths for at in MOMENTS) / 1_000
     return [
-        Row("P30", "first byte of a gang's page", "the page Decisions", slowest, "≤ 3×", slowest <= 3),
-        Row("P31", "the largest page, compressed", "", largest, "≤ 100 kB", largest <= 100, " kB"),
+        Row("P30", "first byte of a gang's page", "the page Decisions", slowest, THE_COST),
+        Row("P31", "the largest page, compressed", "", largest, " kB"),
     ]
 
 

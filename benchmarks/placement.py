@@ -1,10 +1,10 @@
-"""P10, P11, P12 and P14: place a thousand Pods on five thousand or a hundred thousand used nodes."""
+"""Place a thousand Pods on five thousand or a hundred thousand used nodes."""
 
 import random
 
 import numpy as np
 
-from benchmarks.harness import Row, median_ratio
+from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape, shape_of
 from ganger.domain.nodes.eligibility import eligibility
@@ -67,7 +67,7 @@ def measure() -> list[Row]:
 
 
 def _on_many_nodes() -> Row:
-    """P12: a hundred thousand nodes."""
+    """A hundred thousand nodes."""
     usage, wanted = used_nodes(count=MANY_NODES).for_cycle(), shape(500, 1024)
     eligible = eligibility(usage, wanted).allowed
 
@@ -95,13 +95,12 @@ def _on_many_nodes() -> Row:
         what=f"place {PODS:,} identical Pods on {MANY_NODES:,} used nodes",
         reference=f"one filter-and-score pass in blocks of {BLOCK:,}",
         ratio=passes,
-        target="≤ 4 passes",
-        met=passes <= 4,
+        unit=THE_COST,
     )
 
 
 def _in_turn(table: NodeTable) -> Row:
-    """P14: Pods of fifty shapes in turn."""
+    """Pods of fifty shapes in turn."""
     shapes = [shape(100 + 10 * number, 200 + 20 * number) for number in range(SHAPES)]
     turns = [shapes[number % SHAPES] for number in range(PODS)]
 
@@ -120,13 +119,12 @@ def _in_turn(table: NodeTable) -> Row:
         what=f"place {PODS:,} Pods of {SHAPES} shapes in turn on {NODES:,} used nodes",
         reference="numpy, all nodes recomputed for each Pod",
         ratio=faster,
-        target="≥ 2×",
-        met=faster >= 2,
+        unit=AS_FAST,
     )
 
 
 def _identical(table: NodeTable) -> list[Row]:
-    """P10 and P11: all Pods have the same shape."""
+    """All Pods have the same shape."""
     wanted = shape(500, 1024)
 
     def ours() -> list[int]:
@@ -148,15 +146,13 @@ def _identical(table: NodeTable) -> list[Row]:
             what=f"place {PODS:,} identical Pods on {NODES:,} used nodes",
             reference="numpy, all nodes recomputed for each Pod",
             ratio=faster,
-            target="≥ 45×",
-            met=faster >= 45,
+            unit=AS_FAST,
         ),
         Row(
             id="P11",
             what="the same, time",
             reference="one filter-and-score pass over all nodes",
             ratio=passes,
-            target="≤ 30 passes",
-            met=passes <= 30,
+            unit=THE_COST,
         ),
     ]

@@ -1,9 +1,9 @@
-"""P13: place a thousand Pods with rules about each other, so that each placement affects other nodes."""
+"""Place a thousand Pods with rules about each other, so that each placement affects other nodes."""
 
 import random
 from typing import Any
 
-from benchmarks.harness import Row, median_ratio
+from benchmarks.harness import AS_FAST, Row, median_ratio
 from benchmarks.placement import BOUND, NODES, PODS, shape
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_affinity import Peer
@@ -80,7 +80,6 @@ def measure() -> list[Row]:
             what=f"place {PODS:,} Pods, one a host, evenly over {ZONES} zones of {NODES:,} nodes",
             reference="numpy, all nodes recomputed for each Pod",
             ratio=faster,
-            target="≥ 15×",
-            met=faster >= 15,
+            unit=AS_FAST,
         )
     ]

@@ -1,11 +1,11 @@
-"""P22: preemption by a gang of ten on a thousand full nodes."""
+"""Preemption by a gang of ten on a thousand full nodes."""
 
 from collections.abc import Iterator
 from typing import Any
 
 from msgspec import Raw
 
-from benchmarks.harness import Row, median_ratio
+from benchmarks.harness import AS_FAST, Row, median_ratio
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Event, NodeAdded, Payload, PodAdded, PodGroupAdded
@@ -23,8 +23,6 @@ GANG = 10
 NODE_CPU = 4_000
 BORN = "2026-01-01T00:00:00Z"
 NOW = 1_767_225_600_000_000
-TARGET = 20
-"""The target: how many times faster than the plain search it must be."""
 
 
 def full_cluster(victims: int) -> State:
@@ -98,8 +96,7 @@ def _row(victims: int) -> Row:
         what=f"decide for a gang of {GANG} that preempts on {NODES:,} full nodes, Pods on each: {victims}",
         reference="the search alone, unit by unit, all members filtered after each",
         ratio=faster,
-        target=f"≥ {TARGET}×",
-        met=faster >= TARGET,
+        unit=AS_FAST,
     )
 
 

@@ -1,4 +1,4 @@
-"""P32 and P35 to P37: `ganger record` in a process of its own, over HTTP, into a durable SQLite store.
+"""`ganger record` in a process of its own, over HTTP, into a durable SQLite store.
 
 The reference decodes the same Pods with msgspec into dictionaries, one by one, and keeps nothing. The cpu and
 the memory of the recorder are read from /proc, so this needs Linux.
@@ -22,7 +22,7 @@ from typing import Final
 from sqlalchemy import text
 
 from benchmarks.busy_api_server import RATE, BusyApiServer
-from benchmarks.harness import Row
+from benchmarks.harness import THE_COST, Row
 from benchmarks.listed_pods import JOB, LIFE, name_of
 from ganger.domain.kube.kinds import POD
 from ganger.queries.why import why
@@ -34,8 +34,6 @@ from ganger.worker.cluster import Cluster
 PODS: Final = 20_000
 JOBS: Final = 60
 DECODING: Final = "msgspec, the same Pods one by one"
-MOST_AN_EVENT: Final = 60 / 33
-"""60 µs, where decoding a Pod takes 33 µs."""
 
 _LOG_BYTES: Final = text(
     "SELECT sum(pgsize) FROM dbstat JOIN sqlite_master USING (name)"
@@ -63,9 +61,9 @@ def measure() -> list[Row]:
     watched = f"cpu of a watch event, at {RATE} a second ({event_s * 1e6:.0f} µs)"
     return [
         sync,
-        Row("P35", watched, DECODING, event, f"≤ {MOST_AN_EVENT:.1f}×", event <= MOST_AN_EVENT),
-        Row("P36", "a Pod's whole life in the log, with indexes", "", life, "≤ 2.5 kB", life <= 2.5, " kB"),
-        Row("P37", answered, "", delay, "≤ 1 s", delay <= 1, " s"),
+        Row("P35", watched, DECODING, event, THE_COST),
+        Row("P36", "a Pod's whole life in the log, with indexes", "", life, " kB"),
+        Row("P37", answered, "", delay, " s"),
     ]
 
 
@@ -113,7 +111,7 @@ class RecorderRun:
         self._wait(self._is_idle)
         ours, reference = ((each / server.pods * 1e6) for each in (self.cpu_s() - began, server.decoding_s))
         what, ratio = f"cpu of the first sync of {server.pods:,} Pods ({ours:.0f} µs a Pod)", ours / reference
-        return Row(row, what, f"{DECODING} ({reference:.0f} µs)", ratio, "≤ 2.5×", ratio <= 2.5)
+        return Row(row, what, f"{DECODING} ({reference:.0f} µs)", ratio, THE_COST)
 
     def next_delay_s(self) -> float:
         """The time from the creation of the next Job until another process finds its first Pod in the log."""

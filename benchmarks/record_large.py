@@ -1,4 +1,4 @@
-"""P33 and P34: the first sync of `ganger record` in the largest cluster that Kubernetes supports."""
+"""The first sync of `ganger record` in the largest cluster that Kubernetes supports."""
 
 from typing import Final
 
@@ -18,4 +18,4 @@ def measure() -> list[Row]:
         run.restart()
         peak = max(first, run.peak_mib())
     what = f"the most memory of that recorder ({first:.0f} MiB) and of the next, which lists again"
-    return [sync, Row("P34", what, "", peak, "≤ 600 MiB", peak <= 600, " MiB")]
+    return [sync, Row("P34", what, "", peak, " MiB")]

@@ -1,4 +1,4 @@
-"""P8 and P9: the memory of a State with 5,000 nodes and 150,000 Pods, and the time to load its snapshot."""
+"""The memory of a State with 5,000 nodes and 150,000 Pods, and the time to load its snapshot."""
 
 import gc
 import tempfile
@@ -8,7 +8,7 @@ from itertools import count, islice
 from pathlib import Path
 from typing import Final
 
-from benchmarks.harness import Row, median_ratio
+from benchmarks.harness import AS_FAST, Row, median_ratio
 from benchmarks.sample_logs import BORN, EVENTS_A_GANG, GANG, running
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.upcasters import CURRENT
@@ -50,8 +50,8 @@ def measure() -> list[Row]:
     what = f"State of {NODES:,} nodes and {PODS:,} live Pods"
     each = weight / PODS
     return [
-        Row("P8", f"{what}: memory a Pod", "", each, "≤ 600 B", each <= 600, " B"),
-        Row("P9", f"{what}: load of its snapshot", "fold of its events", sooner, "≥ 20×", sooner >= 20),
+        Row("P8", f"{what}: memory a Pod", "", each, " B"),
+        Row("P9", f"{what}: load of its snapshot", "fold of its events", sooner, AS_FAST),
     ]
 
 

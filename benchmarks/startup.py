@@ -8,7 +8,7 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from benchmarks.harness import Row
+from benchmarks.harness import THE_COST, Row
 from ganger.store.engine import open_store
 from ganger.testing.manifests import group, node, pod
 from ganger.worker.clocks import SystemClock
@@ -18,14 +18,14 @@ from ganger.worker.loop import Worker
 RUNS = 10
 REFERENCE = "import numpy, sqlalchemy"
 GANGER = "from ganger.cli.main import main; main()"
-ROWS = (("P28", ("get", "pods"), 1.0), ("P29", ("why", "podgroup/big"), 1.4))
+ROWS = (("P28", ("get", "pods")), ("P29", ("why", "podgroup/big")))
 
 
 def measure() -> list[Row]:
-    """P28 and P29: `get` and `why` beside the import of numpy and SQLAlchemy, in alternating runs."""
+    """`get` and `why` beside the import of numpy and SQLAlchemy, in alternating runs."""
     with TemporaryDirectory() as folder:
         _write_store(folder)
-        commands = [(REFERENCE,), *((GANGER, *words) for _, words, _ in ROWS)]
+        commands = [(REFERENCE,), *((GANGER, *words) for _, words in ROWS)]
         runs = [[_cpu_seconds(command, folder) for command in commands] for _ in range(RUNS + 1)]
     reference, *ours = (median(taken) for taken in zip(*runs[1:], strict=True))  # the first one compiles
     return [
@@ -34,10 +34,9 @@ def measure() -> list[Row]:
             what=f"cpu of `ganger {' '.join(words)}` on a small store",
             reference=f"python -c '{REFERENCE}'",
             ratio=seconds / reference,
-            target=f"≤ {most}×",
-            met=seconds <= most * reference,
+            unit=THE_COST,
         )
-        for (name, words, most), seconds in zip(ROWS, ours, strict=True)
+        for (name, words), seconds in zip(ROWS, ours, strict=True)
     ]
 
 

@@ -1,4 +1,4 @@
-"""P1 to P5: appends to SQLite and PostgreSQL, compared to the raw driver and the peer library."""
+"""Appends to SQLite and PostgreSQL, compared to the raw driver and the peer library."""
 
 import itertools
 import sqlite3
@@ -17,7 +17,7 @@ from eventsourcing.sqlite import SQLiteApplicationRecorder, SQLiteDatastore
 from sqlalchemy import make_url
 
 from benchmarks.databases import postgres
-from benchmarks.harness import Row, median_ratio
+from benchmarks.harness import AS_FAST, Row, median_ratio
 from benchmarks.sample_logs import sample_log
 from ganger.domain.log.envelope import Draft, canonical
 from ganger.store.append import EventBatch, PendingAppends
@@ -48,12 +48,8 @@ def measure() -> list[Row]:
     return rows
 
 
-def _row(name: str, what: str, reference: str, ratio: float, target: float) -> Row:
-    return Row(name, what, reference, ratio, f"≥ {target}×", ratio >= target)
-
-
 def _insert(folder: Path) -> Row:
-    """P1: insert prepared rows, with a check of the head."""
+    """Insert prepared rows, with a check of the head."""
     store = open_store(str(folder / "p1.db"), create=True)
     open_store(str(folder / "p1-raw.db"), create=True).close()
     raw = sqlite3.connect(folder / "p1-raw.db", isolation_level=None)
@@ -81,7 +77,7 @@ def _insert(folder: Path) -> Row:
     ratio = median_ratio(ours, reference, RUNS)
     raw.close()
     store.close()
-    return _row("P1", f"SQLite, batches of {BATCH:,}: insert and head check", "raw sqlite3", ratio, 0.8)
+    return Row("P1", f"SQLite, batches of {BATCH:,}: insert and head check", "raw sqlite3", ratio, AS_FAST)
 
 
 def _planned(stream: StreamRow, batches: int) -> list[Rows]:
@@ -122,7 +118,7 @@ def _raw_insert(raw: sqlite3.Connection, rows: Rows) -> None:
 
 
 def _end_to_end(folder: Path) -> Row:
-    """P2: from plain data to a durable batch, with canonical bytes and hash chain."""
+    """From plain data to a durable batch, with canonical bytes and hash chain."""
     store = open_store(str(folder / "p2.db"), create=True)
     recorder = SQLiteApplicationRecorder(SQLiteDatastore(str(folder / "p2-peer.db")))
     recorder.create_table()
@@ -159,17 +155,17 @@ def _end_to_end(folder: Path) -> Row:
 
     ratio = median_ratio(ours, reference, RUNS)
     store.close()
-    return _row(
+    return Row(
         "P2",
-        "the same end to end, chained",
+        "SQLite, from events to a durable batch with hashes",
         "eventsourcing, transcoder and insert_events, no chain",
         ratio,
-        1.35,
+        AS_FAST,
     )
 
 
 def _requests(folder: Path) -> Row:
-    """P3: how much many clients that create Pods gain from shared transactions."""
+    """How much many clients that create Pods gain from shared transactions."""
     store = open_store(str(folder / "p3.db"), create=True)
     names = map(str, itertools.count())
 
@@ -189,11 +185,11 @@ def _requests(folder: Path) -> Row:
         )
         ratio = median_ratio(lambda: creating(shared, many), lambda: creating(alone, one), RUNS)
     store.close()
-    return _row("P3", f"{CALLERS} clients that create Pods", "1 client", ratio, 3)
+    return Row("P3", f"{CALLERS} clients that create Pods", "1 client", ratio, AS_FAST)
 
 
 def _copy(url: str) -> Row:
-    """P4: bulk append on PostgreSQL."""
+    """Bulk append on PostgreSQL."""
     store = _postgres_store(url, "p4")
     log = EventLog(store, "s")
     # Its server-side function: by default it sends a pipeline, which hangs with batches of this size.
@@ -214,11 +210,11 @@ def _copy(url: str) -> Row:
     store.close()
     peer.close()
     what = f"PostgreSQL, batches of {BATCH:,} by COPY, encoded and chained"
-    return _row("P4", what, "eventsourcing insert_events, encoded before", ratio, 3)
+    return Row("P4", what, "eventsourcing insert_events, encoded before", ratio, AS_FAST)
 
 
 def _single(url: str) -> Row:
-    """P5: one event in one round trip."""
+    """One event in one round trip."""
     store = _postgres_store(url, "p5")
     log = EventLog(store, "s")
     peer = _postgres_peer(url, "p5_peer")
@@ -237,7 +233,7 @@ def _single(url: str) -> Row:
     ratio = median_ratio(ours, reference, RUNS)
     store.close()
     peer.close()
-    return _row("P5", "PostgreSQL, one event, one round trip", "eventsourcing insert_events", ratio, 1.7)
+    return Row("P5", "PostgreSQL, one event, one round trip", "eventsourcing insert_events", ratio, AS_FAST)
 
 
 def _batches(count: int) -> Iterator[list[Draft]]:

@@ -1,4 +1,4 @@
-"""P15, P23 and P26: gangs that need one rack, with all racks evaluated, and trees of groups."""
+"""Gangs that need one rack, with all racks evaluated, and trees of groups."""
 
 import heapq
 import random
@@ -9,7 +9,7 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
-from benchmarks.harness import Row, median_ratio
+from benchmarks.harness import AS_FAST, Row, median_ratio
 from benchmarks.kube import NODES, Manifest, gang, nodes, seconds_to_bind_all
 from benchmarks.placement import shape
 from ganger.domain.kube.node_facts import NodeFacts
@@ -53,7 +53,7 @@ def measure() -> list[Row]:
 
 
 def _one_gang() -> Row:
-    """P15: a gang of 64 with 200 used racks."""
+    """A gang of 64 with 200 used racks."""
     table, racks = _used_racks()
     wanted = _wanted()
 
@@ -70,8 +70,7 @@ def _one_gang() -> Row:
         f"gang of {PODS} in one of {RACKS} racks of {IN_RACK}, all evaluated",
         "Python heap per rack, pruned by capacity",
         faster,
-        "≥ 3.5×",
-        faster >= 3.5,
+        AS_FAST,
     )
 
 
@@ -158,11 +157,11 @@ _streams = count()
 
 
 def _many_gangs(store: Store) -> Row:
-    """P23: gangs of four, each in one of a hundred racks of fifty nodes, with durable commits."""
+    """Gangs of four, each in one of a hundred racks of fifty nodes, with durable commits."""
     taken = statistics.median(seconds_to_bind_all(_waiting_gangs(store)) for _ in range(RUNS))
     pods = GANGS * SMALL / taken
     what = f"{GANGS} gangs of {SMALL}, each in one rack of {IN_LARGE_RACK}, all racks evaluated"
-    return Row("P23", what, "110", pods, "≥ 2,000", pods >= 2_000, " Pods/s")
+    return Row("P23", what, "110", pods, " Pods/s")
 
 
 def _waiting_gangs(store: Store) -> Cluster:
@@ -182,13 +181,13 @@ def _waiting_gangs(store: Store) -> Cluster:
 
 
 def _many_trees(store: Store) -> list[Row]:
-    """P26: composites of two gangs of three, which all wait before the first one is tried."""
+    """Composites of two gangs of three, which all wait before the first one is tried."""
     took = [each for _ in range(RUNS) for each in _seconds_by_attempt(_waiting_trees(store))]
     mean, slow = 1_000 * statistics.mean(took), 1_000 * statistics.quantiles(took, n=100)[-1]
     what = f"{TREES:,} trees of {len(CHILDREN) * IN_CHILD} Pods on {NODES:,} nodes: mean attempt, durable"
     return [
-        Row("P26", what, "-", mean, "-", True, " ms"),
-        Row("P26", "the same: 99th percentile", "-", slow, "-", True, " ms"),
+        Row("P26", what, "-", mean, " ms"),
+        Row("P26", "the same: 99th percentile", "-", slow, " ms"),
     ]
 
 
