@@ -1,6 +1,6 @@
 """Cluster traces: nodes and jobs of real clusters as manifests.
 
-A trace is a folder with `nodes.csv` and `jobs.csv`; examples/traces/README.md describes the columns. A job
+A trace is a folder with `nodes.csv` and `jobs.csv`; docs/traces.md describes the columns. A job
 with several Pods is a gang, a PodGroup with its Pods. A job with one Pod is a Pod without a group. An empty
 field means unknown, never zero.
 """

@@ -73,6 +73,40 @@ def test_the_role_in_the_docs_allows_to_list_what_is_needed() -> None:
     assert all(rule["verbs"] == ["list"] for rule in rules)
 
 
+@pytest.mark.parametrize(
+    ("index", "pattern"), [("README.md", "docs/*.md"), ("docs/decisions/README.md", "0*.md")]
+)
+def test_an_index_links_to_every_page(index: str, pattern: str) -> None:
+    folder, text = (REPO / index).parent, (REPO / index).read_text(encoding="utf-8")
+    pages = [page.relative_to(folder).as_posix() for page in folder.glob(pattern)]
+    assert pages
+    assert [page for page in pages if f"]({page})" not in text] == []
+
+
+def test_a_link_to_a_section_finds_it() -> None:
+    dead = []
+    for page in (*REPO.glob("*.md"), *DOCS.rglob("*.md"), *(REPO / "examples").rglob("*.md")):
+        for path, anchor in re.findall(r"\]\(([\w./-]*)#([^)]+)\)", page.read_text(encoding="utf-8")):
+            if anchor not in _anchors(page.parent / path if path else page):
+                dead.append(f"{page.name}: {path}#{anchor}")
+    assert dead == []
+
+
+def _anchors(page: Path) -> set[str]:
+    """The anchors of a page: its own, and those which GitHub makes of its headings."""
+    text = page.read_text(encoding="utf-8")
+    headings = re.findall(r"^#+ (.+)$", text, flags=re.MULTILINE)
+    made = {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+    return made | set(re.findall(r'<a id="([^"]+)"', text))
+
+
+def test_no_page_installs_ganger_from_an_index() -> None:
+    """A package with that name in an index is not this project."""
+    install = re.compile(r"(?:pipx?|uv tool) install\s+(?:-\S+\s+)*['\"]?ganger\b")
+    pages = (*REPO.glob("*.md"), *DOCS.rglob("*.md"), *(REPO / "examples").rglob("*.md"))
+    assert [page.name for page in pages if install.search(page.read_text(encoding="utf-8"))] == []
+
+
 def test_the_docs_list_every_event() -> None:
     assert set(_documented()) == {*PAYLOADS, *_PARTS}
 

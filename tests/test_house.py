@@ -19,7 +19,7 @@ COPIED = (
 )
 TOOLS_FOLDER = re.compile(r"__pycache__|build|dist|.+\.egg-info|\.(?!ci$).+")
 TEXT_SUFFIXES = frozenset(".ini .json .lock .mako .md .py .toml .txt .yaml".split())
-DECISIONS = sorted((REPO / "docs" / "decisions").glob("*.md"))
+DECISIONS = sorted((REPO / "docs" / "decisions").glob("0*.md"))
 PACKAGES = "domain store migrations worker queries replay api cli testing".split()
 LOCKS = sorted((REPO / "requirements").glob("*.lock"))
 
