@@ -76,7 +76,7 @@ endif
 	"$$found" -m venv --clear .venv
 	@pwd -P > $@
 
-.venv/runtime: .venv/place requirements/runtime.lock pyproject.toml
+.venv/runtime: .venv/place requirements/runtime.lock pyproject.toml setup.py
 	@$(INSTALL) --require-hashes --requirement requirements/runtime.lock
 	@PYTHONWARNINGS=ignore $(INSTALL) --no-deps --no-build-isolation --editable .
 	@$(VENV_PYTHON) -m compileall -q ganger/*/ # pip compiles all that it installs, but not what is editable

@@ -1,5 +1,6 @@
-"""What `pip install ganger` puts on a machine: one package, complete, beside any other code."""
+"""What pip puts on a machine: the whole package, from any clone, beside any other code."""
 
+import os
 import re
 import shutil
 import subprocess
@@ -17,21 +18,52 @@ FOLDERS = sorted(path.name for path in (REPO / "ganger").iterdir() if re.fullmat
 EXAMPLES = re.findall(
     r"^```python\n(.*?)^```$", (REPO / "docs" / "testing.md").read_text(), re.DOTALL | re.MULTILINE
 )
+OFFLINE = ["--quiet", "--no-deps", "--no-build-isolation", "--no-index"]
+GIT = {
+    "PATH": os.environ["PATH"],
+    "GIT_CONFIG_COUNT": "1",
+    "GIT_CONFIG_KEY_0": "core.symlinks",
+    "GIT_CONFIG_VALUE_0": "false",
+}
+"""An environment in which git writes a file in place of each link."""
+ADDED = "domain/added/later/__init__.py"
 
 
 @pytest.fixture(scope="module")
-def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The wheel, built from a copy with the same links, so that nothing is left in the checkout."""
-    checkout = tmp_path_factory.mktemp("checkout")
-    for name in ("pyproject.toml", "README.md", "LICENSE"):
-        shutil.copy(REPO / name, checkout)
-    for name in ("ganger", *FOLDERS):
-        shutil.copytree(
-            REPO / name, checkout / name, symlinks=True, ignore=shutil.ignore_patterns("__pycache__")
-        )
+def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A git repository with our code and its links, and with a subpackage that no list can name."""
+    folder = tmp_path_factory.mktemp("repository")
+    for name in ("pyproject.toml", "setup.py", "README.md", "LICENSE"):
+        shutil.copy(REPO / name, folder)
+    for name in (path.parent.name for path in REPO.glob("*/__init__.py")):
+        ignored = shutil.ignore_patterns("__pycache__", *(["[!_]*"] if name == "examples" else []))
+        shutil.copytree(REPO / name, folder / name, symlinks=True, ignore=ignored)
+    (folder / ADDED).parent.mkdir(parents=True)
+    (folder / ADDED).touch()
+    git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.com"]
+    for command in (["init", "--quiet"], ["add", "."], ["commit", "--quiet", "--message=All"]):
+        subprocess.run([*git, *command], cwd=folder, env={"PATH": os.environ["PATH"]}, check=True)
+    return folder
+
+
+@pytest.fixture(scope="module")
+def clone(repository: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A clone without links."""
+    folder = tmp_path_factory.mktemp("clone")
+    subprocess.run(["git", "clone", "--quiet", repository, folder], env=GIT, check=True)
+    assert (folder / "ganger" / "domain").is_file()
+    return folder
+
+
+@pytest.fixture(scope="module")
+def wheel(clone: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The wheel, built from the source archive of the clone."""
     out = tmp_path_factory.mktemp("wheel")
-    pip = [sys.executable, "-m", "pip", "wheel", "--quiet", "--no-deps", "--no-build-isolation", "--no-index"]
-    subprocess.run([*pip, "--wheel-dir", out, checkout], check=True)
+    build = "import sys, setuptools.build_meta as backend; backend.build_sdist(sys.argv[1])"
+    _run(Path(sys.executable), clone, "-c", build, str(out))
+    (archive,) = out.glob("ganger-*.tar.gz")
+    pip = [sys.executable, "-m", "pip", "wheel", "--no-cache-dir", *OFFLINE]
+    subprocess.run([*pip, "--wheel-dir", out, archive], check=True)
     (built,) = out.glob("ganger-*.whl")
     return built
 
@@ -62,10 +94,16 @@ def test_wheel_has_every_file_of(folder: str, names: set[str]) -> None:
     assert ours - names == set()
 
 
-def test_wheel_has_one_package_with_its_types(names: set[str]) -> None:
+def test_wheel_has_only_our_packages_with_their_types(names: set[str]) -> None:
     top = {name.split("/")[0] for name in names}
-    assert {name for name in top if not name.endswith(".dist-info")} == {"ganger"}
-    assert {"ganger/__init__.py", "ganger/py.typed"} <= names
+    ours = {path.parent.name for path in REPO.glob("ganger*/__init__.py")}
+    assert {name for name in top if not name.endswith(".dist-info")} == ours
+    inside = {name.split("/")[1] for name in names if name.startswith("ganger/")}
+    assert inside == {"__init__.py", "py.typed", *FOLDERS}
+
+
+def test_wheel_has_a_subpackage_that_was_added_later(names: set[str]) -> None:
+    assert f"ganger/{ADDED}" in names
 
 
 def test_what_is_made_up_for_tests_is_an_extra(wheel: Path, names: set[str]) -> None:
@@ -78,15 +116,18 @@ def test_what_is_made_up_for_tests_is_an_extra(wheel: Path, names: set[str]) -> 
 
 @pytest.fixture(scope="module")
 def installed(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The Python of a new environment that has the wheel, and what ganger depends on from ours."""
-    environment = tmp_path_factory.mktemp("environment")
+    return _install(tmp_path_factory.mktemp("environment"), str(wheel))
+
+
+def _install(environment: Path, *what: str) -> Path:
+    """The Python of a new environment that has `what`, and what ganger depends on from ours."""
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", environment], check=True)
     python = environment / "bin" / "python"
-    pip = [sys.executable, "-m", "pip", "--python", python, "install", "--quiet", "--no-deps", "--no-index"]
-    subprocess.run([*pip, wheel], check=True)
     (site,) = environment.glob("lib/python*/site-packages")
     # The .pth files in a folder that a .pth file names are not read: this checkout stays unseen.
     (site / "dependencies.pth").write_text(sysconfig.get_path("purelib"))
+    pip = [python, "-m", "pip", "install", "--no-cache-dir", "--no-compile", *OFFLINE]
+    subprocess.run([*pip, *what], cwd=environment, env=GIT, check=True)
     return python
 
 
@@ -106,6 +147,27 @@ def _run(python: Path, project: Path, *arguments: str) -> str:
     )
     assert run.returncode == 0, run.stdout + run.stderr
     return run.stdout
+
+
+def _check_answer(python: Path, project: Path) -> None:
+    """The installed command answers the question of the README."""
+    command = [python.with_name("ganger"), "why", "llm", "-f", REPO / "examples/clusters/native.json"]
+    run = subprocess.run(command, cwd=project, env={}, capture_output=True, text=True, check=False)
+    assert run.returncode == 1, run.stderr
+    assert "PodGroup default/llm is Unschedulable" in run.stdout, run.stderr
+    assert "lower minCount to 2" in run.stdout
+
+
+def test_the_wheel_answers(installed: Path, project: Path) -> None:
+    _check_answer(installed, project)
+
+
+def test_what_pip_installs_from_git_answers(repository: Path, project: Path) -> None:
+    _check_answer(_install(project / "environment", f"git+{repository.as_uri()}"), project)
+
+
+def test_an_editable_install_answers(clone: Path, project: Path) -> None:
+    _check_answer(_install(project / "environment", "--editable", str(clone)), project)
 
 
 MIGRATE = """

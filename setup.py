@@ -1,0 +1,24 @@
+"""Which folders are the package `ganger`. All else about the build is in pyproject.toml.
+
+The build reads the real folders, because a clone can lack the links in `ganger/` (decision 44).
+"""
+
+from pathlib import Path
+
+from setuptools import find_namespace_packages, setup
+
+TOP_LEVEL = ("ganger", "ganger_testing")
+NOT_INSTALLED = ("examples",)
+
+found = sorted(path.parent.name for path in Path().glob("*/__init__.py"))
+folders = {
+    name if name in TOP_LEVEL else f"ganger.{name}": name for name in found if name not in NOT_INSTALLED
+}
+subpackages = [
+    f"{package}.{name}"
+    for package, folder in folders.items()
+    if package != "ganger"  # its subfolders are the links
+    for name in find_namespace_packages(folder)
+]
+
+setup(packages=[*folders, *subpackages], package_dir=folders)
