@@ -26,7 +26,7 @@ help: ## print this list
 demo: .venv/runtime ## run the trace of a real GPU cluster, and ask why a gang had to wait
 	@$(VENV_PYTHON) -m examples.demo
 
-test: lint ## check everything: style, types, imports, tests; ARGS=-x goes to pytest
+test: lint ## check everything: style, types, imports, tests; CI=true runs all rounds; ARGS=-x goes to pytest
 	$(VENV_PYTHON) -m pytest --numprocesses=auto --dist=worksteal $(ARGS)
 
 lint: .venv/dev ## check style, types and imports only

@@ -5,15 +5,16 @@ Loaded by `-p plugins` (pyproject.toml). The profile is `ci` where the variable 
 `dev`; HYPOTHESIS_PROFILE names another one.
 """
 
+import gc
 import os
 
 import pytest
 from hypothesis import HealthCheck, settings
 
-IN_CI = bool(os.environ.get("CI"))
+from rounds import IN_CI
 
 # How fast the machine is says nothing about a test, so neither profile minds slow examples.
-settings.register_profile("dev", max_examples=50, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+settings.register_profile("dev", max_examples=15, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 # Derandomized: a commit is green or red, whoever runs it. `dev` keeps looking elsewhere each time.
 settings.register_profile(
     "ci",
@@ -61,6 +62,11 @@ class NeededMustRun:
                 terminalreporter.line(nodeid)
 
 
+def pytest_collection_finish() -> None:
+    gc.freeze()  # modules and tests stay to the end, so no collection of garbage needs to look through them
+
+
 def pytest_configure(config: pytest.Config) -> None:
+    gc.set_threshold(50_000)  # as the command and the server do
     if IN_CI:
         config.pluginmanager.register(NeededMustRun(), "needed-must-run")

@@ -5,7 +5,6 @@ cannot run, tests of PostgreSQL are skipped, and fail where the variable CI is s
 """
 
 import itertools
-import os
 import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -15,6 +14,7 @@ import pytest
 from ganger.store.engine import Store, open_store, upgrade_store
 from ganger.store.log import EventLog
 from postgres import Postgres
+from rounds import IN_CI
 
 BACKENDS = ("sqlite", "postgres")
 _TEMPLATE = "ganger_template"
@@ -27,7 +27,7 @@ def postgres() -> Iterator[Postgres]:
     try:
         server = Postgres(fsync="off", full_page_writes="off", synchronous_commit="off")
     except (ImportError, OSError, RuntimeError, AssertionError, ValueError) as error:
-        if os.environ.get("CI"):
+        if IN_CI:
             raise
         pytest.skip(f"PostgreSQL does not run here: {error}")
     yield server

@@ -13,11 +13,13 @@ from ganger.replay.replay import StoredLog, replay
 from ganger.replay.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
+from rounds import sample
 
 FILES = {
     path.stem if "random" in path.stem else f"{path.parent.name}/{path.stem}": path
     for path in sorted(Path(__file__).with_name("storage").rglob("*.yaml"))
 }
+RANDOM = [name for name in FILES if "random" in name]
 
 TIES = ("random-0122", "random-0239")
 """Two nodes have the same score. ganger takes the first by name.
@@ -58,7 +60,11 @@ def faults(store: Store, folder: Path, text: str) -> list[str]:
     return found
 
 
-@pytest.mark.parametrize("name", [name for name in FILES if name not in (*TIES, TORN)])
+WRITTEN = [name for name in FILES if name not in RANDOM]
+AGREEING = [name for name in RANDOM if name not in (*TIES, TORN)]
+
+
+@pytest.mark.parametrize("name", [*WRITTEN, *sample(AGREEING, every=6)])
 def test_ganger_decides_as_kube_scheduler_did(
     store: Store, tmp_path_factory: pytest.TempPathFactory, name: str
 ) -> None:

@@ -9,6 +9,7 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -17,12 +18,13 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.replay.recorded_texts import as_ganger, loose, translated
-from ganger.replay.scenarios import Scenario, find_scenarios, run_scenario
+from ganger.replay.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
 from recorded import FOLDER, Said, condition, is_plain
+from rounds import sample
 
 TIES: dict[str, str] = {}
 """Clusters with another outcome than the recorded one that is as right, with the reason."""
@@ -33,11 +35,7 @@ RACE = "pod group is unschedulable, pod group preemption: "
 COUNTS = re.compile(r"\d+ scheduled, \d+ remaining")
 """How far a group got in the placement that is told about."""
 
-CLUSTERS = list(find_scenarios([FOLDER / "random"]))
-
-
-def _name(scenario: Scenario) -> str:
-    return scenario.path.stem
+CLUSTERS = sorted((FOLDER / "random").rglob("*.yaml"))
 
 
 def _recorded() -> dict[str, dict[str, Any]]:
@@ -56,10 +54,10 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Store]:
     opened.close()
 
 
-@pytest.mark.parametrize("scenario", CLUSTERS, ids=_name)
-def test_ganger_decides_as_kube_scheduler_did(store: Store, scenario: Scenario) -> None:
-    name = _name(scenario)
-    faults = run_scenario(store, scenario, name).faults
+@pytest.mark.parametrize("path", sample(CLUSTERS, every=5), ids=lambda path: path.stem)
+def test_ganger_decides_as_kube_scheduler_did(store: Store, path: Path) -> None:
+    name = path.stem
+    faults = run_scenario(store, read_scenario(path), name).faults
     if name in TIES:
         assert faults, f"{name} agrees with the recording: it is no tie"
         return
@@ -72,7 +70,7 @@ def test_ganger_decides_as_kube_scheduler_did(store: Store, scenario: Scenario) 
 
 
 def test_the_clusters_are_all_there_and_few_are_ties() -> None:
-    names = {_name(scenario) for scenario in CLUSTERS}
+    names = {path.stem for path in CLUSTERS}
     assert names == RECORDED.keys()
     assert len(names) > 200
     assert TIES.keys() <= names

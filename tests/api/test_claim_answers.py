@@ -12,6 +12,7 @@ from cli_world import Ganger
 from ganger.domain.state.objects import Pod
 from ganger.replay.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store
+from rounds import sample
 
 STORAGE = Path(__file__).parent.parent / "storage"
 SPREAD = """
@@ -21,7 +22,7 @@ SPREAD = """
 """.split()
 
 
-@pytest.mark.parametrize("scenario", SPREAD)
+@pytest.mark.parametrize("scenario", sample(SPREAD, every=4))
 def test_all_answers_at_the_end_of_a_scenario(
     api: Api,
     sqlite_store: Store,

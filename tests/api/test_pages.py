@@ -5,6 +5,7 @@ import json
 import re
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import product
 from pathlib import Path
 from unittest.mock import Mock
 from urllib.parse import parse_qs, urlsplit
@@ -29,6 +30,7 @@ from ganger.testing.manifests import priority_class
 from ganger.worker.loop import Worker
 from html_pages import Page
 from observed import recorded
+from rounds import rounds, sample
 
 LONG_S = 50
 HOST = (b"host", b"localhost")
@@ -193,8 +195,8 @@ def _missing(told: object, page: Page) -> list[str]:
     """The texts of an explanation that its page shows neither above nor below the history."""
     above, _, history = page.text.partition(" History position time what happened ")
     assert history
-    shown = f"{above} {history.rpartition(' JSON ')[2]}"
-    return [text for text in _said_in(told) if not _is_on(shown, text)]
+    shown = f"{above} {history.rpartition(' JSON ')[2]}".replace("; ", " ")
+    return [text for text in dict.fromkeys(_said_in(told)) if not _is_on(shown, text)]
 
 
 def _is_on(shown: str, text: str) -> bool:
@@ -206,7 +208,7 @@ def _is_on(shown: str, text: str) -> bool:
     forms += [text.rpartition("/")[2]] if re.fullmatch(r"\w*PodGroup/[^ /]+/[^ /]+", text) else []
     with suppress(ValueError):
         forms += [readable_quantity(resource, text) for resource in ("cpu", "memory")]
-    return any(" ".join(form.replace("; ", " ").split()) in shown.replace("; ", " ") for form in forms)
+    return any(" ".join(form.replace("; ", " ").split()) in shown for form in forms)
 
 
 def _show_all(api: Api, prefix: str, level: int) -> None:
@@ -220,14 +222,16 @@ def _show_all(api: Api, prefix: str, level: int) -> None:
         assert _missing(told, _page(api, f"{subject}?level={level}")) == [], subject
 
 
-@pytest.mark.parametrize("level", [1, 2, 3])
-@pytest.mark.parametrize("name", [path.stem for path in sorted(INCIDENTS.glob("*.jsonl"))])
+@pytest.mark.parametrize(
+    ("name", "level"),
+    sample(product(sorted(path.stem for path in INCIDENTS.glob("*.jsonl")), [1, 2, 3]), every=5),
+)
 def test_a_page_shows_all_that_why_says(api: Api, name: str, level: int) -> None:
     _incident(api, name)
     _show_all(api, f"/clusters/{name}", level)
 
 
-@pytest.mark.parametrize("level", [1, 2, 3])
+@pytest.mark.parametrize("level", rounds([3], ci=[1, 2, 3]))
 def test_a_page_shows_obstacles_and_whom_a_preemption_could_have_chosen(api: Api, level: int) -> None:
     tainted = [{"key": "dedicated", "value": "search", "effect": "NoSchedule"}]
     apply = api.served.cluster.apply

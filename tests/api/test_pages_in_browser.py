@@ -11,6 +11,7 @@ from playwright.sync_api import Browser, Page
 
 from ganger.store.engine import open_store
 from ganger.store.files.importing import import_log
+from rounds import sample
 from serving import serving
 from tokens import token_of, write_tokens
 
@@ -66,7 +67,9 @@ def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         yield server.url
 
 
-@pytest.mark.parametrize("screen", SCREENS, ids=lambda screen: f"{screen.width}-{screen.mode}")
+@pytest.mark.parametrize(
+    "screen", sample(SCREENS, every=3), ids=lambda screen: f"{screen.width}-{screen.mode}"
+)
 def test_every_kind_of_page_can_be_read(chromium: Browser, url: str, screen: Screen) -> None:
     size = {"width": screen.width, "height": screen.height}
     wrong: dict[str, object] = {}

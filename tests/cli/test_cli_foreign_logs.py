@@ -23,6 +23,7 @@ from ganger.domain.log.hash_chain import GENESIS, chain
 from ganger.domain.state.snapshot_codec import FORMAT
 from ganger.testing.manifests import budget, configuration, leaf, priority_class, within
 from odd_input import NOT_THERE, ganger, no_settings, paths
+from rounds import rounds
 
 Event = dict[str, Any]
 
@@ -168,7 +169,7 @@ def window(events: Events) -> list[bytes]:
         return Path("window").read_bytes().splitlines()
 
 
-@settings(max_examples=30)
+@settings(max_examples=rounds(8, ci=30))
 @given(st.data())
 def test_a_window_has_all_that_it_refers_to(window: list[bytes], data: st.DataObject) -> None:
     header = json.loads(window[0])

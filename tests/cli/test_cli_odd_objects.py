@@ -18,6 +18,7 @@ from hypothesis import strategies as st
 from build import composite, group, node, pod
 from ganger.testing.manifests import budget, leaf, priority_class, within
 from odd_input import NOT_THERE, ganger, no_settings, paths
+from rounds import rounds
 
 Object = dict[str, Any]
 
@@ -146,7 +147,7 @@ def _settings() -> Iterator[None]:
         yield
 
 
-@settings(max_examples=25)
+@settings(max_examples=rounds(6, ci=25))
 @given(st.data())
 def test_a_log_of_odd_objects_can_be_read(data: st.DataObject) -> None:
     objects = data.draw(mutated())

@@ -13,6 +13,7 @@ from ganger.store.engine import open_store
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from leasing import current_lease
+from rounds import rounds, sample
 
 HERE = Path(__file__).resolve().parent
 TIMEOUT_S = 120
@@ -25,7 +26,9 @@ LINES = (1, 2, 3, 5, 8, 13, 21, 34, 55, 89, 144, 233, 377, 610, 987)
 def test_a_signal_ends_it_at_any_moment(number: int, code: int, sqlite_path: Path) -> None:
     store = open_store(str(sqlite_path), create=False)
     Cluster.open(store, "default", clock=SystemClock()).apply([node("n"), pod("waits", cpu="99")])
-    tasks = [f"{number} {line} 0" for line in LINES] + [f"{number} 0 {seed}" for seed in range(1, 6)]
+    tasks = [f"{number} {line} 0" for line in sample(LINES, every=3)] + [
+        f"{number} 0 {seed}" for seed in range(1, rounds(3, ci=6))
+    ]
     ran = subprocess.run(
         [sys.executable, HERE / "interrupting.py", sqlite_path],
         input="\n".join(tasks),

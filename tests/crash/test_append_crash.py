@@ -14,6 +14,7 @@ from ganger.domain.log.envelope import decode_line
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
+from rounds import rounds
 
 pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork and SIGKILL")
 
@@ -66,7 +67,7 @@ def test_killed_at_every_step(crasher: Crasher, scenario: str, fewest_steps: int
     step = 1
     while crasher.killed(f"s{step}", scenario, step):
         check(crasher.location, f"s{step}", scenario)
-        step += 1
+        step += rounds(3, ci=1)
         assert step < MOST_STEPS
     assert step >= fewest_steps
     check(crasher.location, f"s{step}", scenario, whole=True)
@@ -91,7 +92,7 @@ def check(location: str, stream: str, scenario: str, *, whole: bool = False) -> 
     store.close()
 
 
-@pytest.mark.parametrize("acknowledged", [1, 7, 40])
+@pytest.mark.parametrize("acknowledged", rounds([7], ci=[1, 7, 40]))
 def test_killed_at_some_moment(location: str, acknowledged: int) -> None:
     """Not between statements but anywhere; the process says what was acknowledged until it dies."""
     process = subprocess.Popen(

@@ -21,6 +21,7 @@ from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
+from rounds import rounds
 
 pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork and SIGKILL")
 
@@ -125,7 +126,7 @@ def test_killed_at_every_step(location: str, killer: Killer) -> None:
         **{f"default/b-{number}": ("n", "Running") for number in range(3)},
         **{f"default/c-{number}": ("n", "Running") for number in range(2)},
     }
-    every = 1 if os.environ.get("CI") or store.url.get_backend_name() == "sqlite" else 3
+    every = rounds(3 if store.url.get_backend_name() == "sqlite" else 7, ci=1)
     finished = set()  # with the same hash, the same log was left
     for step in count(1, every):
         begin(store, f"s{step}")

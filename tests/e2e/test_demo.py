@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from rounds import IN_CI
+
 ROOT = Path(__file__).parents[2]
 
 
@@ -39,6 +41,11 @@ def test_the_demo_holds_and_its_log_can_be_passed_on(tmp_path: Path) -> None:
     assert "CompositePodGroup default/wide" in second
     assert "All checks passed" in done.stdout
 
+    if IN_CI:  # it takes half a minute, and other tests pass on small logs
+        _pass_on(tmp_path)
+
+
+def _pass_on(tmp_path: Path) -> None:
     head = ganger(tmp_path, "demo.db", "log", "head").split()[0]
     ganger(tmp_path, "demo.db", "log", "export", "incident.jsonl.zst", "--redact")
     ganger(tmp_path, "elsewhere.db", "log", "import", "incident.jsonl.zst")

@@ -12,6 +12,7 @@ from ganger.queries.why import why
 from ganger.store.engine import Store
 from ganger.worker.cluster import Cluster
 from observed import FOREIGN, NATIVE, RECORDINGS, first_refusals, observed, read_changes
+from rounds import sample
 
 ALL = sorted([*NATIVE, *FOREIGN.glob("*/*")])
 
@@ -28,7 +29,9 @@ def _refusals(cluster: Cluster) -> list[tuple[int, VerdictObserved]]:
     ]
 
 
-@pytest.mark.parametrize("path", ALL, ids=lambda path: path.relative_to(RECORDINGS).as_posix())
+@pytest.mark.parametrize(
+    "path", sample(ALL, every=3), ids=lambda path: path.relative_to(RECORDINGS).as_posix()
+)
 def test_ganger_refuses_what_the_scheduler_refuses(path: Path, tmp_path: Path) -> None:
     disagreements = []
     with observed(tmp_path, read_changes(path)) as cluster:

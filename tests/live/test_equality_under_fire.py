@@ -20,6 +20,7 @@ from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
 from record_process import RecordProcess
+from rounds import rounds
 from serving import TIMEOUT_S
 
 KILL_EVERY = 10
@@ -34,7 +35,7 @@ def test_equality_under_fire(store: Store, location: str, tmp_path: Path) -> Non
         closing(RecordProcess(server.url, location, tmp_path)) as recorder,
     ):
         recorder.start()
-        for number in range(1, 51 if location.startswith("postgres") else 201):
+        for number in range(1, 1 + rounds(20, ci=50 if location.startswith("postgres") else 200)):
             server.trouble, server.has_watch_list = chance.choice([0, 0.1, 0.3]), chance.random() < 0.9
             _fire(server, chance)
             if number % KILL_EVERY == 0:

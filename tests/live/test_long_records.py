@@ -29,6 +29,7 @@ from growing import wait_for
 from observed import RECORDINGS, read_changes
 from record_process import RecordProcess
 from record_writing import cluster_of, listed_pod, seen, told, writer_of
+from rounds import sample
 
 
 def test_a_backup_during_writes_and_prunes_can_be_recorded_into(store: Store, tmp_path: Path) -> None:
@@ -72,7 +73,7 @@ def test_advice_is_carried_and_made_again_after_every_cut(sqlite_store: Store, n
     record.write(read_changes(RECORDINGS / f"{name}.jsonl"))
     cluster, log = record.cluster, record.cluster.log
     *_, last = log.of_type(ADVISED)
-    for position in range(cluster.position):
+    for position in sample(range(cluster.position), every=4):
         prune(cluster, position)
         assert replay(StoredLog(log)).same
     assert log.get(last.position) == last

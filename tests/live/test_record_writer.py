@@ -30,9 +30,12 @@ from ganger.store.log import EventLog
 from ganger.store.recorder_pages import RecorderPages
 from observed import FOREIGN, RECORDINGS, read_changes
 from record_writing import NODE, NOW, cluster_of, listed_pod, observations_of, seen, told, writer_of
+from rounds import rounds, sample
 
 PATHS = sorted([*RECORDINGS.glob("*.jsonl"), *FOREIGN.rglob("*.jsonl*")])
-EACH_RECORDING = pytest.mark.parametrize("path", PATHS, ids=lambda path: f"{path.parent.name}/{path.name}")
+EACH_RECORDING = pytest.mark.parametrize(
+    "path", sample(PATHS, every=4), ids=lambda path: f"{path.parent.name}/{path.name}"
+)
 UNREADABLE = seen(listed_pod("a/bad", {"priority": "high"}))
 
 
@@ -66,7 +69,7 @@ def test_a_new_observer_after_each_observation_tells_the_same(
 
 
 @given(path=st.sampled_from(PATHS), data=st.data())
-@settings(max_examples=20)
+@settings(max_examples=rounds(5, ci=20))
 def test_restarts_change_no_byte_of_the_log(
     new_log: Callable[[], EventLog], path: Path, data: st.DataObject
 ) -> None:
@@ -95,7 +98,7 @@ def test_a_list_of_what_is_known_tells_nothing(path: Path) -> None:
 
 @EACH_RECORDING
 @given(data=st.data())
-@settings(max_examples=3)
+@settings(max_examples=rounds(2, ci=3))
 def test_nothing_is_remembered_of_objects_that_are_gone(path: Path, data: st.DataObject) -> None:
     """Events can name objects that never come. They are limited by their number."""
     observations = [each for each in _recording(path) if each.kind != "Event"]

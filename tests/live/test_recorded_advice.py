@@ -13,6 +13,7 @@ from ganger.replay.recorded_texts import loose, translated
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
 from observed import FOREIGN, NATIVE, RECORDINGS, FirstRefusal, first_refusals, read_changes
+from rounds import sample
 
 Rule = Callable[[FirstRefusal, str, Advising], bool]
 """Whether it explains why the text of the advice differs."""
@@ -78,7 +79,7 @@ def test_40_of_47_texts_are_equal() -> None:
     assert sum(len(OTHER_TEXTS.get(_name(path), ())) for path in NATIVE) == 7
 
 
-@pytest.mark.parametrize("path", sorted(FOREIGN.glob("*/*")), ids=_name)
+@pytest.mark.parametrize("path", sample(sorted(FOREIGN.glob("*/*")), every=3), ids=_name)
 def test_advice_does_not_differ_from_other_schedulers(sqlite_store: Store, path: Path) -> None:
     record = Advising(sqlite_store)
     advice = record.write(read_changes(path))

@@ -23,11 +23,12 @@ from ganger.testing.actions import Apply, perform
 from ganger.testing.machine import ClusterMachine
 from ganger.testing.memory_cluster import MemoryCluster, missed_retries
 from ganger.worker.cluster import Cluster
+from rounds import rounds
 
 PAUSES = (0, 11, 11, 11, 601)
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", range(rounds(3, ci=12)))
 def test_every_decision_is_whole_and_takes_nothing_twice(seed: int) -> None:
     random, cluster = Random(seed), MemoryCluster()
     for action in random_changes(random, 14):
@@ -86,7 +87,7 @@ def check_nothing_twice(state: State) -> None:
     )
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(rounds(1, ci=3)))
 def test_a_log_with_claims_is_replayed_and_pruned(sqlite_store: Store, seed: int) -> None:
     random, machine = Random(seed), ClusterMachine(sqlite_store)
     for action in random_changes(random, 10):

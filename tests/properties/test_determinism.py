@@ -32,7 +32,7 @@ def log_of(book: MemoryCluster) -> Lines:
 
 
 def test_any_log(processes: Processes) -> None:
-    @settings(max_examples=max(10, settings().max_examples // 2))
+    @settings(max_examples=settings().max_examples // 2)
     @given(memory_clusters(min_size=15))
     def same_everywhere(book: MemoryCluster) -> None:
         assert_deterministic(log_of(book), processes)

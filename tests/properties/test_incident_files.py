@@ -28,6 +28,7 @@ from ganger.store.log import EventLog
 from ganger.store.verify import verify
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
+from rounds import rounds
 from strategies import books
 
 NewLog = Callable[[], EventLog]
@@ -68,7 +69,7 @@ def imported(log: EventLog, file: bytes) -> EventLog:
     return log
 
 
-@settings(max_examples=20)
+@settings(max_examples=rounds(5, ci=20))
 @given(books(min_size=4, max_size=25), st.data())
 def test_a_window_is_as_the_whole_log_from_there_on(
     new_log: NewLog, book: MemoryCluster, data: st.DataObject
@@ -96,7 +97,7 @@ def test_a_window_is_as_the_whole_log_from_there_on(
     assert again.getvalue().partition(b"\n")[2] == out.getvalue().partition(b"\n")[2]
 
 
-@settings(max_examples=20)
+@settings(max_examples=rounds(5, ci=20))
 @given(books(min_size=4, max_size=25), st.data())
 def test_a_redacted_log_decides_the_same_and_tells_no_name(
     new_log: NewLog, book: MemoryCluster, data: st.DataObject

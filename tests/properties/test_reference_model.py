@@ -1,5 +1,6 @@
 """The reference model agrees with the documented behaviour: worked examples, texts, whole scenarios."""
 
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +32,7 @@ Manifest = dict[str, Any]
 TESTS = Path(__file__).parents[1]
 GROUPS = ("PodGroup", "CompositePodGroup")
 NEVER = 10**18
+LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 TELLING = ("PodScheduled", *INITIALLY.values())
 
 
@@ -305,12 +307,13 @@ class Scenario:
             assert any(row["contains"] in text for text in texts), texts
 
 
+@cache
 def scenarios() -> list[Any]:
     """All that an API server would not refuse."""
     rows = []
     folders = (TESTS / "cases", TESTS / "conformance", TESTS / "histories")
     for path in sorted(path for folder in folders for path in folder.rglob("*.yaml")):
-        steps = yaml.safe_load(path.read_text())["steps"]
+        steps = yaml.load(path.read_text(), LOADER)["steps"]
         if not any("refuse" in step for step in steps):
             rows.append(pytest.param(steps, id=f"{path.parent.name}/{path.stem}"))
     return rows

@@ -17,7 +17,7 @@ from ganger.domain.log import events as ev
 from small_clusters import play
 
 _CASES = settings().max_examples ** 2 // 16
-"""2500 in CI, and a few while one works."""
+"""625 in CI, and a few while one works."""
 
 
 @settings(max_examples=_CASES)

@@ -20,6 +20,7 @@ from ganger.store.verify import verify
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
+from rounds import rounds
 
 
 @pytest.fixture
@@ -77,7 +78,7 @@ def test_every_value_of_a_store_counts(cluster: Cluster, archive: bytes) -> None
     ):
         found += _flip_all(log, table, stream_id, skipped)
     verify(log, deep=True)
-    assert found > 300
+    assert found > rounds(100, ci=300)
 
 
 def _flip_all(log: EventLog, table: Table, stream_id: int, skipped: set[str]) -> int:
@@ -112,7 +113,7 @@ def _flip_all(log: EventLog, table: Table, stream_id: int, skipped: set[str]) ->
 
 
 def _flipped(value: object) -> list[object]:
-    """`value` with a bit flipped, in every seventh of its bytes."""
+    """`value` with a bit flipped, in some of its bytes."""
     match value:
         case None:
             return [b"\x01"]
@@ -121,7 +122,7 @@ def _flipped(value: object) -> list[object]:
         case str():
             return [chr(ord(value[0]) ^ 1) + value[1:]]
         case bytes():
-            places = range(0, len(value), 7)
+            places = range(0, len(value), rounds(61, ci=7))
             return [
                 value[:place] + bytes([value[place] ^ 1 << place % 8]) + value[place + 1 :]
                 for place in places

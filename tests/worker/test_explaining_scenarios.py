@@ -11,17 +11,16 @@ from ganger.domain.explaining.explanation import Explanation, NodeOverview, Verd
 from ganger.domain.kube.kinds import KINDS, Kind
 from ganger.queries.history import history
 from ganger.queries.why import why
-from ganger.replay.scenarios import Scenario, find_scenarios, run_scenario
+from ganger.replay.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
+from rounds import sample
 
 TESTS = Path(__file__).resolve().parent.parent
 PARTS = ("gang", "lifecycle", "cpg", "tas", "cpg-tas", "preemption")
-SCENARIOS = [
-    pytest.param(scenario, id=scenario.path.relative_to(TESTS).as_posix())
-    for scenario in find_scenarios((TESTS / "cases", *(TESTS / "conformance" / part for part in PARTS)))
-]
+FOLDERS = (TESTS / "cases", *(TESTS / "conformance" / part for part in PARTS))
+FILES = sorted(path for folder in FOLDERS for path in folder.rglob("*.yaml"))
 
 
 @pytest.fixture(scope="module")
@@ -74,8 +73,9 @@ def is_true(look: NodeOverview) -> bool:
     return look.by == "nomination" or (look.chosen.node, look.chosen.total) == (first, best)
 
 
-@pytest.mark.parametrize("scenario", SCENARIOS)
-def test_everything_in_a_scenario_is_explained(store: Store, scenario: Scenario) -> None:
+@pytest.mark.parametrize("path", sample(FILES, every=8), ids=lambda path: path.relative_to(TESTS).as_posix())
+def test_everything_in_a_scenario_is_explained(store: Store, path: Path) -> None:
+    scenario = read_scenario(path)
     run_scenario(store, scenario, scenario.name)
     cluster = Cluster.open(store, scenario.name, clock=SystemClock())
     for kind, key in objects_of(cluster):

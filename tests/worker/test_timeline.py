@@ -14,6 +14,7 @@ from ganger.queries.timeline import Timeline, TimelineMoment, timeline
 from ganger.store.engine import Store
 from ganger.worker.past_totals import LEAST_EVENTS, ROUND
 from live_cluster import Live
+from rounds import rounds
 
 GPU = "nvidia.com/gpu"
 GiB = 1 << 30
@@ -119,7 +120,7 @@ def busy(live: Live, seed: int) -> None:
             live.wait(random.choice([1, 300]))
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(rounds(1, ci=3)))
 def test_each_moment_is_as_if_the_log_were_folded_for_it(
     sqlite_store: Store, seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

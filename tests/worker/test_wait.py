@@ -16,6 +16,7 @@ from ganger.queries import wait
 from ganger.queries.queue import queue_of
 from ganger.store.engine import Store
 from live_cluster import Live
+from rounds import rounds
 
 BIG = "PodGroup/default/big"
 NODES = [node(f"n{number}", gpu=8) for number in range(3)]
@@ -173,7 +174,7 @@ def _by_reading_all(live: Live, since: int) -> dict[str, tuple[int, str, str]]:
     }
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", range(rounds(3, ci=10)))
 def test_overtakers_are_the_same_after_they_were_deleted(sqlite_store: Store, seed: int) -> None:
     """Whatever is still in the State, and whatever is only in the log."""
     random = Random(seed)

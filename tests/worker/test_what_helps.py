@@ -18,6 +18,7 @@ from ganger.replay.tried_help import HelpTrials
 from ganger.store.engine import Store, open_store
 from helping import starts
 from live_cluster import Live
+from rounds import rounds
 from strategies import priority_class
 from trees import leaf, within
 
@@ -541,7 +542,10 @@ def crowded(draw: st.DrawFn) -> list[list[Manifest]]:
     return [first, later]
 
 
-@settings(max_examples=20, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
+@settings(
+    max_examples=rounds(6, ci=20),
+    suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
+)
 @given(batches=crowded())
 def test_whatever_is_offered_is_true(store: Store, batches: list[list[Manifest]]) -> None:
     make = then(*batches)

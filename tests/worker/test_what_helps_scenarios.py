@@ -7,17 +7,15 @@ import pytest
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.queries.trial_fork import help_for
-from ganger.replay.scenarios import Scenario, find_scenarios, run_scenario
+from ganger.replay.scenarios import Scenario, read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from helping import starts
+from rounds import sample
 
 TESTS = Path(__file__).resolve().parent.parent
-SCENARIOS = [
-    pytest.param(scenario, id=scenario.path.relative_to(TESTS).as_posix())
-    for scenario in find_scenarios((TESTS / "cases", TESTS / "conformance"))
-]
+FILES = sorted(path for folder in ("cases", "conformance") for path in (TESTS / folder).rglob("*.yaml"))
 DECISIONS = 400
 
 HOPELESS = {
@@ -54,8 +52,9 @@ def waiting(cluster: Cluster) -> list[tuple[str, str]]:
     return list(found)
 
 
-@pytest.mark.parametrize("scenario", SCENARIOS)
-def test_what_is_offered_starts_it(store: Store, scenario: Scenario) -> None:
+@pytest.mark.parametrize("path", sample(FILES, every=8), ids=lambda path: path.relative_to(TESTS).as_posix())
+def test_what_is_offered_starts_it(store: Store, path: Path) -> None:
+    scenario = read_scenario(path)
     cluster, clock = ended(store, scenario, scenario.name)
     offers = 0
     for kind, key in waiting(cluster):

@@ -15,6 +15,7 @@ from ganger.domain.devices.results import allocation_for
 from ganger.domain.devices.shares import consumption
 from ganger.domain.devices.unallocatable import Unallocatable, why_unallocatable
 from ganger.domain.kube.taints import Taint
+from rounds import rounds
 from tests.devices import (
     COSTLY,
     DRIVER,
@@ -272,7 +273,7 @@ class FullSearch(DeviceSearch):
 
 
 def test_saving_steps_changes_no_answer() -> None:
-    for seed in range(500):
+    for seed in range(rounds(100, ci=500)):
         objects = device_objects(*_random_problem(Random(seed)))
         assert outcome(search(objects)) == outcome(search(objects, kind=FullSearch)), f"seed {seed}"
 
