@@ -122,6 +122,7 @@ class _Waiting(Collector):
             "Pending single Pods and roots of group trees, by queue state",
             labels=["cluster", "queue", "type"],
         )
+        former = GaugeMetricFamily("scheduler_pending_entities", f"The earlier name of {entities.name}")
         cache = GaugeMetricFamily("scheduler_cache_size", "Nodes and Pods", labels=["cluster", "type"])
         position = GaugeMetricFamily(
             "ganger_log_position", "Position of the newest event", labels=["cluster"]
@@ -140,7 +141,8 @@ class _Waiting(Collector):
                 pods.add_metric([name, lane], waiting[lane, "pods"])
                 for kind in ("pod", "podgroup"):
                     entities.add_metric([name, lane, kind], waiting[lane, kind])
-        yield from (pods, entities, cache, position)
+        former.samples = [sample._replace(name=former.name) for sample in entities.samples]
+        yield from (pods, entities, former, cache, position)
         build = GaugeMetricFamily("ganger_build_info", "The version of ganger", labels=["version"])
         build.add_metric([VERSION], 1)
         yield build

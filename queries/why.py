@@ -12,7 +12,7 @@ from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.counterfactuals.would_help import HelpfulChanges, with_help
 from ganger.domain.errors import NotFound, PluginError
 from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt, tells_more
-from ganger.domain.explaining.detail.levels import decided_again, eviction_in_detail
+from ganger.domain.explaining.detail.levels import as_logged, decided_again, eviction_in_detail
 from ganger.domain.explaining.explain import attempt_at, explain, explain_deleted, explain_system_class
 from ganger.domain.explaining.explanation import Explanation, LogMoment
 from ganger.domain.explaining.findings import RecordedAttempt
@@ -22,6 +22,7 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import number_of, pods_named
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import PodEvicted
+from ganger.domain.log.scheduler_version import RULES, rules_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.queries.find import found_in, namespaces_with
@@ -119,12 +120,27 @@ def _again(cluster: Cluster, explanation: Explanation, level: int) -> Explanatio
     if explanation.before is not None:
         return replace(explanation, before=_again(cluster, explanation.before, level))
     if explanation.attempt is not None and (level > 1 or (level == 1 and tells_more(explanation))):
-        explanation = decided_again(explanation, _attempt_again(cluster, explanation.attempt.position), level)
+        again = _attempt_again(cluster, explanation.attempt.position)
+        same = _is_same(cluster, again)
+        explanation = decided_again(explanation, again, level) if same else as_logged(explanation, again)
     if explanation.evicted is not None and level > 1:
-        explanation = eviction_in_detail(
-            explanation, _attempt_again(cluster, explanation.evicted.attempt_position)
-        )
+        again = _attempt_again(cluster, explanation.evicted.attempt_position)
+        same = _is_same(cluster, again)
+        explanation = eviction_in_detail(explanation, again) if same else as_logged(explanation, again)
     return explanation
+
+
+def _is_same(cluster: Cluster, again: RepeatedAttempt) -> bool:
+    """Whether repeating the attempt gives what the log has. Under the same rules it always does."""
+    if rules_of(again.attempt.scheduler) == RULES:
+        return True
+    return again.gives([cluster.event(each).payload for each in _batch_at(cluster, again.recorded.position)])
+
+
+def _batch_at(cluster: Cluster, position: int) -> range:
+    """The positions of the batch that begins at `position`."""
+    rest = takewhile(lambda stored: decode_line(stored.line).batch == position, cluster.log.read(position))
+    return range(position, position + 1 + sum(1 for _ in rest))
 
 
 def _attempt_again(cluster: Cluster, position: int) -> RepeatedAttempt:
@@ -261,7 +277,7 @@ class PastCluster:
         attempt = last.attempt(kind, record)
         carried = self.cluster.log.begins_after()
         if attempt is not None and isinstance(record, Group) and attempt.position > carried:
-            last = self._before(self._end_of_batch(attempt.position) + 1)
+            last = self._before(_batch_at(self.cluster, attempt.position).stop)
         explanation = with_wait(self.cluster, last.why(kind, key), last.wait(kind, key))
         return explain_deleted(
             explanation.object,
@@ -276,13 +292,6 @@ class PastCluster:
         """The State right before the event at `position`."""
         state = self.cluster.state_at(position - 1)
         return PastCluster(self.cluster, state, state.at)
-
-    def _end_of_batch(self, position: int) -> int:
-        """The last position of the batch that begins at `position`."""
-        rest = takewhile(
-            lambda stored: decode_line(stored.line).batch == position, self.cluster.log.read(position)
-        )
-        return position + sum(1 for _ in rest)
 
     def _not_found(self, kind: Kind, key: str) -> NotFound:
         name = key.rpartition("/")[2]

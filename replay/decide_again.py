@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from ganger.domain.log.events import Event, GroupAttempted, Payload
 from ganger.domain.scheduling.commit_check import still_holds
-from ganger.domain.scheduling.cycle import Decision, decide
+from ganger.domain.scheduling.cycle import Decision, as_made_by, decide
 from ganger.domain.state.state import State
 from ganger.queries.history import attempt_of
 from ganger.store.chain import StoredEvent
@@ -71,7 +71,7 @@ class DecisionsAgain:
         """The events that `attempt`, the next event, and its batch should have; none if nothing was due."""
         early = self._decided.pop(attempt.position, None)
         decision = decide(self._state, attempt.payload.at) if early is None else early.decision
-        return () if decision is None else decision.payloads
+        return () if decision is None else as_made_by(attempt.payload.scheduler, decision.payloads)
 
 
 def read_attempt(stored: StoredEvent) -> LoggedAttempt:

@@ -16,7 +16,7 @@ from ganger.domain.errors import GangerError
 from ganger.domain.log.envelope import Envelope, decode_line, encode_line
 from ganger.domain.log.events import ALL_ADVICE, Advised, Event, GroupAttempted, Payload, SchedulerConfigured
 from ganger.domain.log.hash_chain import chain
-from ganger.domain.log.scheduler_version import SCHEDULER
+from ganger.domain.log.scheduler_version import has_earlier_rules, is_decided_again
 from ganger.domain.log.upcasters import CURRENT, draft
 from ganger.domain.redaction.claims import derived_names, selector_words
 from ganger.domain.redaction.pseudonyms import Collector, Pseudonyms, with_codes
@@ -168,6 +168,8 @@ class _RedactedLog:
         self._advice = AdviceAgain(self._state, advice)
         self._expected: deque[Payload] = deque()
         self._batch: int | None = None
+        self._may_differ = False
+        """Whether earlier rules made the batch. Where it differs, it is written without its texts."""
 
     def rows(self, progress: Progress | None) -> Iterator[bytes]:
         """The lines of the file for the events after the beginning. The beginning is known after they were
@@ -191,8 +193,7 @@ class _RedactedLog:
                 yield event_row(self.head.hash, line)
             if progress is not None and stored.position % _PROGRESS_EVERY == 0:
                 progress(stored.position)
-        if self._expected:
-            raise self._differs(self._last)
+        self._end_batch(self._last)
 
     def _chained(self, stored: StoredEvent, envelope: Envelope, payload: Payload) -> bytes:
         """The line of `stored` with another `payload`. It becomes the head."""
@@ -209,32 +210,41 @@ class _RedactedLog:
         if isinstance(redacted, Advised):
             return self._advised_again(stored.position, redacted)
         if isinstance(payload, GroupAttempted):
-            if self._expected:
-                raise self._differs(stored.position)
-            self._batch = None
-            if payload.scheduler != SCHEDULER:
+            self._end_batch(stored.position)
+            if not is_decided_again(payload.scheduler):
                 return redacted
-            self._batch = batch
+            self._batch, self._may_differ = batch, has_earlier_rules(payload.scheduler)
             self._expected = deque(self._again.decisions(read_attempt(stored)))
         elif batch != self._batch:
-            if self._expected:
-                raise self._differs(stored.position)
+            self._end_batch(stored.position)
             return redacted
         decided = self._expected.popleft() if self._expected else None
         if decided is not None and derived_names(decided):
             self._redactor.adopt(payload, decided)
             redacted = self._redactor.payload(payload)
-        if decided is None or without_texts(decided) != redacted:
+        if decided is not None and without_texts(decided) == redacted:
+            return decided
+        if not self._may_differ:
             raise self._differs(stored.position)
-        return decided
+        self._end_batch(stored.position)
+        return redacted
+
+    def _end_batch(self, position: int) -> None:
+        """Stop comparing. Raises CannotRedact if the repeated decision has more events."""
+        if self._expected and not self._may_differ:
+            raise self._differs(position)
+        self._expected.clear()
+        self._batch = None
 
     def _advised_again(self, position: int, redacted: Advised) -> Advised:
         again = self._advice.take(position)
-        if redacted.scheduler != SCHEDULER or redacted.snapshot < self._begins:
+        if not is_decided_again(redacted.scheduler) or redacted.snapshot < self._begins:
             return redacted
-        if again is None or without_texts(again) != redacted:
+        if again is not None and without_texts(again) == redacted:
+            return again
+        if not has_earlier_rules(redacted.scheduler):
             raise self._differs(position)
-        return again
+        return redacted
 
     def _differs(self, position: int) -> CannotRedact:
         return CannotRedact(

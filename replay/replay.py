@@ -19,15 +19,15 @@ from ganger.domain.log.events import (
     Advised,
     ClaimReserved,
     DevicesAllocated,
-    Fact,
     GroupAttempted,
+    Payload,
     PodAssumed,
     PodBound,
     PodEvicted,
     PodNominated,
     VolumeChosen,
 )
-from ganger.domain.log.scheduler_version import SCHEDULER
+from ganger.domain.log.scheduler_version import has_earlier_rules, is_decided_again
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshot_codec import FORMAT, decode_state, encode_state
@@ -125,7 +125,10 @@ class ArchivedLog:
 
 
 class FieldDifference(msgspec.Struct, frozen=True, rename="camel"):
-    """A field that differs: its path in the payload, and both values as JSON, None where it is missing."""
+    """A field that differs: its path in the payload, and both values as JSON, None where it is missing.
+
+    The path `(type)` stands for the type of the event.
+    """
 
     path: str
     recorded: str | None
@@ -139,7 +142,8 @@ class Divergence(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     State for the decision; both are None if the attempt is missing. `overtaken` is the position of an event
     after which the decision should not have been committed, if that is the error. With `claims_unknown`,
     pending Pods have claims, but the log has no object about volumes or devices yet. All logs from before
-    ganger judged those are like that, and they name the same scheduler version.
+    ganger judged those are like that. `scheduler` made the recorded decision; with `earlier_rules`, that was
+    before the rules of this program.
     """
 
     position: int
@@ -148,6 +152,8 @@ class Divergence(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     snapshot: int | None = None
     overtaken: int | None = None
     claims_unknown: bool = False
+    scheduler: str | None = None
+    earlier_rules: bool = False
     recorded: msgspec.Raw | None
     decided: msgspec.Raw | None
     differences: tuple[FieldDifference, ...]
@@ -163,7 +169,8 @@ class BadSnapshot(msgspec.Struct, frozen=True, rename="camel"):
 class ReplayResult(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """What a replay found; `same` if every decision and every snapshot is the same.
 
-    `elsewhere` counts attempts of other scheduler versions, `versions`, which are only repeated on request.
+    `elsewhere` counts attempts of schedulers with other rules, `versions`, which are only repeated on
+    request.
     `unseen` counts attempts that were based on a State before the log begins. `snapshots` counts those that
     were compared.
     """
@@ -190,8 +197,8 @@ def replay(
 ) -> ReplayResult:
     """Fold `source` from the beginning and repeat the decisions, up to the first difference.
 
-    `snapshots` are compared with the computed State. With `against_current`, attempts of other scheduler
-    versions are repeated, too. Raises CorruptLog with the position if the hash chain is broken or an event
+    `snapshots` are compared with the computed State. With `against_current`, attempts of other
+    rules are repeated, too. Raises CorruptLog with the position if the hash chain is broken or an event
     cannot be folded.
     """
     return _Replay(source, snapshots, against_current).run(progress)
@@ -214,7 +221,7 @@ class _Replay:
         self._unseen = 0
         self._elsewhere: dict[str, int] = {}
         self._attempt: LoggedAttempt | None = None
-        self._expected: deque[bytes] = deque()
+        self._expected: deque[Payload] = deque()
         self._batch: int | None = None
         """The batch that is being compared."""
         self._folded_batch: int | None = None
@@ -273,15 +280,20 @@ class _Replay:
             if (late := self._again.overtaken_by(self._attempt)) is not None:
                 payload = bytes(envelope.payload)
                 return diverged(stored.position, payload, None, self._attempt, overtaken=late)
-            self._expected = self._decide(self._attempt)
+            self._expected = deque(self._again.decisions(self._attempt))
         elif envelope.batch != self._batch:
             is_observed = stored.type == PodNominated.__name__ and self._state.observed is not None
             if stored.type in _DECIDED and not is_observed and envelope.batch != self._folded_batch:
                 return diverged(stored.position, bytes(envelope.payload), None)
             return self._leftover()
         recorded = self._recorded(stored, envelope)
-        decided = self._expected.popleft() if self._expected else None
-        return None if recorded == decided else diverged(stored.position, recorded, decided, self._attempt)
+        if not self._expected:
+            return diverged(stored.position, recorded, None, self._attempt)
+        decided = self._expected.popleft()
+        types = stored.type, type(decided).__name__
+        if types[0] == types[1] and recorded == _encode(decided):
+            return None
+        return diverged(stored.position, recorded, _encode(decided), self._attempt, types=types)
 
     def _compare_advice(self, stored: StoredEvent, envelope: Envelope) -> Divergence | None:
         advice, again = advice_in(stored), self._advice.take(stored.position)
@@ -292,7 +304,7 @@ class _Replay:
         if recorded == decided:
             return None
         found = diverged(stored.position, recorded, decided)
-        return msgspec.structs.replace(found, entity=advice.entity, snapshot=advice.snapshot)
+        return _of_decision(found, advice)
 
     def _recorded(self, stored: StoredEvent, envelope: Envelope) -> bytes:
         """The payload of `stored`, encoded by this program."""
@@ -302,7 +314,7 @@ class _Replay:
 
     def _can_decide(self, attempt: GroupAttempted | Advised) -> bool:
         """Whether to repeat `attempt`. If not, it is counted."""
-        if attempt.scheduler != SCHEDULER:
+        if not is_decided_again(attempt.scheduler):
             self._elsewhere[attempt.scheduler] = self._elsewhere.get(attempt.scheduler, 0) + 1
             if not self._against_current:
                 return False
@@ -316,13 +328,7 @@ class _Replay:
         self._batch = None
         if not self._expected:
             return None
-        return diverged(self._state.position + 1, None, self._expected.popleft(), self._attempt)
-
-    def _decide(self, attempt: LoggedAttempt) -> deque[bytes]:
-        """The payloads of a repeated decision, with the recorded scheduler version."""
-        return deque(
-            _encode(_as_by(attempt.payload.scheduler, fact)) for fact in self._again.decisions(attempt)
-        )
+        return diverged(self._state.position + 1, None, _encode(self._expected.popleft()), self._attempt)
 
     def _compare_snapshot(self, stored: StoredEvent) -> None:
         """Compare the snapshot at the position of `stored`, if the store has one."""
@@ -357,14 +363,18 @@ def diverged(
     attempt: LoggedAttempt | None = None,
     *,
     overtaken: int | None = None,
+    types: tuple[str, str] | None = None,
 ) -> Divergence:
-    """The difference between two payloads at `position`, field by field; None: there is no payload."""
+    """The difference between two payloads at `position`, field by field; None: there is no payload.
+
+    `types` are those of the recorded and the decided event.
+    """
     old, new = _leaves(recorded), _leaves(decided)
-    return Divergence(
+    if types is not None:
+        old["(type)"], new["(type)"] = (_encode(name).decode() for name in types)
+    found = Divergence(
         position=position,
         attempt=position if attempt is None else attempt.position,
-        entity=None if attempt is None else attempt.payload.entity,
-        snapshot=None if attempt is None else attempt.payload.snapshot,
         overtaken=overtaken,
         recorded=None if recorded is None else msgspec.Raw(recorded),
         decided=None if decided is None else msgspec.Raw(decided),
@@ -374,12 +384,17 @@ def diverged(
             if old.get(path) != new.get(path)
         ),
     )
+    return found if attempt is None else _of_decision(found, attempt.payload)
 
 
-def _as_by(scheduler: str, fact: Fact) -> Fact:
-    if isinstance(fact, GroupAttempted):
-        return msgspec.structs.replace(fact, scheduler=scheduler)
-    return fact
+def _of_decision(divergence: Divergence, decision: GroupAttempted | Advised) -> Divergence:
+    return msgspec.structs.replace(
+        divergence,
+        entity=decision.entity,
+        snapshot=decision.snapshot,
+        scheduler=decision.scheduler,
+        earlier_rules=has_earlier_rules(decision.scheduler),
+    )
 
 
 def _leaves(payload: bytes | None) -> dict[str, str]:

@@ -16,7 +16,7 @@ from ganger.cli.settings import Settings, pass_settings
 @click.option(
     "--against-current",
     is_flag=True,
-    help="Also repeat decisions of other scheduler versions.",
+    help="Also repeat decisions that other revisions of the rules made.",
 )
 @output_option("json")
 @pass_settings

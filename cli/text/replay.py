@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from ganger.cli.console import align
 from ganger.domain.kube.wording import so_many
+from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.replay.replay import Divergence, ReplayResult
 
 _SHOWN = 20
@@ -45,6 +46,7 @@ def _divergence(divergence: Divergence) -> list[str]:
     if divergence.overtaken is not None:
         return [
             f"diverged at {where}: it conflicts with the event at position {divergence.overtaken}",
+            *_earlier_rules(divergence),
             *_look_at(divergence),
         ]
     differences = divergence.differences
@@ -55,12 +57,22 @@ def _divergence(divergence: Divergence) -> list[str]:
     ]
     if len(differences) > _SHOWN:
         lines.append(f"  and {len(differences) - _SHOWN} more fields")
-    if divergence.claims_unknown:
+    lines += _earlier_rules(divergence)
+    if divergence.claims_unknown and divergence.earlier_rules:
         lines += [
             "Pending Pods have volumes or devices here, but the log has no objects of those kinds.",
             "Earlier builds of ganger ignored them. If one wrote this log, the difference is expected.",
         ]
     return lines + _look_at(divergence)
+
+
+def _earlier_rules(divergence: Divergence) -> list[str]:
+    if not divergence.earlier_rules:
+        return []
+    return [
+        f"Earlier rules made this decision: those of {divergence.scheduler}. This is {SCHEDULER}.",
+        "The hashes of the log are right up to here. Later decisions were not compared.",
+    ]
 
 
 def _look_at(divergence: Divergence) -> list[str]:

@@ -103,6 +103,7 @@ def _status(page: TextLines, explanation: Explanation, *, past: bool) -> None:
         page.fact("Tried when", tried_when(explanation.woken_by))
     if explanation.attempt is not None and explanation.before is None:
         page.fact("Attempt", *_attempt(explanation.attempt))
+    page.fact("No details", explanation.not_repeated or "")
     if explanation.evicted is not None:
         page.fact("Preempted", _evicted(explanation.evicted))
         page.fact("", (explanation.evicted.message, FAINT))

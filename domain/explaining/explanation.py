@@ -517,6 +517,7 @@ class Explanation(Brief, frozen=True, kw_only=True):
     cheapest first; `would_help_cut_off`: there may be more. With `plugin_error` there are none: a plugin of
     another package cannot be used.
 
+    `not_repeated` says why details are missing that need the attempt to be repeated: other rules made it.
     `looks` is there from level 2 on. `evicted` says which entity preempted the object. `capacity` is that of
     a node. `before` is the last explanation of a deleted object: for a group, the one after its last attempt.
 
@@ -557,6 +558,7 @@ class Explanation(Brief, frozen=True, kw_only=True):
     would_help: tuple[HelpfulChange, ...] = ()
     would_help_cut_off: bool = False
     plugin_error: str | UnsetType = UNSET
+    not_repeated: str | UnsetType = UNSET
     bound: tuple[OnNode, ...] = ()
     since: str | None = None
     phase: str | None = None

@@ -1,4 +1,35 @@
-"""The version of ganger, which every attempt in a log names."""
+"""The version of ganger and the revision of its rules, which every attempt and all advice in a log name.
 
-VERSION = "0.1.0"
-SCHEDULER = f"ganger {VERSION}"
+Two programs with the same rules decide the same, whatever their versions (decision 46).
+"""
+
+import re
+
+VERSION = "0.2.0"
+RULES = 1
+"""Raise it with each change after which a log of the last release would be decided differently."""
+
+SCHEDULER = f"ganger {VERSION}, rules {RULES}"
+
+_UNNUMBERED = "ganger 0.1.0"
+"""Several builds with different rules have this name. Most of their decisions are those of revision 1."""
+_NUMBERED = re.compile(r"ganger \S+, rules ([0-9]{1,9})")
+
+
+def rules_of(scheduler: str) -> int | None:
+    """The revision of the rules of `scheduler`: 0 for 0.1.0, None if the name does not tell."""
+    if scheduler == _UNNUMBERED:
+        return 0
+    named = _NUMBERED.fullmatch(scheduler)
+    return None if named is None else int(named[1])
+
+
+def is_decided_again(scheduler: str) -> bool:
+    """Whether the attempts of `scheduler` are repeated by default: its rules are these, or may be."""
+    return rules_of(scheduler) in (0, RULES)
+
+
+def has_earlier_rules(scheduler: str) -> bool:
+    """Whether `scheduler` is a ganger from before the rules of this one."""
+    rules = rules_of(scheduler)
+    return rules is not None and rules < RULES

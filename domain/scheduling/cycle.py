@@ -102,6 +102,13 @@ def decide(state: State, now: int) -> Decision | None:
     return None if entity is None else decide_for(state, entity, now)
 
 
+def as_made_by(scheduler: str, payloads: Sequence[Payload]) -> tuple[Payload, ...]:
+    """The batch of a decision under the name of another version, to be compared with a batch in a log."""
+    return tuple(
+        replace(each, scheduler=scheduler) if isinstance(each, GroupAttempted) else each for each in payloads
+    )
+
+
 def decide_for(state: State, entity: Entity, now: int) -> Decision:
     """Try `entity`, which nothing holds, whether it is its turn or not. `state` stays as it is."""
     tree = None if entity.is_pod else state.tree_of(entity)

@@ -89,10 +89,14 @@ def test_attempts_are_counted_and_what_waits_is_measured(api: Api) -> None:
         "scheduler_queued_entities unschedulable pod": 1,
         "scheduler_queued_entities gated pod": 1,
         "scheduler_queued_entities incomplete podgroup": 1,
+        "scheduler_pending_entities backoff podgroup": 1,
+        "scheduler_pending_entities unschedulable pod": 1,
+        "scheduler_pending_entities gated pod": 1,
+        "scheduler_pending_entities incomplete podgroup": 1,
         "scheduler_cache_size nodes": 1,
         "scheduler_cache_size pods": 6,
         "ganger_log_position": api.served.cluster.log.head().position,
-        "ganger_build_info 0.1.0": 1,
+        "ganger_build_info 0.2.0": 1,
     }
 
 

@@ -17,7 +17,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import Envelope, canonical, decode_line, encode_line
 from ganger.domain.log.hash_chain import GENESIS
-from ganger.domain.log.scheduler_version import SCHEDULER
+from ganger.domain.log.scheduler_version import RULES, SCHEDULER
 from ganger.domain.log.upcasters import draft
 from ganger.domain.scheduling.commit_check import still_holds
 from ganger.domain.scheduling.cycle import decide
@@ -309,6 +309,33 @@ def test_attempts_of_another_version_can_be_decided_again_for_comparison() -> No
     assert (different.path, different.recorded, different.decided) == ("number", "7", "1")
 
 
+@pytest.mark.parametrize(
+    ("scheduler", "repeated", "earlier"),
+    [
+        pytest.param(f"ganger 9.9.9, rules {RULES}", True, False, id="another version with these rules"),
+        pytest.param(f"ganger 0.2.0, rules {RULES + 1}", False, False, id="later rules"),
+        pytest.param("ganger 0.1.0", True, True, id="before rules had a revision"),
+    ],
+)
+def test_the_rules_say_what_is_decided_again(scheduler, repeated, earlier):
+    source, _ = tampered(
+        with_second_node_from_the_start(),
+        "GroupAttempted",
+        lambda payload: payload.update(scheduler=scheduler, lean=True),
+    )
+    assert (replay(source).divergence is not None) == repeated
+    result = replay(source, against_current=True)
+    assert (result.divergence.scheduler, result.divergence.earlier_rules) == (scheduler, earlier)
+    assert ("Earlier rules" in str(result_lines(result))) == earlier
+
+
+def test_an_event_of_another_type_with_the_same_fields_differs():
+    lines = lines_of(MemoryCluster(node("n"), pod("a")).decide())
+    lines[-1] = lines[-1].replace(b'"type":"PodBound"', b'"type":"PodAssumed"')
+    (different,) = replay(Lines(lines)).divergence.differences
+    assert (different.path, different.recorded, different.decided) == ("(type)", '"PodAssumed"', '"PodBound"')
+
+
 def test_a_snapshot_that_is_not_what_the_log_folds_to_is_found(sqlite_store: Store) -> None:
     cluster = Cluster.open(sqlite_store, "c", clock=VirtualClock(START))
     cluster.apply([node("n"), pod("a")])
@@ -368,7 +395,7 @@ def test_a_log_which_ignores_claims_is_said_to_be_older(user: dict, classes: lis
             entity="Pod/default/p",
             number=1,
             outcome="scheduled",
-            scheduler=SCHEDULER,
+            scheduler="ganger 0.1.0",
             snapshot=book.state.position,
         )
     )

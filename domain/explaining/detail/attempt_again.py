@@ -1,18 +1,19 @@
 """Repeats an attempt on its snapshot, for details that are not in the log.
 
-Decisions are deterministic, so the result is the same as then.
+Decisions are deterministic, so under the same rules the result is the same as then.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ganger.domain.explaining.detail.turns import TriedPod, turns_placed, turns_refused
 from ganger.domain.explaining.explanation import Explanation, TreeNode, VerdictKind
 from ganger.domain.explaining.findings import RecordedAttempt
 from ganger.domain.explaining.proofs.demand import branch_for, members_of
-from ganger.domain.log.events import GroupAttempted, ShapeFinding
+from ganger.domain.log.events import GroupAttempted, Payload, ShapeFinding
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
+from ganger.domain.scheduling.cycle import as_made_by, decide
 from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose
 from ganger.domain.scheduling.findings import shape_findings
 from ganger.domain.scheduling.group_tree import GroupOutcome, run_tree, try_tree
@@ -40,6 +41,11 @@ class RepeatedAttempt(NamedTuple):
     def entity(self) -> Entity:
         """The entity that was tried, as it was in the queue."""
         return self.state.queue.entities[self.attempt.entity]
+
+    def gives(self, batch: Sequence[Payload]) -> bool:
+        """Whether the rules of this program decide `batch`, the attempt and the events that follow it."""
+        decision = decide(self.state, self.attempt.at)
+        return decision is not None and as_made_by(self.attempt.scheduler, decision.payloads) == tuple(batch)
 
     def turns(self) -> Iterator[TriedPod]:
         """All Pods in the order in which they were tried.

@@ -21,6 +21,7 @@ from ganger.domain.explaining.explanation import Explanation, NodeOverview, Pree
 from ganger.domain.explaining.findings import preemption_part, shapes_part
 from ganger.domain.explaining.findings_by_group import found_in
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.log.scheduler_version import has_earlier_rules
 
 
 def decided_again(explanation: Explanation, again: RepeatedAttempt, level: int) -> Explanation:
@@ -39,6 +40,17 @@ def decided_again(explanation: Explanation, again: RepeatedAttempt, level: int) 
         explanation,
         looks=tuple(_looks(explanation, again, every_node=level > 2)),
         preemption=None if explanation.preemption is None else in_detail(again, explanation.preemption),
+    )
+
+
+def as_logged(explanation: Explanation, again: RepeatedAttempt) -> Explanation:
+    """`explanation` without details, since its attempt, `again`, has another result when it is repeated."""
+    scheduler = again.attempt.scheduler
+    rules = "earlier rules" if has_earlier_rules(scheduler) else "other rules"
+    return replace(
+        explanation,
+        not_repeated=f"{rules} ({scheduler}) made the attempt at position {again.recorded.position}, and"
+        " this ganger decides differently; only what the log says is shown",
     )
 
 

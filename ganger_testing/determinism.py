@@ -1,0 +1,3 @@
+"""The earlier name of `ganger.testing.determinism`."""
+
+from ganger.testing.determinism import *

@@ -1,0 +1,3 @@
+"""The earlier name of `ganger.testing.machine`."""
+
+from ganger.testing.machine import *

@@ -1,0 +1,3 @@
+"""The earlier name of `ganger.testing.manifests`."""
+
+from ganger.testing.manifests import *

@@ -1,0 +1,3 @@
+"""The earlier name of `ganger.testing.profiles`."""
+
+from ganger.testing.profiles import *

@@ -1,0 +1,266 @@
+"""The two promises of docs/stability.md, held against what each release offered, wrote and answered."""
+
+import gzip
+import json
+import re
+import shutil
+import warnings
+from contextlib import closing
+from functools import cache
+from importlib import import_module, reload
+from pathlib import Path
+from pkgutil import resolve_name
+
+import pytest
+
+from api_world import Api
+from cli_world import SETTINGS, Ganger
+from ganger.cli.main import ganger as command_line
+from ganger.domain.log.scheduler_version import SCHEDULER
+from releases import surface
+
+HERE = Path(__file__).resolve().parent
+REPO = HERE.parents[1]
+RELEASES = sorted(path.parent.name for path in HERE.glob("*/surface.txt"))
+each_release = pytest.mark.parametrize("release", RELEASES)
+
+MOVED = {"store.engine:open_store": "ganger.store.engine:open_store"}
+"""Names that cannot be forwarded. docs/stability.md has the upgrade step."""
+
+NEVER_SERVED = re.compile(
+    r".*/whatif .*\.evicted\[\]\.(attemptPosition|because|by|message|position|preemption)\b"
+)
+"""The OpenAPI document of dd2e532 mixed up two classes named Eviction. No answer had these fields."""
+
+OTHER_RULES = {("dd2e532", "racks"), ("dd2e532", "claims")}
+"""The clusters which today's rules decide differently."""
+
+CORRECTED: dict[tuple[str, str], set[str]] = {}
+"""By release and command line, the fields whose value was wrong. Give the reason for each."""
+
+
+@pytest.fixture
+def ganger(tmp_path, capsys, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    for name in SETTINGS:
+        monkeypatch.delenv(name, raising=False)
+    return Ganger(capsys, monkeypatch)
+
+
+def unpack(release):
+    """Put the files of `release` into the current folder."""
+    Path("ganger.db").write_bytes(gzip.decompress((HERE / release / "ganger.db.gz").read_bytes()))
+    for file in (HERE / release).glob("*.zst"):
+        shutil.copy(file, ".")
+
+
+@cache
+def answers(release):
+    lines = gzip.decompress((HERE / release / "answers.jsonl.gz").read_bytes()).splitlines()
+    return {each["ask"]: each for each in map(json.loads, lines)}
+
+
+def clusters(release):
+    """What `replay` said of each cluster of the store."""
+    asked = answers(release).items()
+    return {ask.split()[1]: each["json"] for ask, each in asked if ask.endswith(" replay -o json")}
+
+
+def by_name(value):
+    items = value if isinstance(value, list) else []
+    named = {each["name"]: each for each in items if isinstance(each, dict) and "name" in each}
+    return named if len(named) == len(items) else {}
+
+
+def broken(then, now, path=""):
+    """The fields of `then` that `now` lacks or has another value in. Text with a space is wording.
+
+    The items of a list that each have their own name are found by it.
+    """
+    if isinstance(then, dict) and isinstance(now, dict):
+        for name, value in then.items():
+            yield from broken(value, now[name], f"{path}.{name}") if name in now else [f"{path}.{name}: lost"]
+    elif by_name(then) and by_name(now):
+        yield from broken(by_name(then), by_name(now), path)
+    elif isinstance(then, list) and isinstance(now, list) and len(then) == len(now):
+        for old, new in zip(then, now, strict=True):
+            yield from broken(old, new, f"{path}[]")
+    elif type(then) is not type(now) or (then != now and not (isinstance(then, str) and " " in then + now)):
+        yield f"{path}: {then!r:.200} is now {now!r:.200}"
+
+
+@pytest.mark.parametrize(
+    ("now", "expected"),
+    [
+        pytest.param({"n": [1], "text": "new words", "more": 1}, [], id="more fields, other words"),
+        pytest.param({"n": [1]}, [".text: lost"], id="lost"),
+        pytest.param({"n": [2], "text": ""}, [".n[]: 1 is now 2"], id="another value"),
+        pytest.param({"n": [1], "text": None}, [".text: 'old words' is now None"], id="another type"),
+    ],
+)
+def test_what_breaks_an_answer(now, expected):
+    assert list(broken({"n": [1], "text": "old words"}, now)) == expected
+
+
+@pytest.mark.parametrize(
+    ("now", "expected"),
+    [
+        ("a, b=, new=, *, c=, more=", True),
+        ("a=, b=, c=", True),
+        ("x, b=, *, c=", False),
+        ("a, b, *, c=", False),
+        ("a, *, b=, c=", False),
+        ("a, b=", False),
+        ("a, b=, *, c=, needed", False),
+    ],
+)
+def test_what_breaks_a_call(now, expected):
+    assert surface.still_takes(now, "a, b=, *, c=") is expected
+
+
+# What a release offered
+
+
+def test_no_command_flag_route_field_or_metric_is_lost(sqlite_store):
+    api = Api(sqlite_store)
+    with closing(api.clusters):
+        offered = {
+            *surface.commands(command_line),
+            *surface.routes(api.app.openapi()),
+            *surface.metrics(api.client.get("/metrics").text),
+            *surface.recorder_metrics(),
+        }
+    promised = {line for each in RELEASES for line in (HERE / each / "surface.txt").read_text().splitlines()}
+    lost = sorted(line for line in promised - offered if not NEVER_SERVED.match(line))
+    assert not lost, "\n".join(lost)
+
+
+@each_release
+def test_no_python_name_or_argument_is_lost(release):
+    page = (REPO / "docs" / "stability.md").read_text()
+    for name, then in json.loads((HERE / release / "python.json").read_text()).items():
+        with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+            now = surface.arguments(resolve_name(MOVED.get(name, name)))
+        assert then is None or surface.still_takes(now, then), f"{name}({then}) is now ({now})"
+        assert f"`{name.partition(':')[2].partition('.')[0]}`" in page
+
+
+def test_the_earlier_package_warns_and_works():
+    with pytest.warns(DeprecationWarning, match="import ganger.testing"):
+        reload(import_module("ganger_testing"))
+    book, lines, manifests = (
+        import_module(f"ganger_testing.{each}") for each in ("book", "lines", "manifests")
+    )
+    cluster = book.Book(manifests.node("n"), manifests.pod("a")).settle()
+    assert cluster.state.pods["default/a"].node == "n"
+    assert len(lines.lines_of(book=cluster)) == len(cluster.events)
+
+
+# What a release wrote
+
+
+@each_release
+def test_the_answers_are_the_same(ganger, release):
+    unpack(release)
+    found = []
+    for ask, then in answers(release).items():
+        words = ask.split()
+        if (release, words[1]) in OTHER_RULES and words[2] == "replay":
+            continue
+        code, out, err = ganger(*words)
+        assert code == then["code"], f"{ask}: {err}"
+        # Snapshots of an earlier format are not used, so they are not compared.
+        corrected = {".snapshots", *CORRECTED.get((release, ask), ())}
+        differences = broken(then["json"], json.loads(out))
+        found += [f"{ask}: {each}" for each in differences if each.partition(":")[0] not in corrected]
+    assert not found, "\n".join(found)
+
+
+def assert_whole(ganger, release):
+    for name, replayed in clusters(release).items():
+        assert replayed["headHash"] in ganger("--cluster", name, "log", "head").out
+        assert ganger("--cluster", name, "log", "verify").code == 0
+
+
+@each_release
+def test_a_store_is_whole_and_can_be_continued(ganger, release):
+    unpack(release)
+    assert_whole(ganger, release)
+    assert ganger("db", "upgrade").code == 0
+    assert_whole(ganger, release)
+    assert ganger("apply", "-n", "later", "-f", str(HERE / "inputs" / "racks.yaml")).code == 0
+    assert ganger("run", "--until-settled", "--virtual-time").code == 0
+    assert (
+        json.loads(ganger("why", "podgroup/later/train", "-o", "json").out)["attempt"]["scheduler"]
+        == SCHEDULER
+    )
+    replayed = json.loads(ganger("replay", "-o", "json").out)
+    assert (replayed["same"], replayed["elsewhere"]) == (True, 0)
+    assert replayed["attempts"] > clusters(release)["default"]["attempts"]
+
+
+@each_release
+@pytest.mark.parametrize("name", ["export", "window", "redacted"])
+def test_an_exported_log_is_imported_whole(ganger, release, name):
+    assert ganger("log", "import", str(HERE / release / f"{name}.jsonl.zst")).code == 0
+    assert (
+        answers(release)[f"replay {name}.jsonl.zst -o json"]["json"]["headHash"] in ganger("log", "head").out
+    )
+    assert ganger("log", "verify").code == 0
+
+
+@pytest.mark.parametrize("release", [each for each in RELEASES if each != "dd2e532"])
+def test_a_backup_is_restored_whole(ganger, release):
+    assert ganger("db", "restore", str(HERE / release / "backup.zst")).code == 0
+    assert_whole(ganger, release)
+
+
+def test_a_log_of_the_first_format_is_read(ganger):
+    file = HERE / "85fcc4e" / "export.jsonl.zst"
+    assert ganger("log", "import", str(file)).code == 0
+    assert (HERE / "85fcc4e" / "head.txt").read_text().strip() in ganger("log", "head").out
+    assert ganger("log", "verify").code == 0
+    assert json.loads(ganger("why", "podgroup/train", "-o", "json").out)["verdict"] == "Scheduled"
+
+
+# Earlier rules
+
+
+@pytest.mark.parametrize(("release", "cluster"), sorted(OTHER_RULES))
+def test_replay_says_that_earlier_rules_decided(ganger, release, cluster):
+    unpack(release)
+    code, out, _ = ganger("--cluster", cluster, "replay")
+    assert code == 1
+    assert "Earlier rules made this decision: those of ganger 0.1.0." in out
+    found = json.loads(ganger("--cluster", cluster, "replay", "-o", "json").out)["divergence"]
+    assert (found["scheduler"], found["earlierRules"]) == ("ganger 0.1.0", True)
+
+
+@pytest.mark.parametrize("level", ["2", "3"])
+@pytest.mark.parametrize(("release", "cluster"), sorted(OTHER_RULES))
+def test_why_tells_only_what_the_log_says_of_other_rules(ganger, release, cluster, level):
+    unpack(release)
+    for subject in ("podgroup/train", "pod/train-0"):
+        words = ("--cluster", cluster, "why", subject)
+        logged = json.loads(ganger(*words, "-o", "json").out)
+        told = json.loads(ganger(*words, "--level", level, "-o", "json").out)
+        assert (told["verdict"], told["bound"], told["looks"]) == ("Scheduled", logged["bound"], [])
+        assert told["notRepeated"].startswith("earlier rules (ganger 0.1.0)")
+        assert "earlier rules" in ganger(*words, "--level", level).out
+
+
+@pytest.mark.parametrize("cluster", ["racks", "claims"])
+def test_why_has_details_where_earlier_rules_decided_the_same(ganger, cluster):
+    unpack("a118f3c")
+    told = json.loads(ganger("--cluster", cluster, "why", "pod/train-0", "--level", "2", "-o", "json").out)
+    assert told["looks"]
+    assert "notRepeated" not in told
+
+
+@each_release
+def test_every_cluster_can_be_redacted(ganger, release):
+    unpack(release)
+    for name in clusters(release):
+        assert ganger("--cluster", name, "log", "export", f"{name}.jsonl", "--redact").code == 0
+        assert "/train" not in Path(f"{name}.jsonl").read_text()
+        assert ganger("replay", f"{name}.jsonl").code == ((release, name) in OTHER_RULES)
