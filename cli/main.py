@@ -16,6 +16,7 @@ from click.shell_completion import CompletionItem
 from ganger.cli.console import visible
 from ganger.cli.errors import FromServer
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings
+from ganger.cli.source.kubectl_flags import with_kubectl_flags, without_truth_values
 from ganger.domain.errors import GangerError
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.domain.nodes.plugins.installed import load_with
@@ -91,14 +92,17 @@ class Commands(click.Group):
         folder = next((f"{name}." for title, name in _FOLDERS.items() if cmd_name in SECTIONS[title]), "")
         module = folder + cmd_name.replace("-", "_")
         command: click.Command = import_module(f"ganger.cli.commands.{module}").command
-        return command
+        # The kubeconfig of `serve` is not for a cluster to read, but for --auth.
+        is_plugin = ctx.info_name == KUBECTL_PLUGIN and cmd_name != "serve"
+        return with_kubectl_flags(command) if is_plugin else command
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
         """As in click, but the error for an unknown command suggests similar names."""
+        words = args[:1] + without_truth_values(args[1:]) if ctx.info_name == KUBECTL_PLUGIN else args
         try:
-            return super().resolve_command(ctx, args)
+            return super().resolve_command(ctx, words)
         except click.exceptions.NoSuchCommand as error:
             raise click.exceptions.NoSuchCommand(args[0], possibilities=COMMANDS, ctx=ctx) from error
 

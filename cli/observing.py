@@ -78,7 +78,10 @@ def _sources(observed: ObservedCluster, opened: ExitStack, tally: Tally) -> list
     if not observed.files:
         from ganger.live.api_server.opening import open_cluster
 
-        return [opened.enter_context(open_cluster(observed.context, observed.kubeconfig, tally=tally))]
+        running = open_cluster(
+            observed.context, observed.kubeconfig, overrides=observed.overrides, tally=tally
+        )
+        return [opened.enter_context(running)]
     sources = []
     for file in observed.files:
         path = opened.enter_context(kept(file))

@@ -15,6 +15,7 @@ from ganger.cli.moments import MomentText
 from ganger.cli.settings import DEFAULT_NAMESPACE, ObservedCluster, Settings
 from ganger.domain.admission.label_selectors import LabelSelector, parse_labels
 from ganger.domain.kube.kinds import KINDS
+from ganger.live.api_server.overrides import NO_OVERRIDES
 
 STANDARD = Path("-")
 """The file name that means standard input or output."""
@@ -165,8 +166,10 @@ def observed_options(*names: str, files: str = "--from") -> Decorator:
             **options: Any,
         ) -> object:
             _refuse_files(options.get("words", ()), names[0] if names else files)
-            if sources or context is not None or kubeconfig is not None:
-                _observe(ObservedCluster(sources, context, kubeconfig), options.get("server"))
+            overrides = _settings(click.get_current_context()).overrides
+            asked = ObservedCluster(sources, context, kubeconfig, overrides)
+            if asked != ObservedCluster():
+                _observe(asked, options.get("server"))
             return command(*args, **_in_namespace_of_context(options))
 
         for option in (
@@ -204,6 +207,8 @@ def _observe(cluster: ObservedCluster, server: object) -> None:
         raise click.UsageError("give either --server or a cluster to read, not both", context)
     if cluster.files and (cluster.context or cluster.kubeconfig):
         raise click.UsageError("give either --from or --context, not both", context)
+    if cluster.files and cluster.overrides != NO_OVERRIDES:
+        raise click.UsageError("kubectl's flags are for a running cluster, not for a file", context)
     context.obj = replace(_settings(context), observed=cluster)
 
 
@@ -216,7 +221,8 @@ def _in_namespace_of_context(options: dict[str, Any]) -> dict[str, Any]:
         return options
     from ganger.live.api_server.opening import find_access
 
-    return {**options, "namespace": find_access(cluster.context, cluster.kubeconfig).namespace}
+    access = find_access(cluster.context, cluster.kubeconfig, overrides=cluster.overrides)
+    return {**options, "namespace": access.namespace}
 
 
 def is_given(option: str) -> bool:

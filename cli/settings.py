@@ -5,6 +5,8 @@ from pathlib import Path
 
 import click
 
+from ganger.live.api_server.overrides import NO_OVERRIDES, Overrides
+
 DEFAULT_STORE = "ganger.db"
 DEFAULT_CLUSTER = "default"
 DEFAULT_NAMESPACE = "default"
@@ -17,6 +19,7 @@ class ObservedCluster:
     files: tuple[Path, ...] = ()
     context: str | None = None
     kubeconfig: Path | None = None
+    overrides: Overrides = NO_OVERRIDES
 
 
 @dataclass(frozen=True)
@@ -29,6 +32,11 @@ class Settings:
     store: str
     cluster: str
     observed: ObservedCluster | None = None
+
+    @property
+    def overrides(self) -> Overrides:
+        """What the flags of `kubectl ganger` put in place of the kubeconfig's entries."""
+        return NO_OVERRIDES if self.observed is None else self.observed.overrides
 
 
 pass_settings = click.make_pass_decorator(Settings)

@@ -9,13 +9,15 @@ import json
 import socket
 import ssl
 import threading
-from base64 import b64decode
+from base64 import b64decode, b64encode
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from functools import cache
 from pathlib import Path
 from typing import Any, BinaryIO, NamedTuple
 from urllib.parse import parse_qsl, urlsplit
 
+import trustme
 import yaml
 
 from ganger.domain.kube.kinds import CLAIM_KINDS
@@ -177,18 +179,35 @@ class ScriptedApiServer:
 
 
 def _request(lines: BinaryIO) -> Request | None:
-    """The next request of a connection; None at its end, or if it is no GET or POST."""
+    """The next request of a connection; None at its end, or if it is not HTTP."""
     head = []
     for line in lines:
         if not line.strip():
             break
         head.append(line.decode(errors="replace").strip())
-    if not head or not head[0].startswith(("GET ", "POST ")):
+    if not head or not head[0].startswith(("GET ", "POST ", "PATCH ", "DELETE ")):
         return None
     url = urlsplit(head[0].split()[1])
     headers = {name.lower(): value for name, _, value in (line.partition(": ") for line in head[1:])}
     body = lines.read(int(headers.get("content-length", 0)))
     return Request(url.path, dict(parse_qsl(url.query)), headers, body)
+
+
+@cache
+def _authority() -> trustme.CA:
+    return trustme.CA()
+
+
+def serving_tls(*names: str) -> ssl.SSLContext:
+    """TLS for a server with `names`, or for 127.0.0.1, which a cluster with `trusting()` accepts."""
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    _authority().issue_cert(*names or ["127.0.0.1"]).configure_cert(context)
+    return context
+
+
+def trusting() -> dict[str, str]:
+    """The entry of a kubeconfig's cluster that trusts `serving_tls`."""
+    return {"certificate-authority-data": b64encode(_authority().cert_pem.bytes()).decode()}
 
 
 Entries = Mapping[str, Any]

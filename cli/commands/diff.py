@@ -47,7 +47,7 @@ def command(
     """
     from ganger.cli.text.difference import render_difference
 
-    asked = ObservedCluster(context=context, kubeconfig=kubeconfig)
+    asked = ObservedCluster(context=context, kubeconfig=kubeconfig, overrides=settings.overrides)
     running = settings.observed if asked == ObservedCluster() else asked
     if isinstance(since, Path):
         found = _between_lists(since, until, running, server=server)

@@ -1,31 +1,35 @@
 """An HTTP client for `ganger serve`."""
 
 import json
+import os
 import re
 import ssl
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import closing
 from http import HTTPStatus
-from http.client import HTTPException, HTTPResponse
-from typing import Any, TypeVar, cast
-from urllib.error import HTTPError, URLError
-from urllib.parse import quote, urlencode, urlsplit
-from urllib.request import Request, urlopen
+from typing import Any, TypeVar
+from urllib.parse import quote, urlencode
 
 import msgspec
+from urllib3 import BaseHTTPResponse
 
 from ganger.cli.errors import CannotDo, FromServer
 from ganger.cli.open_cluster import check_cluster_name
 from ganger.cli.settings import DEFAULT_CLUSTER
-from ganger.cli.source.server_credentials import CA_FILE, TOKEN, add_token, trusted_authority
+from ganger.cli.source.server_credentials import CA_FILE, TOKEN, token_headers, trusted_authority
 from ganger.domain.explaining.difference import StateDifference
 from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.explaining.queue_listing import QueueListing
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.locations import shown
 from ganger.domain.kube.wording import HIDDEN
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import CURRENT
+from ganger.live.api_server.proxies import proxy_for
+from ganger.live.http_client.transport import NoAnswer, NoWay, Transport, body_of
+from ganger.live.http_client.urls import parse_url
 from ganger.queries.history import Entry, entries
 from ganger.queries.timeline import Timeline
 from ganger.replay.whatif import WhatIf
@@ -50,12 +54,17 @@ class Client:
     """Sends requests for `cluster` to the server at `url`, and collects the `warnings` of its answers."""
 
     def __init__(self, url: str, cluster: str) -> None:
-        self._base = (url if "://" in url else f"http://{url}").rstrip("/")
-        if not _is_url(self._base):
-            raise CannotDo(f"{url!r} is not the URL of a server, such as http://127.0.0.1:8470")
+        server = parse_url(url)
+        if server is None:
+            raise CannotDo(f"{shown(url)!r} is not the URL of a server, such as http://127.0.0.1:8470")
+        path = server.path.rstrip("/")
         if cluster != DEFAULT_CLUSTER:
             check_cluster_name(cluster)
-            self._base += f"/clusters/{quote(cluster, safe='')}"
+            path += f"/clusters/{quote(cluster, safe='')}"
+        server = server._replace(path=path)
+        self._who = f"the server {shown(server.geturl())}"
+        self._transport = Transport(server, proxy=proxy_for(server, None, os.environ), tls=trusted_authority)
+        self._token = token_headers(server)
         self.warnings: list[str] = []
 
     def read(self, path: str, kind: type[Body], **query: str | None) -> Body:
@@ -85,26 +94,40 @@ class Client:
         try:
             return msgspec.json.decode(answer, type=kind)
         except msgspec.DecodeError as error:
-            raise CannotDo(f"the server {self._base} gave an unknown answer to {path}: {error}") from error
+            raise CannotDo(f"{self._who} gave an unknown answer to {path}: {error}") from error
 
     def _answer(self, method: str, path: str, query: Query, body: bytes | None, accept: str) -> bytes:
         given = {name: value for name, value in query.items() if value is not None}
-        url = f"{self._base}{path}" + (f"?{urlencode(given)}" if given else "")
-        headers = {"Accept": accept} | ({"Content-Type": _JSON} if body else {})
-        try:
-            with _opened(Request(url, body, headers, method=method)) as answer:
-                self.warnings += _warnings(answer.headers.get_all("Warning") or ())
-                content: bytes = answer.read()
+        target = path + (f"?{urlencode(given)}" if given else "")
+        headers = [("Accept", accept), *self._token, *([("Content-Type", _JSON)] if body else [])]
+        patience_s = PATIENCE_S
+        while True:
+            response, content = self._exchange(method, target, headers, body)
+            if response.status < HTTPStatus.MULTIPLE_CHOICES:
+                self.warnings += _warnings(response.headers.getlist("Warning"))
                 return content
-        except HTTPError as error:
-            raise _refusal(error) from error
-        except URLError as error:
-            reason = error.reason.strerror if isinstance(error.reason, OSError) else error.reason
-            if isinstance(error.reason, ssl.SSLCertVerificationError):
-                reason = f"{error.reason.verify_message}; {CA_FILE} names the authority to trust"
-            raise CannotDo(f"the server {self._base} cannot be reached: {reason}") from error
-        except (HTTPException, OSError, ValueError) as error:
-            raise CannotDo(f"the server {self._base} gave an invalid answer: {error}") from error
+            wait = response.headers.get("Retry-After", "")
+            if (
+                response.status != HTTPStatus.TOO_MANY_REQUESTS
+                or not wait.isdecimal()
+                or int(wait) > patience_s
+            ):
+                raise _refusal(response, content)
+            time.sleep(int(wait))
+            patience_s -= max(int(wait), 1)
+
+    def _exchange(
+        self, method: str, target: str, headers: list[tuple[str, str]], body: bytes | None
+    ) -> tuple[BaseHTTPResponse, bytes]:
+        """One request on a new connection: a write cannot be repeated if an idle one was closed meanwhile."""
+        try:
+            with closing(self._transport):
+                response = self._transport.request(method, target, headers, body, patience_s=TIMEOUT_S)
+                return response, body_of(response)
+        except NoWay as error:
+            raise CannotDo(f"{self._who} {error}") from error
+        except NoAnswer as error:
+            raise CannotDo(f"{self._who} {_problem(error.cause)}") from error
 
     def why(
         self,
@@ -175,29 +198,17 @@ class Client:
         return taken
 
 
-def _opened(request: Request) -> HTTPResponse:
-    """The answer to `request`, which is repeated after `Retry-After` while the server is busy."""
-    add_token(request)
-    patience_s = PATIENCE_S
-    while True:
-        try:
-            return cast(HTTPResponse, urlopen(request, timeout=TIMEOUT_S, context=trusted_authority()))
-        except HTTPError as error:
-            wait = error.headers.get("Retry-After", "")
-            if error.code != HTTPStatus.TOO_MANY_REQUESTS or not wait.isdecimal() or int(wait) > patience_s:
-                raise
-            error.close()
-        time.sleep(int(wait))
-        patience_s -= max(int(wait), 1)
-
-
-def _is_url(text: str) -> bool:
-    """Whether `text` is an HTTP URL with a host and a valid port."""
-    try:
-        parts = urlsplit(text)
-        return parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
-    except ValueError:
-        return False
+def _problem(cause: BaseException) -> str:
+    """What went wrong with a connection; goes on after the name of the server."""
+    match cause:
+        case ssl.SSLCertVerificationError(verify_message=message):
+            return f"cannot be reached: {message}; {CA_FILE} names the authority to trust"
+        case OSError(strerror=str(text)):
+            return f"cannot be reached: {text}"
+        case TimeoutError():
+            return "does not answer: check the network, the VPN and the proxy"
+        case _:
+            return f"gave an invalid answer: {cause}"
 
 
 class ObjectList(msgspec.Struct):
@@ -271,12 +282,11 @@ def _warnings(headers: Iterable[str]) -> list[str]:
     return [re.sub(r"\\(.)", r"\1", text) for header in headers for text in _WARNING.findall(header)]
 
 
-def _refusal(error: HTTPError) -> FromServer:
+def _refusal(response: BaseHTTPResponse, content: bytes) -> FromServer:
     """The refusal in the Status that came with an HTTP error."""
     try:
-        with error:
-            status = json.loads(error.read())
-        hint = f": set {TOKEN} to a valid one" if error.code == HTTPStatus.UNAUTHORIZED else ""
+        status = json.loads(content)
+        hint = f": set {TOKEN} to a valid one" if response.status == HTTPStatus.UNAUTHORIZED else ""
         return FromServer(status["reason"], status["message"] + hint)
-    except (HTTPException, OSError, ValueError, KeyError, TypeError):
-        return FromServer(error.reason, f"the answer was {error.code} {error.reason}")
+    except (ValueError, KeyError, TypeError):
+        return FromServer(response.reason or "", f"the answer was {response.status} {response.reason}")

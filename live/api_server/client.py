@@ -5,29 +5,25 @@ moment what is allowed, and names no flow schema in the answer. When it has too 
 come again. All of that is waited for here. What is raised is final, and says what to do about it.
 """
 
-import gzip
 import io
 import os
-import socket
 import ssl
 import time
-import zlib
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from functools import partial
 from http import HTTPStatus
-from http.client import HTTPException, HTTPResponse, IncompleteRead
+from http.client import IncompleteRead
 from itertools import filterfalse
-from threading import Event
 from typing import Final, NamedTuple, TypeVar
-from urllib.parse import urlencode, urlsplit
+from urllib.parse import urlencode
 
 import msgspec
+from urllib3 import BaseHTTPResponse
 
-from ganger.live.api_server.bursts import Bursts
-from ganger.live.api_server.connection import PORTS, ApiConnection, problem_with
+from ganger.domain.kube.locations import shown
+from ganger.live.api_server.connection_problems import problem_with
 from ganger.live.api_server.credentials import Credentials
 from ganger.live.api_server.errors import (
     BadKubeconfig,
@@ -40,6 +36,8 @@ from ganger.live.api_server.errors import (
 from ganger.live.api_server.kubeconfig import Access
 from ganger.live.api_server.proxies import proxy_for
 from ganger.live.api_server.tls import tls_context
+from ganger.live.http_client.transport import NoAnswer, NoWay, Transport, body_of, pieces_of
+from ganger.live.http_client.urls import parse_url
 
 READ_TIMEOUT_S: Final = 75
 """Longer than the minute after which an API server gives up by itself."""
@@ -48,7 +46,6 @@ CUT_TRIES: Final = 3
 """How often an answer may end in its middle."""
 SOON_S: Final = 1.0
 
-_PIECE_BYTES: Final = 1 << 16
 _JSON: Final = "application/json"
 _NO_QUERY: Final[Mapping[str, str | int]] = {}
 
@@ -83,25 +80,21 @@ class ApiClient:
         patience_s: float = READ_TIMEOUT_S,
         credentials: Credentials | None = None,
     ) -> None:
-        server = access.cluster.server
-        url = urlsplit(server if "://" in server else f"http://{server}")
-        if url.scheme not in PORTS or not url.hostname:
+        server, url = shown(access.cluster.server), parse_url(access.cluster.server)
+        if url is None:
             raise BadKubeconfig(f"context {access.name!r}: {server!r} is not the URL of a server")
         self.access = access
         self.who = f"the API server {server} (context {access.name!r})"
         """What messages call it."""
-        self._credentials = credentials or Credentials(access)
+        self._credentials = credentials or Credentials(access, secured=url.scheme == "https")
         self._alike = partial(ApiClient, access, environment=environment, pause=pause, patience_s=patience_s)
-        self._aborted = Event()
+        self._patience_s = patience_s
         self._pause = pause
-        self._prefix = url.path.rstrip("/")
-        self._connection = ApiConnection(
-            url.hostname,
-            url.port or PORTS[url.scheme],
+        self._transport = Transport(
+            url,
             proxy=proxy_for(url, access.cluster.proxy_url, environment),
-            secured=self._context if url.scheme == "https" else None,
-            server_name=access.cluster.tls_server_name or url.hostname,
-            patience_s=patience_s,
+            tls=self._context,
+            server_name=access.cluster.tls_server_name or None,
         )
 
     def _context(self) -> ssl.SSLContext:
@@ -109,7 +102,7 @@ class ApiClient:
 
     def close(self) -> None:
         """Close the connection."""
-        self._connection.close()
+        self._transport.close()
 
     def another(self) -> "ApiClient":
         """A client for another thread: the same credentials, and a connection of its own."""
@@ -117,10 +110,7 @@ class ApiClient:
 
     def abort(self) -> None:
         """Make the current request and all later ones fail. For any thread."""
-        self._aborted.set()
-        if (connection := self._connection.sock) is not None:
-            with suppress(OSError):  # it has just been closed
-                socket.socket.shutdown(connection, socket.SHUT_RDWR)  # below TLS, which another thread uses
+        self._transport.abort()
 
     def read(self, path: str, form: type[Body], query: Mapping[str, str | int] = _NO_QUERY) -> Body:
         """The answer to a GET as `form`. Raises as `get`."""
@@ -153,26 +143,23 @@ class ApiClient:
         """
         return self._lines(self._accepted(path, query, _JSON, streams=True)[0], in_bursts=in_bursts)
 
-    def _lines(self, response: HTTPResponse, *, in_bursts: bool) -> Iterator[bytes]:
+    def _lines(self, response: BaseHTTPResponse, *, in_bursts: bool) -> Iterator[bytes]:
         rest = b""
         try:
-            with response:
-                if in_bursts:
-                    response.fp = io.BufferedReader(Bursts(response.fp), _PIECE_BYTES)
-                while piece := response.read1(_PIECE_BYTES):
-                    lines = io.BytesIO(rest + piece).readlines()  # five times as fast as `split`
-                    rest = b"" if piece.endswith(b"\n") else lines.pop()
-                    yield from filterfalse(bytes.isspace, lines)
-        except TimeoutError as error:
-            raise Silent(f"{self.who} has stopped sending: check the proxies on the way") from error
-        except (OSError, HTTPException, ValueError) as error:
+            for piece in pieces_of(response, in_bursts=in_bursts):
+                lines = io.BytesIO(rest + piece).readlines()  # five times as fast as `split`
+                rest = b"" if piece.endswith(b"\n") else lines.pop()
+                yield from filterfalse(bytes.isspace, lines)
+        except NoAnswer as error:
+            if isinstance(error.cause, TimeoutError):
+                raise Silent(f"{self.who} has stopped sending: check the proxies on the way") from error
             raise Unreachable(f"{self.who} closed the connection in the middle of a watch") from error
 
     def _accepted(
         self, path: str, query: Mapping[str, str | int], accept: str, *, streams: bool = False
-    ) -> tuple[HTTPResponse, bytes]:
+    ) -> tuple[BaseHTTPResponse, bytes]:
         """The first answer with 200, and its body unless the caller `streams` it."""
-        target = self._prefix + path + (f"?{urlencode(query)}" if query else "")
+        target = path + (f"?{urlencode(query)}" if query else "")
         cut, renewed = 0, False
         for tries_left in reversed(range(TRIES)):
             try:
@@ -201,7 +188,7 @@ class ApiClient:
         """The answer to the POST of a review, which stores nothing. Raises as `get`, but does not wait for a
         busy server."""
         try:
-            response, body = self._exchange(self._prefix + path, _JSON, document)
+            response, body = self._exchange(path, _JSON, document)
         except IncompleteRead as error:
             raise Unreachable(f"{self.who} closed the connection in the middle of an answer") from error
         if response.status == HTTPStatus.UNAUTHORIZED and self._credentials.renew():
@@ -212,42 +199,32 @@ class ApiClient:
 
     def _exchange(
         self, target: str, accept: str, document: bytes | None = None, *, streams: bool = False
-    ) -> tuple[HTTPResponse, bytes]:
+    ) -> tuple[BaseHTTPResponse, bytes]:
         """Send a request and read its answer. Raises IncompleteRead for half an answer, else as `get`."""
-        if self._aborted.is_set():
-            raise Unreachable(f"{self.who} is not asked any more")
-        encoding = "identity" if streams else "gzip"
-        headers = [("Accept", accept), ("Accept-Encoding", encoding), ("User-Agent", "ganger")]
+        headers = [("Accept", accept), ("Accept-Encoding", "identity" if streams else "gzip")]
+        headers += [] if document is None else [("Content-Type", _JSON)]
         headers += self._credentials.headers()
-        reused = self._connection.sock is not None
-        began = time.monotonic()
+        method = "GET" if document is None else "POST"
+        # A watch is silent for as long as nothing changes.
+        patience_s = self._patience_s if streams else self.access.request_timeout_s or self._patience_s
+        response = None
         try:
-            try:
-                response = self._connection.ask(target, headers, document)
-            except (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError, HTTPException):
-                # A server may close an idle connection just when it is asked, and says so at once.
-                if self._aborted.is_set() or not reused or time.monotonic() - began > SOON_S:
-                    raise
-                self.close()
-                response = self._connection.ask(target, headers, document)
-            if streams and response.status == HTTPStatus.OK:
-                return response, b""
-            try:
-                body = response.read()
-            except ConnectionError as error:
+            response = self._transport.request(
+                method, target, headers, document, patience_s=patience_s, repeatable=True
+            )
+            return response, b"" if streams and response.status == HTTPStatus.OK else body_of(response)
+        except NoWay as error:
+            raise Unreachable(f"{self.who} {error}") from error
+        except NoAnswer as error:
+            if response is not None and isinstance(error.cause, IncompleteRead | ConnectionError):
                 raise IncompleteRead(b"") from error
-            if response.headers.get("Content-Encoding") == "gzip":
-                body = gzip.decompress(body)
-            return response, body
-        except (IncompleteRead, ClusterError):
-            self.close()
-            raise
-        except (OSError, EOFError, HTTPException, ValueError, zlib.error) as error:
-            self.close()
-            raise Unreachable(f"{self.who} {problem_with(error)}") from error
+            raise Unreachable(f"{self.who} {problem_with(error.cause)}") from error
 
-    def _refusal(self, response: HTTPResponse, body: bytes, path: str) -> ClusterError:
+    def _refusal(self, response: BaseHTTPResponse, body: bytes, path: str) -> ClusterError:
+        withheld = "credentials are sent over TLS only: give the server an https:// URL in the kubeconfig"
         if response.status == HTTPStatus.UNAUTHORIZED:
+            if self._credentials.are_withheld:
+                return CredentialsFailed(f"{self.who} asks for credentials, but {withheld}")
             user = self.access.user_name
             if not user:
                 return CredentialsFailed(f"{self.who} asks for credentials, but the context names no user")
@@ -260,10 +237,12 @@ class ApiClient:
         except (msgspec.DecodeError, UnicodeDecodeError):
             message = body[:200].decode(errors="replace")
         text = " ".join(message.split()) or response.reason
+        if response.status == HTTPStatus.FORBIDDEN and self._credentials.are_withheld:
+            text = f"{text}; {withheld}"
         return RequestRefused(f"{self.who} refused {path} ({response.status}): {text}", code=response.status)
 
 
-def _again_in(response: HTTPResponse) -> float | None:
+def _again_in(response: BaseHTTPResponse) -> float | None:
     """In how many seconds to ask again; None if the refusal is final."""
     given = response.headers.get("Retry-After")
     if response.status == HTTPStatus.TOO_MANY_REQUESTS or (given and response.status >= 500):
@@ -272,7 +251,7 @@ def _again_in(response: HTTPResponse) -> float | None:
     return SOON_S if response.status == HTTPStatus.FORBIDDEN and has_just_started else None
 
 
-def _time_of(response: HTTPResponse) -> int:
+def _time_of(response: BaseHTTPResponse) -> int:
     """The time that an answer shows, in microseconds, by the clock that the cluster's objects have."""
     try:
         moment = parsedate_to_datetime(response.headers.get("Date", ""))

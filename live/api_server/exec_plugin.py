@@ -6,6 +6,7 @@ Source: client.authentication.k8s.io/v1 and v1beta1, ExecCredential.
 import os
 import subprocess
 import sys
+from base64 import b64encode
 from collections.abc import Callable
 from datetime import UTC, datetime
 from threading import Lock
@@ -14,7 +15,7 @@ from typing import Any, Final
 import msgspec
 
 from ganger.live.api_server.errors import BadKubeconfig, CredentialsFailed
-from ganger.live.api_server.kubeconfig import Access, ClusterEntry, ExecEntry
+from ganger.live.api_server.kubeconfig import Access, ClusterEntry, ExecEntry, data_or_file
 
 VERSIONS: Final = ("client.authentication.k8s.io/v1", "client.authentication.k8s.io/v1beta1")
 TIMEOUT_S: Final = 60
@@ -137,8 +138,9 @@ class ExecPlugin:
 
 def _told(cluster: ClusterEntry) -> dict[str, Any]:
     settings = [each.get("extension") for each in cluster.extensions or () if each.get("name") == _SETTINGS]
+    authorities = data_or_file(cluster.certificate_authority_data, cluster.certificate_authority)
     told = {
-        "certificate-authority-data": cluster.certificate_authority_data,
+        "certificate-authority-data": b64encode(authorities).decode() if authorities else None,
         "config": settings[0] if settings else None,
         "insecure-skip-tls-verify": cluster.insecure_skip_tls_verify or None,
         "proxy-url": cluster.proxy_url,

@@ -4,6 +4,7 @@ Several files are one: of each name the first entry counts. Relative paths start
 """
 
 import os
+from base64 import b64decode
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -11,8 +12,10 @@ from typing import Any, Final, TypeVar
 import msgspec
 
 from ganger.domain.admission.documents import read_documents
+from ganger.domain.admission.encodings import as_utf8
 from ganger.domain.errors import BadRequest
-from ganger.live.api_server.errors import BadKubeconfig, NoKubeconfig
+from ganger.live.api_server.errors import BadKubeconfig, CredentialsFailed, NoKubeconfig
+from ganger.live.api_server.overrides import NO_OVERRIDES, Overrides
 
 DEFAULT_NAMESPACE: Final = "default"
 
@@ -48,6 +51,13 @@ class ExecEntry(msgspec.Struct, frozen=True, rename="camel", kw_only=True):
     provide_cluster_info: bool = False
 
 
+class AuthProviderEntry(msgspec.Struct, frozen=True):
+    """A way to log in that is built into kubectl."""
+
+    config: dict[str, str | None] | None = None
+    name: str = ""
+
+
 class UserEntry(msgspec.Struct, frozen=True, rename="kebab"):
     """Who asks."""
 
@@ -55,7 +65,7 @@ class UserEntry(msgspec.Struct, frozen=True, rename="kebab"):
     as_uid: str | None = None
     as_user: str | None = msgspec.field(default=None, name="as")
     as_user_extra: dict[str, list[str]] | None = None
-    auth_provider: dict[str, Any] | None = None
+    auth_provider: AuthProviderEntry | None = None
     client_certificate: str | None = None
     client_certificate_data: str | None = None
     client_key: str | None = None
@@ -81,6 +91,7 @@ class Access(msgspec.Struct, frozen=True, kw_only=True):
     cluster: ClusterEntry
     name: str
     namespace: str = DEFAULT_NAMESPACE
+    request_timeout_s: float | None = None
     user: UserEntry = UserEntry()
     user_name: str = ""
 
@@ -120,7 +131,9 @@ def kubeconfig_files(given: Path | None, environment: Mapping[str, str]) -> list
     return [path for path in listed or [Path.home() / ".kube" / "config"] if path.exists()]
 
 
-def access_by(files: Sequence[Path], context: str | None = None) -> Access:
+def access_by(
+    files: Sequence[Path], context: str | None = None, overrides: Overrides = NO_OVERRIDES
+) -> Access:
     """What `files` say of `context`, or of their current one. Raises BadKubeconfig, NoKubeconfig."""
     clusters: dict[str, ClusterEntry] = {}
     contexts: dict[str, ContextEntry] = {}
@@ -136,13 +149,18 @@ def access_by(files: Sequence[Path], context: str | None = None) -> Access:
             contexts.setdefault(named_context.name, named_context.context or ContextEntry())
         current = current or content.current_context
     where = ", ".join(map(str, files))
-    if not current:
+    if not current and not overrides.cluster:
         problem = f"{where} names no current context" if files else "there is no kubeconfig"
         raise NoKubeconfig(_which(problem, contexts))
-    chosen = contexts.get(current)
+    chosen = contexts.get(current) if current else ContextEntry()
     if chosen is None:
         problem = f"there is no context {current!r} in {where}" if files else "there is no kubeconfig"
         raise BadKubeconfig(_which(problem, contexts))
+    if overrides.cluster and overrides.cluster not in clusters:
+        raise BadKubeconfig(f"there is no cluster {overrides.cluster!r} in {where or 'a kubeconfig'}")
+    chosen = ContextEntry(
+        overrides.cluster or chosen.cluster, chosen.namespace, overrides.user or chosen.user
+    )
     cluster = clusters.get(chosen.cluster)
     if cluster is None or not cluster.server:
         raise BadKubeconfig(f"context {current!r} in {where}: its cluster {chosen.cluster!r} has no server")
@@ -150,11 +168,59 @@ def access_by(files: Sequence[Path], context: str | None = None) -> Access:
         raise BadKubeconfig(f"context {current!r} in {where}: there is no user {chosen.user!r}")
     return Access(
         cluster=cluster,
-        name=current,
+        name=current or chosen.cluster,
         namespace=chosen.namespace or DEFAULT_NAMESPACE,
         user=users.get(chosen.user, UserEntry()),
         user_name=chosen.user,
     )
+
+
+def overridden(access: Access, overrides: Overrides) -> Access:
+    """`access` with the fields that `overrides` replace. Raises BadKubeconfig."""
+    replace = msgspec.structs.replace
+    cluster, user = access.cluster, access.user
+    if overrides.insecure_skip_tls_verify:
+        cluster = replace(
+            cluster,
+            certificate_authority=None,
+            certificate_authority_data=None,
+            insecure_skip_tls_verify=True,
+        )
+    if overrides.token:
+        user = replace(user, token=overrides.token, token_file=None)
+    user = replace(
+        user,
+        as_groups=list(overrides.as_group) or user.as_groups,
+        as_uid=overrides.as_uid or user.as_uid,
+        as_user=overrides.as_user or user.as_user,
+    )
+    if (overrides.as_group or overrides.as_uid) and not user.as_user:
+        raise BadKubeconfig("--as-group and --as-uid need a user to impersonate: give --as, too")
+    return replace(
+        access,
+        cluster=cluster,
+        request_timeout_s=overrides.request_timeout_s or None,
+        user=user,
+        user_name="--token" if overrides.token else access.user_name,
+    )
+
+
+def data_or_file(data: str | None, file: str | None) -> bytes | None:
+    """What stands in a kubeconfig as base64, or in the file that it names. Raises ClusterError."""
+    if data:
+        try:
+            return b64decode(data)
+        except ValueError as error:
+            raise BadKubeconfig(f"a certificate or key in the kubeconfig is no base64: {error}") from error
+    return content_of(file) if file else None
+
+
+def content_of(file: str) -> bytes:
+    """The text in a file that a kubeconfig names, in UTF-8. Raises CredentialsFailed."""
+    try:
+        return as_utf8(Path(file).read_bytes())
+    except OSError as error:
+        raise CredentialsFailed(f"{file}, which the kubeconfig names: {error.strerror}") from error
 
 
 def _which(problem: str, contexts: Mapping[str, ContextEntry]) -> str:
@@ -166,7 +232,7 @@ def _which(problem: str, contexts: Mapping[str, ContextEntry]) -> str:
 
 def _read(path: Path) -> _Kubeconfig:
     try:
-        documents = read_documents(path.read_bytes(), str(path))
+        documents = read_documents(as_utf8(path.read_bytes()), str(path))
         return msgspec.convert(documents[0].value if documents else {}, _Kubeconfig)
     except OSError as error:
         raise BadKubeconfig(f"{path}: {error.strerror}") from error

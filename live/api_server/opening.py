@@ -13,8 +13,9 @@ from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.discovery import served_kinds
 from ganger.live.api_server.errors import RequestRefused
 from ganger.live.api_server.identity import uid_of_cluster
-from ganger.live.api_server.kubeconfig import Access, access_by, kubeconfig_files
+from ganger.live.api_server.kubeconfig import Access, access_by, kubeconfig_files, overridden
 from ganger.live.api_server.lists import Collection, Page, objects_of, page_of
+from ganger.live.api_server.overrides import NO_OVERRIDES, Overrides
 from ganger.live.api_server.service_account import service_account
 from ganger.live.files import Moment, Source, Tally
 from ganger.live.foreign.registry import adapter_for
@@ -28,6 +29,8 @@ def find_access(
     context: str | None = None,
     kubeconfig: Path | None = None,
     environment: Mapping[str, str] = os.environ,
+    *,
+    overrides: Overrides = NO_OVERRIDES,
 ) -> Access:
     """Where the cluster is that is meant, and who asks, as kubectl finds it; nothing is asked yet.
 
@@ -35,11 +38,11 @@ def find_access(
     service account of this Pod. Raises BadKubeconfig, NoKubeconfig.
     """
     files = kubeconfig_files(kubeconfig, environment)
-    if not files and context is None:
+    if not files and context is None and not overrides.cluster and not overrides.user:
         inside = service_account(environment)
         if inside is not None:
-            return inside
-    return access_by(files, context)
+            return overridden(inside, overrides)
+    return overridden(access_by(files, context, overrides), overrides)
 
 
 def kinds_to_read(access: Access) -> list[Kind]:
@@ -54,6 +57,7 @@ def open_cluster(
     kubeconfig: Path | None = None,
     *,
     namespace: str | None = None,
+    overrides: Overrides = NO_OVERRIDES,
     tally: Tally | None = None,
 ) -> Iterator[Source]:
     """All that an answer needs of a running cluster, for `live.following.follow`. The cluster is only read.
@@ -64,7 +68,7 @@ def open_cluster(
 
     Raises ClusterError, with one line that says what is wrong and what to do, also while the source is read.
     """
-    access = find_access(context, kubeconfig)
+    access = find_access(context, kubeconfig, overrides=overrides)
     with closing(ApiClient(access)) as client:
         needed = needed_kinds(served_kinds(client, GROUPS))
         begun, lacks = _begun(client, needed, namespace or access.namespace)

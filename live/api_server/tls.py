@@ -5,20 +5,24 @@ certificates often lack an Authority Key Identifier. So what RFC 5280 asks beyon
 time is not asked here either, and a trusted certificate need not be that of a root.
 """
 
+import re
 import ssl
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import Final
 
-from ganger.live.api_server.credentials import Certificate, data_or_file
+from ganger.live.api_server.credentials import Certificate
 from ganger.live.api_server.errors import BadKubeconfig
-from ganger.live.api_server.kubeconfig import ClusterEntry
+from ganger.live.api_server.kubeconfig import ClusterEntry, data_or_file
+
+_PEM_BLOCK: Final = re.compile(rb"-----BEGIN CERTIFICATE-----[\sA-Za-z0-9+/=]+-----END CERTIFICATE-----")
 
 
 def tls_context(cluster: ClusterEntry, certificate: Certificate | None) -> ssl.SSLContext:
     """What a connection to `cluster` checks and shows. Raises BadKubeconfig."""
     authorities = data_or_file(cluster.certificate_authority_data, cluster.certificate_authority)
     try:
-        context = ssl.create_default_context(cadata=authorities.decode() if authorities else None)
+        context = ssl.create_default_context(cadata=_blocks(authorities) if authorities else None)
     except (ssl.SSLError, ValueError) as error:
         raise BadKubeconfig("certificate-authority in the kubeconfig is no certificate in PEM") from error
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
@@ -29,6 +33,14 @@ def tls_context(cluster: ClusterEntry, certificate: Certificate | None) -> ssl.S
     if certificate is not None:
         _load(context, certificate)
     return context
+
+
+def _blocks(text: bytes) -> str:
+    """The certificates in `text`, without the comments that bundles have between them. Raises ValueError."""
+    blocks = _PEM_BLOCK.findall(text)
+    if not blocks:  # with no text, Python would trust the authorities of this machine
+        raise ValueError("no certificate")
+    return b"\n".join(blocks).decode()
 
 
 def _load(context: ssl.SSLContext, certificate: Certificate) -> None:

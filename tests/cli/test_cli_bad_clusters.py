@@ -11,7 +11,14 @@ import yaml
 
 from build import Manifest, node, pod
 from cli_world import Ganger
-from scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
+from scripted_api_server import (
+    ScriptedApiServer,
+    made,
+    serving_tls,
+    small_cluster,
+    trusting,
+    write_kubeconfig,
+)
 
 OBJECTS: list[Manifest] = [node("n1"), pod("a", node="n1"), pod("b")]
 CUT = "ends in the middle of an object: save it again"
@@ -114,7 +121,7 @@ def test_files_of_two_clusters(
 
 def asked(ganger: Ganger, folder: Path, url: str, *options: str, **user: Any) -> str:
     """What a question about the cluster at `url` ends with."""
-    file = write_kubeconfig(folder, url, user=user or None)
+    file = write_kubeconfig(folder, url, cluster=trusting(), user=user or None)
     return ganger.error("why", "llama", "--kubeconfig", str(file), *options)
 
 
@@ -124,7 +131,7 @@ def test_no_such_context(ganger: Ganger, folder: Path) -> None:
 
 
 def test_an_expired_token(ganger: Ganger, folder: Path) -> None:
-    with small_cluster(ScriptedApiServer()).running() as server:
+    with small_cluster(ScriptedApiServer(serving_tls())).running() as server:
         server.answer("/api", made({"kind": "Status", "code": 401}, "401 Unauthorized"))
         told = asked(ganger, folder, server.url, token="old")
     assert told.endswith("are of another cluster; log in again, or get a new kubeconfig")
@@ -138,7 +145,7 @@ def test_a_server_that_is_not_there(ganger: Ganger, folder: Path) -> None:
 
 
 def test_a_server_that_does_not_answer(ganger: Ganger, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ganger.live.api_server.connection.CONNECT_TIMEOUT_S", 0.2)
+    monkeypatch.setattr("ganger.live.http_client.transport.CONNECT_TIMEOUT_S", 0.2)
     with socket.create_server(("127.0.0.1", 0), backlog=0) as deaf:
         waiting = [socket.socket() for _ in range(4)]  # fill the queue of connections that nothing accepts
         for each in waiting:

@@ -4,12 +4,13 @@ import socket
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import ClusterError, CredentialsFailed, RequestRefused, Unreachable
-from ganger.live.api_server.kubeconfig import Access, ClusterEntry, UserEntry
+from ganger.live.api_server.kubeconfig import Access, ClusterEntry
 from scripted_api_server import (
     Reply,
     ScriptedApiServer,
@@ -26,9 +27,7 @@ PODS = "/api/v1/pods"
 
 @contextmanager
 def _client(url: str, pause: Callable[[float], None] = lambda seconds: None) -> Iterator[ApiClient]:
-    access = Access(
-        name="prod", cluster=ClusterEntry(server=url), user=UserEntry(token="t"), user_name="alice"
-    )
+    access = Access(name="prod", cluster=ClusterEntry(server=url), user_name="alice")
     with closing(ApiClient(access, environment={}, pause=pause, patience_s=0.2)) as client:
         yield client
 
@@ -116,7 +115,8 @@ def test_a_server_that_is_not_there() -> None:
         client.get("/api")
 
 
-def test_a_name_that_does_not_exist() -> None:
+def test_a_name_that_does_not_exist(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(socket, "getaddrinfo", Mock(side_effect=socket.gaierror))
     with _client("https://api.invalid") as client, pytest.raises(Unreachable, match="its name is not known"):
         client.get("/api")
 

@@ -2,14 +2,16 @@
 
 import json
 import sys
+from base64 import b64decode, b64encode
 from pathlib import Path
 from typing import Any
 
 import pytest
+import trustme
 
-from ganger.live.api_server.errors import BadKubeconfig, CredentialsFailed
+from ganger.live.api_server.errors import BadKubeconfig, ClusterError, CredentialsFailed
 from ganger.live.api_server.opening import open_cluster
-from scripted_api_server import ScriptedApiServer, write_kubeconfig
+from scripted_api_server import ScriptedApiServer, small_cluster, trusting, write_kubeconfig
 
 V1 = "client.authentication.k8s.io/v1"
 V1BETA1 = "client.authentication.k8s.io/v1beta1"
@@ -23,6 +25,19 @@ runs.seek(0)
 status = {"token": f"{os.environ['WHO']}-{len(runs.readlines())}", "expirationTimestamp": sys.argv[2]}
 print(json.dumps({"apiVersion": info["apiVersion"], "kind": "ExecCredential", "status": status}))
 """
+
+
+VALID = "e30.eyJleHAiOjQxMDI0NDQ4MDB9.x"
+"""An unsigned token that expires in 2100."""
+
+
+@pytest.fixture
+def server(tls_server: ScriptedApiServer) -> ScriptedApiServer:
+    return tls_server
+
+
+def _oidc(token: str | None) -> dict[str, Any]:
+    return {"auth-provider": {"name": "oidc", "config": {"client-id": "k", "id-token": token}}}
 
 
 def _plugin(
@@ -43,6 +58,7 @@ def _plugin(
 
 def _shown(folder: Path, server: ScriptedApiServer, user: dict[str, Any], **cluster: Any) -> list[str | None]:
     """The `Authorization` of each request when a cluster is read."""
+    cluster = trusting() | cluster
     with open_cluster(kubeconfig=write_kubeconfig(folder, server.url, cluster=cluster, user=user)) as source:
         list(source.moments)
     return [request.headers.get("authorization") for request in server.requests]
@@ -54,6 +70,7 @@ def _shown(folder: Path, server: ScriptedApiServer, user: dict[str, Any], **clus
         pytest.param({}, None, id="nobody"),
         pytest.param({"token": "abc"}, "Bearer abc", id="token"),
         pytest.param({"username": "a", "password": "b"}, "Basic YTpi", id="password"),
+        pytest.param(_oidc(VALID), f"Bearer {VALID}", id="oidc"),
     ],
 )
 def test_what_the_kubeconfig_says_is_shown(
@@ -75,7 +92,7 @@ def test_another_user_can_be_taken_on(server: ScriptedApiServer, tmp_path: Path)
 def test_a_file_with_a_token_is_read_again(server: ScriptedApiServer, tmp_path: Path) -> None:
     token = tmp_path / "token"
     token.write_text("old\n")
-    file = write_kubeconfig(tmp_path, server.url, user={"tokenFile": "token"})
+    file = write_kubeconfig(tmp_path, server.url, cluster=trusting(), user={"tokenFile": "token"})
     with open_cluster(kubeconfig=file) as source:
         token.write_text("new\n")
         list(source.moments)
@@ -92,7 +109,7 @@ def test_a_command_runs_again_when_its_credentials_have_expired(
     server: ScriptedApiServer, tmp_path: Path
 ) -> None:
     shown = _shown(tmp_path, server, _plugin(tmp_path, expires="2001-01-01T00:00:00Z"))
-    assert shown[:2] == ["Bearer alice-1", "Bearer alice-2"]
+    assert shown[:3] == ["Bearer alice-1", "Bearer alice-3", "Bearer alice-4"]  # the handshake has asked, too
 
 
 def test_a_command_runs_again_when_its_token_is_refused(server: ScriptedApiServer, tmp_path: Path) -> None:
@@ -107,8 +124,89 @@ def test_a_command_is_told_which_cluster_it_is(server: ScriptedApiServer, tmp_pa
     assert json.loads((tmp_path / "runs").read_text()) == {
         "apiVersion": V1,
         "kind": "ExecCredential",
-        "spec": {"cluster": {"config": {"audience": "prod"}, "server": server.url}, "interactive": False},
+        "spec": {
+            "cluster": {"config": {"audience": "prod"}, "server": server.url, **trusting()},
+            "interactive": False,
+        },
     }
+
+
+def test_a_command_is_told_the_authority_in_a_file(server: ScriptedApiServer, tmp_path: Path) -> None:
+    (tmp_path / "ca.crt").write_bytes(b64decode(trusting()["certificate-authority-data"]))
+    in_file = {"certificate-authority": "ca.crt", "certificate-authority-data": None}
+    _shown(tmp_path, server, _plugin(tmp_path, provideClusterInfo=True), **in_file)
+    assert json.loads((tmp_path / "runs").read_text())["spec"]["cluster"] == {
+        "server": server.url,
+        **trusting(),
+    }
+
+
+@pytest.mark.parametrize("has", ["token", "tokenFile", "username", "certificate"])
+def test_a_command_does_not_run_for_a_user_with_credentials(
+    server: ScriptedApiServer, tmp_path: Path, has: str
+) -> None:
+    (tmp_path / "abc").write_text("abc")
+    pem = b64encode(trustme.CA().issue_cert("alice").private_key_and_cert_chain_pem.bytes()).decode()
+    own = {"client-certificate-data": pem, "client-key-data": pem} if has == "certificate" else {has: "abc"}
+    _shown(tmp_path, server, _plugin(tmp_path) | own)
+    assert not (tmp_path / "runs").exists()
+
+
+@pytest.mark.parametrize(
+    ("user", "text"),
+    [
+        pytest.param(_oidc("e30.eyJleHAiOjF9.x"), "has expired: kubectl renews it", id="expired"),
+        pytest.param(_oidc(None), "is missing: kubectl renews it", id="missing"),
+        pytest.param({"token": "a\nb"}, "must be one line", id="two lines"),
+    ],
+)
+def test_a_token_that_cannot_work_is_not_sent(
+    server: ScriptedApiServer, tmp_path: Path, user: dict[str, Any], text: str
+) -> None:
+    with pytest.raises(CredentialsFailed, match=text):
+        _shown(tmp_path, server, user)
+    assert server.requests == []
+
+
+@pytest.mark.parametrize("scheme", ["http://", "", "http://alice:secret@"])
+def test_no_credentials_go_without_tls(tmp_path: Path, scheme: str) -> None:
+    (tmp_path / "token").write_text("abc")
+    users = [{"token": "abc"}, {"tokenFile": "token"}, {"username": "a"}, _oidc(VALID), _plugin(tmp_path)]
+    for user in users:
+        with small_cluster(ScriptedApiServer()).running() as plain:
+            plain.url = f"{scheme}127.0.0.1:{plain.port}"
+            assert set(_shown(tmp_path, plain, user | {"as": "bob"})) == {None}
+        assert plain.requests[0].headers["impersonate-user"] == "bob"  # as `kubectl proxy` needs it
+    assert not (tmp_path / "runs").exists()
+
+
+@pytest.mark.parametrize("refusal", ["refused/unauthorized-401", "refused/one-kind-403"])
+def test_a_refusal_without_tls_says_why(tmp_path: Path, refusal: str) -> None:
+    plain = ScriptedApiServer().answer("/api", refusal)
+    with plain.running(), pytest.raises(ClusterError, match="credentials are sent over TLS only"):
+        _shown(tmp_path, plain, {"token": "abc"})
+
+
+def test_a_login_in_the_url_goes_over_tls(server: ScriptedApiServer, tmp_path: Path) -> None:
+    server.url = server.url.replace("//", "//a:b@")
+    assert set(_shown(tmp_path, server, {})) == {"Basic YTpi"}
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be"])
+def test_files_as_windows_saves_them(server: ScriptedApiServer, tmp_path: Path, encoding: str) -> None:
+    authority = b64decode(trusting()["certificate-authority-data"]).decode()
+    cluster, user = {"certificate-authority": "ca.crt"}, {"tokenFile": "token"}
+    file = write_kubeconfig(tmp_path, server.url, cluster=cluster, user=user)
+    bundle = f"# Főtanúsítvány\n{authority}Főtanúsítvány\n{trustme.CA().cert_pem.bytes().decode()}"
+    for name, text in {file.name: file.read_text(), "ca.crt": bundle, "token": "abc\n"}.items():
+        (tmp_path / name).write_text(text, encoding=encoding, newline="\r\n")
+    with open_cluster(kubeconfig=file):
+        assert server.requests[0].headers["authorization"] == "Bearer abc"
+
+
+def test_an_authority_without_a_certificate_is_refused(server: ScriptedApiServer, tmp_path: Path) -> None:
+    with pytest.raises(BadKubeconfig, match="no certificate in PEM"):
+        _shown(tmp_path, server, {}, **{"certificate-authority-data": b64encode("# ő".encode()).decode()})
 
 
 def _printing(version: str) -> dict[str, Any]:

@@ -8,13 +8,17 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import note
+from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.source.kubectl_flags import flags_of
 from ganger.domain.kube.kinds import Kind
+from ganger.live.api_server.overrides import Overrides
 
 
 @click.command()
 @options.context_option
 @options.kubeconfig_option
-def command(context: str | None, kubeconfig: Path | None) -> None:
+@pass_settings
+def command(settings: Settings, context: str | None, kubeconfig: Path | None) -> None:
     """Print the kubectl command that saves all that an answer needs.
 
     Its output can be given to `ganger why KIND/NAME -f FILE`, also on another machine. The command has
@@ -22,18 +26,18 @@ def command(context: str | None, kubeconfig: Path | None) -> None:
     """
     where = [] if kubeconfig is None else ["--kubeconfig", str(kubeconfig)]
     where += [] if context is None else ["--context", context]
-    kinds = ",".join(kind.resource for kind in _kinds(context, kubeconfig))
-    print(shlex.join(["kubectl", *where, "get", kinds, "-A", "-o", "json"]))
+    kinds = ",".join(kind.resource for kind in _kinds(context, kubeconfig, settings.overrides))
+    print(shlex.join(["kubectl", *where, "get", kinds, "-A", "-o", "json"]) + flags_of(settings.overrides))
 
 
-def _kinds(context: str | None, kubeconfig: Path | None) -> Sequence[Kind]:
+def _kinds(context: str | None, kubeconfig: Path | None, overrides: Overrides) -> Sequence[Kind]:
     """The kinds that the cluster serves, or those of every cluster if it cannot be asked."""
     from ganger.live.api_server.errors import NoKubeconfig, Unreachable
     from ganger.live.api_server.opening import find_access, kinds_to_read
     from ganger.live.needed_kinds import EVERYWHERE
 
     try:
-        return kinds_to_read(find_access(context, kubeconfig))
+        return kinds_to_read(find_access(context, kubeconfig, overrides=overrides))
     except (NoKubeconfig, Unreachable) as error:
         note(str(error))
         note("The command has the kinds that every cluster serves: no PodGroups, other gangs or devices.")

@@ -14,6 +14,7 @@ from ganger.cli.console import note, notes_from
 from ganger.cli.moments import Retention
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.stop_signals import Ending
+from ganger.live.api_server.overrides import NO_OVERRIDES
 
 KEEPS_ALL = (
     "--keep all: whole manifests are recorded, with the env, args and annotations of Pods. Secrets in them "
@@ -82,6 +83,8 @@ def command(
     """
     if not serves:
         _refuse_serve_options()
+    elif settings.overrides != NO_OVERRIDES:  # --auth kubernetes would ask without them
+        raise click.UsageError("with --serve, put what kubectl's flags say into a context of the kubeconfig")
     if metrics_port is None and options.is_given("metrics_host"):
         raise click.UsageError("--metrics-host needs --metrics-port")
     with Ending() as ending, notes_from("ganger.recorder"):
@@ -94,7 +97,7 @@ def command(
 
         with (
             prepared_server(settings, serving) if serves else nullcontext() as serve,
-            closing(ApiClient(find_access(context, kubeconfig))) as client,
+            closing(ApiClient(find_access(context, kubeconfig, overrides=settings.overrides))) as client,
             open_for_writing(Settings(settings.store, settings.cluster)) as cluster,
         ):
             recorder = Recorder(cluster, client, namespaces=namespaces, keep=keep)

@@ -1,0 +1,1 @@
+"""HTTP for the clients of API servers and of `ganger serve`. Importing `transport` imports urllib3."""

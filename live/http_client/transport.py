@@ -1,0 +1,212 @@
+"""HTTP for every client of ganger, on urllib3: pools, proxies, TLS, compression and redirects.
+
+A redirect is followed on the same host only, and never from https to http. `Authorization` follows it to
+another port only over TLS, where the certificate proves who is there. No error has a password of a URL.
+"""
+
+import io
+import ssl
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from http import HTTPStatus
+from http.client import HTTPException
+from typing import Final
+from urllib.parse import SplitResult, urljoin, urlsplit, urlunsplit
+
+from urllib3 import BaseHTTPResponse, HTTPHeaderDict, Timeout
+from urllib3.exceptions import HTTPError
+
+from ganger.domain.kube.locations import shown
+from ganger.live.http_client.bursts import Bursts
+from ganger.live.http_client.connections import CONNECT_TIMEOUT_S, Connections, ProxyFailed
+from ganger.live.http_client.urls import basic_authorization, login_of, origin_of, parse_url
+
+REDIRECTS: Final = 10
+
+_AT_ONCE_S: Final = 1.0
+_CLOSED: Final = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError, HTTPException)
+_PIECE_BYTES: Final = 1 << 16
+_SAME_METHOD: Final = (HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.PERMANENT_REDIRECT)
+
+
+class NoAnswer(Exception):
+    """A connection has failed; `cause` is the error of the socket, of TLS or of HTTP."""
+
+    def __init__(self, cause: BaseException) -> None:
+        super().__init__(type(cause).__name__)
+        self.cause = cause
+
+
+class NoWay(Exception):
+    """A proxy or a redirect does not lead to the server. The message goes on after the name of the server."""
+
+
+class Transport:
+    """Sends requests to `server`. Threads can share it, and up to `connections` stay open for them.
+
+    `proxy`, `tls` and `server_name` are as for `Connections`. A user and password in the URL of `server` are
+    sent over TLS only, and only if a request has no other `Authorization`.
+    """
+
+    def __init__(
+        self,
+        server: SplitResult,
+        *,
+        proxy: SplitResult | None,
+        tls: Callable[[], ssl.SSLContext],
+        server_name: str | None = None,
+        connections: int = 1,
+    ) -> None:
+        self._server = server
+        self._proxy = proxy
+        self._connections = Connections(proxy, tls, server_name, connections)
+
+    def close(self) -> None:
+        """Close all connections; the next request opens a new one. No other thread may be using one."""
+        self._connections.close()
+
+    def abort(self) -> None:
+        """Make the current requests and all later ones fail. For any thread."""
+        self._connections.abort()
+
+    def request(
+        self,
+        method: str,
+        target: str,
+        headers: Iterable[tuple[str, str]],
+        body: bytes | None = None,
+        *,
+        patience_s: float,
+        repeatable: bool = False,
+    ) -> BaseHTTPResponse:
+        """The answer, of which only the head has been read: give it to `body_of` or `pieces_of`.
+
+        `target` is a path with its query, below the path of the server. No byte for `patience_s` seconds is
+        an error. A request that is `repeatable` is sent again if its idle connection turns out to be closed.
+        Raises NoAnswer, NoWay.
+        """
+        sent = HTTPHeaderDict({"User-Agent": "ganger"})
+        for name, value in headers:
+            sent.add(name, value.encode().decode("latin-1"))  # UTF-8 on the wire, as Go sends it
+        if self._server.username and self._server.scheme == "https":
+            sent.setdefault("Authorization", basic_authorization(*login_of(self._server)))
+        path, _, query = target.partition("?")
+        url = self._server._replace(path=self._server.path.rstrip("/") + path, query=query)
+        for _ in range(REDIRECTS + 1):
+            response = self._sent(method, url, sent, body, patience_s, repeatable=repeatable)
+            location = response.get_redirect_location()
+            if not location:
+                return response
+            response.drain_conn()
+            following = _redirected(url, location, method, response.status)
+            if following.scheme != "https" and origin_of(following) != origin_of(url):
+                sent.discard("Authorization")
+            url = following
+        raise NoWay(f"redirects more than {REDIRECTS} times: check its URL and the gateways on the way")
+
+    def _sent(
+        self,
+        method: str,
+        url: SplitResult,
+        headers: HTTPHeaderDict,
+        body: bytes | None,
+        patience_s: float,
+        *,
+        repeatable: bool,
+    ) -> BaseHTTPResponse:
+        if self._connections.is_aborted:
+            raise NoWay("is not asked any more")
+        may_repeat, began = repeatable and bool(self._connections.open), time.monotonic()
+        try:
+            with _failures():
+                pool = self._connections.pools.connection_from_url(origin_of(url))
+                is_forwarded = pool.proxy is not None and url.scheme == "http"  # https gets a tunnel
+                target = urlunsplit(("", "", url.path or "/", url.query, ""))
+                return pool.urlopen(
+                    method,
+                    origin_of(url) + target if is_forwarded else target,
+                    body,
+                    headers,
+                    assert_same_host=False,
+                    preload_content=False,
+                    redirect=False,
+                    retries=False,
+                    timeout=Timeout(connect=min(CONNECT_TIMEOUT_S, patience_s), read=patience_s),
+                )
+        except ProxyFailed as error:
+            assert self._proxy is not None, "only a proxy fails so"
+            proxy = shown(self._proxy.geturl())
+            raise NoWay(f"cannot be reached through the proxy {proxy}: {_reason(error)}") from error
+        except NoAnswer as error:
+            # A server may close an idle connection just when it is asked, and says so at once.
+            if not (
+                may_repeat and isinstance(error.cause, _CLOSED) and time.monotonic() - began < _AT_ONCE_S
+            ):
+                raise
+        return self._sent(method, url, headers, body, patience_s, repeatable=False)
+
+
+def body_of(response: BaseHTTPResponse) -> bytes:
+    """The whole body, without its compression. Raises NoAnswer."""
+    with _failures():
+        return response.read()
+
+
+def pieces_of(response: BaseHTTPResponse, *, in_bursts: bool = False) -> Iterator[bytes]:
+    """The body as it comes; `in_bursts`, some hundredths of a second later, for less cpu. Raises NoAnswer."""
+    with _failures(), response:
+        if in_bursts:
+            # Only below the chunks of HTTP can one see whether more has arrived. urllib3 has no hook there.
+            below = response._fp  # type: ignore[attr-defined]
+            below.fp = io.BufferedReader(Bursts(below.fp), _PIECE_BYTES)
+        while piece := response.read1(_PIECE_BYTES):
+            yield piece
+
+
+def _redirected(url: SplitResult, location: str, method: str, status: int) -> SplitResult:
+    """Where the answer to a request for `url` leads. Raises NoWay if that must not be followed."""
+    try:
+        following = urlsplit(urljoin(origin_of(url) + url.path, location))
+    except ValueError:
+        following = None
+    if following is None or parse_url(origin_of(following)) is None:
+        raise NoWay("redirects to something else than a URL: check the gateways on the way")
+    if following.hostname != url.hostname:
+        rule = "only redirects on the same host are followed"
+    elif (url.scheme, following.scheme) == ("https", "http"):
+        rule = "a redirect from https to http is not followed"
+    elif method != "GET" and status not in _SAME_METHOD:
+        rule = f"a {method} does not follow the status {status}"
+    else:
+        return following
+    # The path and the query are left out: those of a login page have secrets.
+    raise NoWay(f"redirects to {shown(origin_of(following))}, but {rule}: check its URL, or log in there")
+
+
+@contextmanager
+def _failures() -> Iterator[None]:
+    try:
+        yield
+    except (HTTPError, HTTPException, OSError, ValueError) as error:
+        raise NoAnswer(_cause_of(error)) from error
+
+
+def _cause_of(error: BaseException) -> BaseException:
+    """The error that urllib3 has wrapped in its own."""
+    if not isinstance(error, HTTPError | ProxyFailed):
+        return error
+    inner = next((each for each in error.args if isinstance(each, Exception)), error.__cause__)
+    return error if inner is None else _cause_of(inner)
+
+
+def _reason(error: ProxyFailed) -> str:
+    match _cause_of(error):
+        case ssl.SSLCertVerificationError(verify_message=message):
+            return f"its certificate is not valid: {message}"
+        case ssl.SSLError(reason=reason):
+            return f"it cannot be asked by TLS ({reason}): check the scheme and port of its URL"
+        case OSError() as cause:
+            return cause.strerror or str(cause)
+        case _:
+            return "it does not answer as a proxy"

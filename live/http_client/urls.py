@@ -1,0 +1,42 @@
+"""The URLs of servers and proxies, as people write them."""
+
+from base64 import b64encode
+from collections.abc import Container
+from ipaddress import ip_address
+from urllib.parse import SplitResult, unquote_to_bytes, urlsplit
+
+
+def parse_url(text: str, schemes: Container[str] = ("http", "https")) -> SplitResult | None:
+    """`text` as a URL with a host and one of `schemes`, which is http if it has none; None if it is no such.
+
+    An `@` after the host is refused: a `/`, `?` or `#` in a password has then ended the host too early.
+    """
+    try:
+        url = urlsplit(text if "://" in text else f"http://{text}")
+        is_valid = url.scheme in schemes and url.hostname and url.port != 0
+    except ValueError:  # its message can have a part of the password
+        return None
+    return url if is_valid and "@" not in url.path + url.query + url.fragment else None
+
+
+def origin_of(url: SplitResult) -> str:
+    """The scheme, host and port of `url`, without its user and password."""
+    return f"{url.scheme}://{url.netloc.rpartition('@')[2]}"
+
+
+def login_of(url: SplitResult) -> tuple[bytes, bytes]:
+    """The user and the password in `url`; empty what it lacks."""
+    return unquote_to_bytes(url.username or ""), unquote_to_bytes(url.password or "")
+
+
+def basic_authorization(user: bytes, password: bytes) -> str:
+    """The value of a header that has a user and a password (RFC 7617)."""
+    return f"Basic {b64encode(user + b':' + password).decode()}"
+
+
+def is_this_machine(host: str) -> bool:
+    """Whether `host` is `localhost` or a loopback address. No name is looked up."""
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"

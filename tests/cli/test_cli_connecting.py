@@ -1,0 +1,188 @@
+"""How commands reach a server: kubectl's flags, and secrets that stay out of the output."""
+
+import subprocess
+import sys
+from base64 import b64decode
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+import yaml
+
+from build import node
+from cli_world import Ganger, MemoryCluster, Result
+from ganger.cli.main import KUBECTL_PLUGIN, run
+from mock_proxy import proxy
+from scripted_api_server import (
+    ScriptedApiServer,
+    Silence,
+    made,
+    serving_tls,
+    small_cluster,
+    trusting,
+    write_kubeconfig,
+)
+
+Plugin = Callable[[str], Result]
+NAME = "cluster.invalid"
+"""Only the mock proxy is asked for it, so it is never looked up."""
+
+
+@pytest.fixture(autouse=True)
+def _no_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("http_proxy", "https_proxy", "no_proxy"):
+        monkeypatch.delenv(name, raising=False)
+        monkeypatch.delenv(name.upper(), raising=False)
+
+
+@pytest.fixture
+def cluster(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ScriptedApiServer]:
+    """The current context. Its kubeconfig also has the user `bob`, and the cluster `bare` without a CA."""
+    with small_cluster(ScriptedApiServer(serving_tls())).running() as server:
+        file = write_kubeconfig(folder, server.url, cluster=trusting(), user={"token": "alice"})
+        config = yaml.safe_load(file.read_text())
+        config["users"].append({"name": "bob", "user": {"token": "bob"}})
+        config["clusters"].append({"name": "bare", "cluster": {"server": server.url}})
+        file.write_text(yaml.safe_dump(config))
+        monkeypatch.setenv("KUBECONFIG", str(file))
+        yield server
+
+
+@pytest.fixture
+def plugin(cluster: ScriptedApiServer, capsys: pytest.CaptureFixture[str]) -> Plugin:
+    return lambda line: Result(run(line.split(), KUBECTL_PLUGIN), *capsys.readouterr())
+
+
+@pytest.mark.parametrize(
+    ("flags", "header", "value"),
+    [
+        ("--as jane", "impersonate-user", "jane"),
+        ("--as jánoš --context prod", "impersonate-user", "jánoš"),
+        ("--as jane --as-group dev", "impersonate-group", "dev"),
+        ("--as jane --as-uid 7", "impersonate-uid", "7"),
+        ("--token given", "authorization", "Bearer given"),
+        ("--user bob", "authorization", "Bearer bob"),
+        ("--cluster bare --insecure-skip-tls-verify", "authorization", "Bearer alice"),
+        ("--cluster=bare --insecure-skip-tls-verify=true", "authorization", "Bearer alice"),
+        ("--request-timeout 1m30s", "authorization", "Bearer alice"),
+        ("--request-timeout 0", "authorization", "Bearer alice"),
+    ],
+)
+def test_the_plugin_takes_the_flags_of_kubectl(
+    plugin: Plugin, cluster: ScriptedApiServer, flags: str, header: str, value: str
+) -> None:
+    result = plugin(f"get {flags} nodes -o name")
+    assert (result.code, result.out.count("node/")) == (0, 2), result.err
+    assert {request.headers[header] for request in cluster.requests} == {value}
+
+
+@pytest.mark.parametrize("line", ["why x", "queue", "diff --from a.yaml", "dump-command", "record"])
+def test_each_command_that_reads_a_cluster_takes_them(
+    plugin: Plugin, cluster: ScriptedApiServer, folder: Path, line: str
+) -> None:
+    (folder / "a.yaml").write_text(yaml.safe_dump(node("n1")))
+    cluster.answer("/api", "refused/unauthorized-401").answer(
+        "/api/v1/namespaces", "refused/unauthorized-401"
+    )
+    assert "does not accept the credentials" in plugin(f"{line} --as jane").err
+    assert {request.headers["impersonate-user"] for request in cluster.requests} == {"jane"}
+
+
+@pytest.mark.parametrize(
+    ("line", "told"),
+    [
+        ("queue --cluster bare", "that the kubeconfig does not trust"),
+        ("queue --cluster bare --insecure-skip-tls-verify=false", "that the kubeconfig does not trust"),
+        ("queue --cluster none", "there is no cluster 'none'"),
+        ("queue --user none", "there is no user 'none'"),
+        ("queue --as-group dev", "give --as, too"),
+        ("queue --request-timeout soon", "'soon' is not a duration"),
+        ("queue --request-timeout -1s", "'-1s' is not a duration"),
+        ("queue --as jane -f a.yaml", "not for a file"),
+        ("queue --token t --server {url}", "either --server or a cluster"),
+        ("record --serve --as jane", "with --serve"),
+        ("--cluster bare queue", "ganger.db"),
+    ],
+)
+def test_flags_that_do_not_work(plugin: Plugin, cluster: ScriptedApiServer, line: str, told: str) -> None:
+    result = plugin(line.format(url=cluster.url))
+    assert (result.code, cluster.requests) == (2, [])
+    assert told in result.err
+
+
+def test_a_request_can_have_a_timeout(plugin: Plugin, cluster: ScriptedApiServer) -> None:
+    cluster.answer("/api", Silence())
+    assert "does not answer" in plugin("queue --request-timeout 100ms").err
+
+
+def test_the_command_for_a_dump_has_the_flags_but_not_the_token(plugin: Plugin) -> None:
+    printed = plugin("dump-command --as jane --token SECRET --request-timeout 1m").out
+    assert printed.endswith(' -o json --token "$TOKEN" --as jane --request-timeout 60s\n')
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        *(f"{scheme}me:SECRET@{{at}}" for scheme in ("http://", "https://", "socks5://", "ftp://", "", "//")),
+        *(f"https://me:SECRET{mark}SECRET@{{at}}" for mark in "/?#@:[ %℀"),
+        "https://me:12/SECRET@{at}",
+        "https://me:SECRET@{at}99999",
+        "https://me:SECRET@",
+        "https://me:SECRET",
+        "https://SECRET@{at}",
+        "http://{at}/?token=SECRET",
+    ],
+)
+def test_a_password_in_a_url_is_never_printed(
+    ganger: Ganger, folder: Path, monkeypatch: pytest.MonkeyPatch, form: str
+) -> None:
+    refusing = ScriptedApiServer(serving_tls()).answer("/api", "refused/unauthorized-401")
+    with refusing.running():
+        url = form.format(at=f"127.0.0.1:{refusing.port}")
+        told = [ganger.error("queue", "--server", url)]
+        for server, entries in ((url, {}), (refusing.url, {"proxy-url": url})):
+            file = write_kubeconfig(folder, server, cluster=trusting() | entries)
+            told.append(ganger.error("queue", "--kubeconfig", str(file)))
+        monkeypatch.setenv("HTTPS_PROXY", url)
+        told.append(ganger.error("queue", "--server", f"https://{NAME}"))
+        told.append(ganger.error("queue", "--kubeconfig", str(write_kubeconfig(folder, f"https://{NAME}"))))
+    assert "secret" not in "\n".join(told).lower()
+
+
+@pytest.mark.parametrize(
+    ("url", "token", "warns"),
+    [
+        (f"http://{NAME}", "t", True),
+        (f"me:SECRET@{NAME}", "t", True),
+        (f"http://{NAME}", "", False),
+        (f"https://{NAME}", "t", False),
+        ("http://127.0.0.1:{port}", "t", False),
+        ("http://localhost:{port}", "t", False),
+    ],
+)
+def test_a_token_without_tls_to_another_machine_is_warned_of(
+    ganger: Ganger, monkeypatch: pytest.MonkeyPatch, url: str, token: str, warns: bool
+) -> None:
+    server = ScriptedApiServer(serving_tls(NAME) if url.startswith("https") else None)
+    server.answer("/api/v1/nodes", made({"items": [node("n1")]}))
+    Path("ca.crt").write_bytes(b64decode(trusting()["certificate-authority-data"]))
+    with server.running(), proxy("http", server.port) as running:
+        for name in ("HTTP_PROXY", "HTTPS_PROXY"):
+            monkeypatch.setenv(name, f"u:p@{running.address}")
+        monkeypatch.setenv("GANGER_CA_FILE", "ca.crt")
+        monkeypatch.setenv("GANGER_TOKEN", token)
+        result = ganger("get", "nodes", "-o", "name", "--server", url.format(port=server.port))
+    assert (result.out, result.err.count("Warning: GANGER_TOKEN goes to")) == ("node/n1\n", warns)
+    assert "SECRET" not in result.err
+    assert server.requests[0].headers.get("authorization") == (f"Bearer {token}" if token else None)
+
+
+def test_files_and_stores_are_read_without_urllib3(book: MemoryCluster, folder: Path) -> None:
+    (folder / "a.yaml").write_text(yaml.safe_dump(node("n1")))
+    script = (
+        "import sys; from ganger.cli.main import run\n"
+        "codes = [run(line.split()) for line in ('get pods', 'why pg/big', 'why node/n1 -f a.yaml')]\n"
+        "print(2 in codes, 'urllib3' in sys.modules)"
+    )
+    done = subprocess.run([sys.executable, "-c", script], capture_output=True, check=True, text=True)
+    assert done.stdout.splitlines()[-1] == "False False"
