@@ -1,9 +1,9 @@
 """kubectl's flags for who asks which cluster. `kubectl ganger` takes them after a command."""
 
 import copy
-import re
 import shlex
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
 
@@ -13,10 +13,6 @@ from ganger.cli.settings import ObservedCluster, Settings
 from ganger.live.api_server.overrides import Overrides
 
 _INSECURE: Final = "--insecure-skip-tls-verify"
-_UNITS_S: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
-_AMOUNT: Final = re.compile(rf"([0-9]{{1,9}}(?:\.[0-9]*)?|\.[0-9]+)({'|'.join(_UNITS_S)})")
-_LONGEST_S: Final = 1e9
-"""A socket takes no much longer timeout."""
 
 
 class RequestTimeout(click.ParamType):
@@ -26,10 +22,15 @@ class RequestTimeout(click.ParamType):
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> float:
         """`value` in seconds."""
-        text = f"{value}s" if value.isdecimal() else value
-        if not text or _AMOUNT.sub("", text):
+        from ganger.domain.devices.cel.errors import SelectorRuntimeError
+        from ganger.domain.devices.cel.library.durations import parse_duration
+
+        nanos = -1
+        with suppress(SelectorRuntimeError):
+            nanos = parse_duration(f"{value}s" if value.isdecimal() else value).nanos
+        if nanos < 0:
             self.fail(f"{value!r} is not a duration, such as 5s or 1m30s", param, ctx)
-        return min(sum(float(count) * _UNITS_S[unit] for count, unit in _AMOUNT.findall(text)), _LONGEST_S)
+        return nanos / 1e9
 
 
 def _override(context: click.Context, option: click.Parameter, value: Any) -> None:
@@ -51,7 +52,10 @@ _FLAGS: Final = (
     _flag("--as-group", metavar="NAME", multiple=True, help="Group to impersonate; can be repeated."),
     _flag("--as-uid", metavar="UID", help="UID to impersonate."),
     _flag(
-        "--request-timeout", "request_timeout_s", type=RequestTimeout(), help="How long an answer may take."
+        "--request-timeout",
+        "request_timeout_s",
+        type=RequestTimeout(),
+        help="How long to wait for the API server.",
     ),
     _flag(_INSECURE, is_flag=True, help="Do not check the certificate of the API server."),
 )

@@ -23,7 +23,7 @@ class Certificate(NamedTuple):
 class Credentials:
     """The credentials of one user. Tokens in files and those that a command prints are renewed in time.
 
-    As for kubectl, a user has none unless the server is `secured` by TLS; only whom to impersonate is sent.
+    As for kubectl, a user has none unless the server is `secured` by TLS; only impersonation is sent.
     And a command runs only if the kubeconfig has no token, password or certificate.
     Source: client-go, `DirectClientConfig.ClientConfig` and `Authenticator.UpdateTransportConfig`.
     """
