@@ -1,6 +1,6 @@
 """Opening the store and the cluster of the global options."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -8,24 +8,29 @@ from tempfile import TemporaryDirectory
 from ganger.cli.console import note
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings
+from ganger.domain.errors import GangerError
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import StoreMissing
 from ganger.store.log import EventLog, stream_names
 from ganger.store.recorder_pages import recorded_until
 from ganger.worker.clocks import Clock, SystemClock, VirtualClock
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
+from ganger.worker.missing_snapshots import save_missing_snapshots
 
 
 @contextmanager
-def open_for_reading(settings: Settings) -> Iterator[Cluster]:
-    """A cluster that has events. Raises StoreMissing, and CannotDo if it has none."""
+def open_for_reading(settings: Settings, *, writable: bool = False) -> Iterator[Cluster]:
+    """A cluster that has events. Its store is not changed unless it is `writable`.
+
+    Raises StoreMissing, and CannotDo if it has no events.
+    """
     if settings.observed is not None:
         from ganger.cli.observing import open_observed
 
         with open_observed(settings.observed) as observed:
             yield observed
         return
-    with opened(settings, create=False) as store:
+    with opened(settings, create=False, writable=writable) as store:
         cluster = Cluster.open(store, settings.cluster, clock=SystemClock())
         if cluster.state.position == 0:
             raise _no_such_cluster(store, settings.cluster)
@@ -36,9 +41,9 @@ def open_for_reading(settings: Settings) -> Iterator[Cluster]:
 
 
 @contextmanager
-def open_log(settings: Settings) -> Iterator[EventLog]:
+def open_log(settings: Settings, *, writable: bool = False) -> Iterator[EventLog]:
     """The log of a cluster that has events, without its State. Raises as `open_for_reading`."""
-    with opened(settings, create=False) as store:
+    with opened(settings, create=False, writable=writable) as store:
         log = EventLog(store, settings.cluster)
         if log.head().position == 0:
             raise _no_such_cluster(store, settings.cluster)
@@ -64,7 +69,7 @@ def open_for_writing(
 def open_for_trying(settings: Settings) -> Iterator[Cluster]:
     """A cluster for a dry run; an empty one if there is no store."""
     try:
-        store = open_store(settings.store, create=False)
+        store = open_store(settings.store, create=False, read_only=True)
     except StoreMissing:
         with TemporaryDirectory() as folder:
             empty = Settings(str(Path(folder) / "empty.db"), settings.cluster)
@@ -80,18 +85,29 @@ def open_for_trying(settings: Settings) -> Iterator[Cluster]:
 
 
 @contextmanager
-def opened(settings: Settings, *, create: bool, durable: bool = True) -> Iterator[Store]:
-    """The store; with `create` a new one if it does not exist.
+def opened(
+    settings: Settings, *, create: bool, writable: bool = False, durable: bool = True
+) -> Iterator[Store]:
+    """The store; with `create` a new one if it does not exist. Without `create` or `writable`, read-only.
 
     Raises StoreError, and CannotDo if the question is about an observed cluster.
     """
     if settings.observed is not None:
         raise CannotDo("this command needs a store, not your cluster: use `ganger`, or name one with --store")
-    store = open_store(settings.store, create=create, durable=durable)
+    store = open_store(settings.store, create=create, durable=durable, read_only=not (create or writable))
     try:
         yield store
     finally:
         store.close()
+
+
+def save_snapshots(store: Store, names: Iterable[str]) -> None:
+    """Save the snapshots that these clusters lack. They are a cache, so a failure is only a note."""
+    for name in names:
+        try:
+            save_missing_snapshots(EventLog(store, name))
+        except GangerError as error:
+            note(f"snapshots of cluster {name!r} were not saved: {error}")
 
 
 def check_cluster_name(name: str) -> None:
@@ -112,5 +128,5 @@ def _no_such_cluster(store: Store, name: str) -> CannotDo:
 
 
 def _print_notes(cluster: Cluster) -> None:
-    for each in cluster.notes:
+    for each in dict.fromkeys(cluster.notes):
         note(each)

@@ -1,7 +1,8 @@
 """Opens a store, checks its tables, and runs transactions."""
 
+import logging
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import closing, contextmanager, nullcontext
 from copy import copy
 from functools import partial
 from pathlib import Path
@@ -11,26 +12,31 @@ from sqlalchemy import URL, Connection, Engine
 from sqlalchemy.exc import DBAPIError
 from sqlalchemy.exc import TimeoutError as PoolTimeout
 
+from ganger.domain.kube.locations import shown
 from ganger.store import schema_revision
 from ganger.store.change_feed import HEADS, ChangeFeed, Positions
 from ganger.store.clock_skew import ClockSkew
 from ganger.store.databases.backend import Backend, Rows
+from ganger.store.databases.older_schema import read_as_upgraded
 from ganger.store.databases.sqlite import SQLite, prepare_file
-from ganger.store.errors import SchemaOutdated, StoreMissing, StoreUnavailable
-from ganger.store.location import parse_location, shown, sqlite_path
+from ganger.store.errors import SchemaOutdated, StoreMissing, StoreReadOnly, StoreUnavailable
+from ganger.store.location import parse_location, sqlite_path
+
+log = logging.getLogger("ganger.store")
 
 
 class Store:
     """An open store. Safe to share between threads; `close` it when done.
 
     `where` is its name in messages. `change_feed` reports new events. `clock_skew` checks this machine's
-    clock before events are dated.
+    clock before events are dated. Nothing is written to a `read_only` store, not even snapshots.
     """
 
-    def __init__(self, url: URL, *, durable: bool = True) -> None:
-        self.url = url
-        self.where = shown(url)
-        self.backend = _backend(url, durable=durable)
+    def __init__(self, location: str, *, create: bool, durable: bool = True, read_only: bool = False) -> None:
+        self.url = parse_location(location)
+        self.read_only = read_only
+        self.backend = _backend(self.url, create=create, durable=durable, read_only=read_only)
+        self.where = (self.url.database or "") if self.url.get_backend_name() == "sqlite" else shown(location)
         self._frozen: Connection | None = None
         self.change_feed = ChangeFeed(self.backend.listen, self._positions)
         self.clock_skew = ClockSkew(
@@ -65,11 +71,13 @@ class Store:
     @contextmanager
     def writing(self) -> Iterator[Connection]:
         """A transaction that writes: committed at the end, rolled back on any error. Raises StoreError."""
+        self._check_writable()
         with self.explaining(), self.backend.writer.begin() as connection:
             yield connection
 
     def write_unlocked(self, rows: Rows) -> bool:
         """As `Backend.write_unlocked`. Raises StoreError."""
+        self._check_writable()
         with self.explaining():
             return self.backend.write_unlocked(rows)
 
@@ -90,6 +98,10 @@ class Store:
         self.change_feed.close()
         self.backend.close()
 
+    def _check_writable(self) -> None:
+        if self.read_only:
+            raise StoreReadOnly(f"the store {self.where} was opened only for reading")
+
     def _time(self, query: str) -> int:
         with self.reading() as connection:
             return int(connection.exec_driver_sql(query).scalar_one())
@@ -106,18 +118,16 @@ class SchemaVersions(NamedTuple):
     wanted: str
 
 
-def open_store(location: str, *, create: bool, durable: bool = True) -> Store:
+def open_store(location: str, *, create: bool, durable: bool = True, read_only: bool = False) -> Store:
     """The store at `location`, ready for use.
 
-    `location` is a URL or the path of an SQLite file. With `create`, a missing file is created. An SQLite
-    file of an older ganger is upgraded, the tables on a server are not. `durable=False` is for data that can
-    be computed again, such as a simulation: a power failure may lose the last commits. Raises StoreError if
-    the store is missing, not ganger's, newer, older, or cannot be opened.
+    With `create`, a missing file is created. With `read_only`, nothing is changed, and tables of an older
+    ganger are read as they are. Otherwise an older SQLite file is upgraded, which is logged, and older tables
+    on a server are refused. `durable=False` is for data that can be computed again, such as a simulation: a
+    power failure may lose the last commits. Raises StoreError if the store is missing, not ganger's, newer,
+    or cannot be opened.
     """
-    url = parse_location(location)
-    if url.get_backend_name() == "sqlite":
-        _check_path(sqlite_path(url), create=create)
-    store = Store(url, durable=durable)
+    store = Store(location, create=create, durable=durable, read_only=read_only)
     try:
         _check_schema(store, create=create)
     except BaseException:
@@ -128,34 +138,23 @@ def open_store(location: str, *, create: bool, durable: bool = True) -> Store:
 
 def upgrade_store(location: str) -> SchemaVersions:
     """Upgrade the tables at `location` and return the versions from before. Raises StoreError."""
-    url = parse_location(location)
-    if url.get_backend_name() == "sqlite":
-        _check_path(sqlite_path(url), create=True)
-    store = Store(url)
-    try:
+    with closing(Store(location, create=True)) as store:
         found = _revision(store)
         if found != schema_revision.REVISION:
             _upgrade(store, fresh=found is None)
-    finally:
-        store.close()
     return SchemaVersions(found, schema_revision.REVISION)
 
 
 def schema_versions(location: str) -> SchemaVersions:
     """The revision of the store at `location`, which is not changed. Raises StoreError."""
-    url = parse_location(location)
-    if url.get_backend_name() == "sqlite":
-        _check_path(sqlite_path(url), create=False)
-    store = Store(url)
-    try:
+    with closing(Store(location, create=False, read_only=True)) as store:
         return SchemaVersions(_revision(store), schema_revision.REVISION)
-    finally:
-        store.close()
 
 
-def _backend(url: URL, *, durable: bool) -> Backend:
+def _backend(url: URL, *, create: bool, durable: bool, read_only: bool) -> Backend:
     if url.get_backend_name() == "sqlite":
-        return SQLite(url, durable=durable)
+        _check_path(sqlite_path(url), create=create)
+        return SQLite(url, durable=durable, read_only=read_only)
     from ganger.store.databases.postgres import PostgreSQL
 
     return PostgreSQL(url, durable=durable)
@@ -177,12 +176,22 @@ def _check_schema(store: Store, *, create: bool) -> None:
     found = _revision(store)
     if found == schema_revision.REVISION:
         return
+    if store.read_only and found is not None:
+        schema_revision.require_known(found, store.where)
+        with store.reading() as connection:
+            read_as_upgraded(store.backend.reader, connection)
+        return
     if store.url.get_backend_name() != "sqlite":
         schema_revision.require_known(found, store.where)
         raise SchemaOutdated(f"the tables of {store.where} are outdated: run `ganger db upgrade`")
     if found is None and not create:
         raise StoreMissing(f"the database {store.where} has no store: create one with `ganger apply`")
     _upgrade(store, fresh=found is None)
+    if found is not None:
+        log.warning(
+            "upgraded the store %s from schema %s to %s: an older ganger cannot open it any more",
+            *(store.where, found, schema_revision.REVISION),
+        )
 
 
 def _revision(store: Store) -> str | None:

@@ -1,41 +1,48 @@
-"""The location of a store: an SQLAlchemy URL, or the path of an SQLite file."""
+"""The location of a store: the path of an SQLite file, an SQLAlchemy URL, or what libpq accepts."""
 
+import re
 from pathlib import Path
+from typing import Final
 
 from sqlalchemy import URL, make_url
 from sqlalchemy.exc import ArgumentError
 
+from ganger.domain.kube.locations import shown
 from ganger.store.errors import StoreError
 
-_DRIVERS = {"sqlite": "sqlite+pysqlite", "postgresql": "postgresql+psycopg", "postgres": "postgresql+psycopg"}
+_SERVER: Final = re.compile(
+    r"postgres(ql)?(\+\w+)?://"
+    r"|(?is:\s*(\w+\s*=(.*[\s;])?)?(host|hostaddr|port|dbname|user|password|service|sslmode)\s*=)"
+)
+"""A URL of PostgreSQL, or the `key=value` form of libpq."""
+
+_NO_PATH: Final = re.compile(r"(?is)://|^\W*postgres(ql)?(\+\w+)?:|^(?![a-z]:\\)[^/]*:.*@|(password|pwd)\s*=")
+"""A mistyped location of a server. As the name of a file it could show a password."""
 
 
 def parse_location(location: str) -> URL:
-    """The URL for `location`. Raises StoreError for an unsupported database."""
+    """The URL for `location`. Raises StoreError, whose message has no password."""
     if not location:
         raise StoreError("the store location is empty: give a path or a database URL")
+    if _SERVER.match(location):
+        from ganger.store.databases.connection_string import server_url
+
+        return server_url(location)
     try:
-        url = make_url(location) if "://" in location else URL.create("sqlite", database=location)
-    except (ArgumentError, ValueError) as error:
-        raise StoreError(f"{location!r} is neither a path nor a database URL") from error
-    driver = _DRIVERS.get(url.drivername.partition("+")[0])
-    if driver is None:
-        raise StoreError(
-            f"{url.drivername!r} is not supported: give a path, sqlite:///… or postgresql+psycopg://…"
-        )
-    if driver.startswith("sqlite") and url.database in (None, "", ":memory:"):
+        is_path = not _NO_PATH.search(location)
+        url = URL.create("sqlite", database=location) if is_path else make_url(location)
+    except (ArgumentError, ValueError):
+        raise StoreError(f"{shown(location)!r} is neither a path nor a database URL") from None
+    if url.get_backend_name() != "sqlite":
+        raise StoreError(f"{url.drivername!r} is not supported: give a path, sqlite:///… or postgresql://…")
+    if url.username or url.password or url.host or url.port:
+        raise StoreError(f"{shown(location)!r} names a user or a host: write sqlite:///PATH for a file")
+    if url.database in (None, "", ":memory:"):
         raise StoreError("a store in memory is not supported: give the path of a file")
-    return url.set(drivername=driver)
+    return url.set(drivername="sqlite+pysqlite")
 
 
 def sqlite_path(url: URL) -> Path | None:
     """The file of an SQLite URL, None for a URL that SQLite itself parses (`file:…?uri=true`)."""
     database = url.database or ""
     return None if database.startswith("file:") else Path(database)
-
-
-def shown(url: URL) -> str:
-    """`url` in messages: a path for SQLite, for a server the URL without its password."""
-    if url.get_backend_name() == "sqlite":
-        return url.database or ""
-    return url.render_as_string(hide_password=True)

@@ -42,10 +42,10 @@ class Samples:
     def save(self, new: Iterable[Sample]) -> None:
         """Save `new`, in place of those at the same positions. Those without an event are left out.
 
-        Raises StoreError.
+        Does nothing in a store that was opened for reading. Raises StoreError.
         """
         by_position = {each.position: each for each in new}
-        if not by_position:
+        if not by_position or self._store.read_only:
             return
         positions = list(by_position)
         with self._store.writing() as connection:

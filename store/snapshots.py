@@ -86,7 +86,8 @@ class Snapshots:
     def load(self, at_or_before: int | None = None) -> Loaded:
         """The newest valid snapshot, not after `at_or_before`.
 
-        Invalid ones on the way there are noted, and deleted if the store can be written.
+        Invalid ones on the way there are noted, and deleted if the store can be written. All of another
+        format share one note.
         """
         notes: list[str] = []
         bad: list[int] = []
@@ -103,9 +104,12 @@ class Snapshots:
                         position, row.chain_hash, zstandard.ZstdDecompressor().decompress(row.body)
                     )
                     break
-                notes.append(f"snapshot at position {position} ignored: {fault}")
+                if row.format == self._format:
+                    notes.append(f"snapshot at position {position} ignored: {fault}")
+                elif (outdated := self._outdated()) not in notes:
+                    notes.append(outdated)
                 bad.append(position)
-        if bad:
+        if bad and not self._store.read_only:
             notes += self._discard(stream_id, bad)
         return Loaded(found, notes)
 
@@ -129,6 +133,10 @@ class Snapshots:
         with self._store.reading() as connection:
             stream_id = self._stream_id(connection)
             return [] if stream_id is None else self._positions(connection, stream_id, None)
+
+    def _outdated(self) -> str:
+        advice = ": `ganger db upgrade` replaces them, which makes reading faster"
+        return f"snapshots of another version of ganger were ignored{advice if self._store.read_only else ''}"
 
     def _stream_id(self, connection: Connection) -> int | None:
         return connection.execute(select(streams.c.id).where(streams.c.name == self._stream)).scalar()

@@ -129,7 +129,7 @@ def test_the_docs_say_of_every_plugin_what_can_be_configured() -> None:
 
 
 def test_the_docs_say_what_is_set_for_postgresql() -> None:
-    text = (DOCS / "postgresql.md").read_text(encoding="utf-8")
+    text = (DOCS / "storage.md").read_text(encoding="utf-8")
     rows = dict(re.findall(r"^\| `(\w+)` \| (\w+) \|", text, flags=re.MULTILINE))
     name = CONNECTING["fallback_application_name"]
     assert rows | {"fallback_application_name": name} == CONNECTING | SESSION

@@ -201,7 +201,7 @@ class Cluster:
 
     def moved_on(self, state: State, position: int) -> State:
         """`state`, which is a past one of the caller, at a later `position`; a new one if that is faster."""
-        if position - state.position > 2 * _snapshot_every(state):
+        if position - state.position > 2 * snapshot_every(state):
             return self.state_at(position)
         return fold(state, self._read(state.position, position))
 
@@ -608,7 +608,7 @@ class Cluster:
             self.past_totals.save()
             for listener in self._listeners:
                 listener(self.state, events)
-            before, every = events[0].position - 1, _snapshot_every(self.state)
+            before, every = events[0].position - 1, snapshot_every(self.state)
             self._is_snapshot_due |= before // every != self.state.position // every
         if self._is_snapshot_due and not listing:
             self._is_snapshot_due = False
@@ -616,6 +616,8 @@ class Cluster:
 
     def _save(self, state: State) -> None:
         """Save a snapshot of `state`, unless the store cannot be written."""
+        if self.log.store.read_only:
+            return
         try:
             stored = self.log.get(state.position)
             if stored is not None:
@@ -684,7 +686,8 @@ def first_state(log: EventLog) -> State:
     return State() if start is None else decode_state(start.state.state)
 
 
-def _snapshot_every(state: State) -> int:
+def snapshot_every(state: State) -> int:
+    """The number of events between two snapshots of a cluster of this size."""
     size = len(state.pods) + len(state.node_records)
     return SNAPSHOT_EVERY * min(1 + size // SMALL, MOST_SMALL_ONES)
 

@@ -2,7 +2,7 @@
 
 import sys
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
 
@@ -55,7 +55,7 @@ def restore(settings: Settings, file: Path) -> None:
     """
     from ganger.cli.archives import kept, name_of
     from ganger.cli.errors import CannotDo
-    from ganger.cli.open_cluster import opened
+    from ganger.cli.open_cluster import opened, save_snapshots
     from ganger.store.errors import BadBackup, StoreMissing
     from ganger.store.files.backup import check_backup, require_empty, restore_backup
 
@@ -74,6 +74,7 @@ def restore(settings: Settings, file: Path) -> None:
             progress("restoring") as bar,
         ):
             restored = restore_backup(store, content, progress=bar)
+            save_snapshots(store, [each.name for each in restored])
             where = store.where
     _print(restored)
     print(f"restored {_clusters(restored)} into {where}")
@@ -114,11 +115,15 @@ def current(settings: Settings) -> int:
 @command.command()
 @pass_settings
 def upgrade(settings: Settings) -> None:
-    """Upgrade the schema of the store, or create it."""
-    from ganger.store.engine import upgrade_store
+    """Upgrade the schema of the store, or create it. Snapshots of another version are replaced."""
+    from ganger.cli.open_cluster import save_snapshots
+    from ganger.store.engine import open_store, upgrade_store
+    from ganger.store.log import stream_names
 
     before, now = upgrade_store(settings.store)
     print(f"{now} (up to date already)" if before == now else f"{before or 'none'} -> {now}")
+    with closing(open_store(settings.store, create=False)) as store:
+        save_snapshots(store, stream_names(store))
 
 
 @contextmanager

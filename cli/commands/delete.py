@@ -106,7 +106,7 @@ def _delete(
 ) -> list[RequestResult]:
     from ganger.cli.open_cluster import open_for_reading
 
-    with open_for_reading(settings) as cluster:
+    with open_for_reading(settings, writable=not dry_run) as cluster:
         if ignore_not_found:
             targets = [target for target in targets if cluster.shown(target.kind, target.key) is not None]
         keys = existing(cluster, targets)

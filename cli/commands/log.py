@@ -147,7 +147,7 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     from ganger.worker.clocks import SystemClock
     from ganger.worker.cluster import Cluster
 
-    with open_log(settings) as log, progress("pruning") as bar:
+    with open_log(settings, writable=not dry_run) as log, progress("pruning") as bar:
         cluster = Cluster.open(log.store, log.stream, clock=SystemClock())
         moment = moment_of(cluster, before, "--before", may_precede=True)
         assert moment is not None
@@ -184,7 +184,7 @@ def _check_empty(settings: Settings) -> None:
 
 def _import_log(settings: Settings, path: Path) -> Head:
     """Import an exported log, after all its events were validated."""
-    from ganger.cli.open_cluster import opened
+    from ganger.cli.open_cluster import opened, save_snapshots
     from ganger.replay.replay import ArchivedLog
     from ganger.replay.validate_log import validate
     from ganger.store.files.compression import open_archive, read_lines
@@ -200,7 +200,9 @@ def _import_log(settings: Settings, path: Path) -> Head:
         opened(settings, create=True) as store,
         progress("importing") as bar,
     ):
-        return import_log(store, settings.cluster, read_lines(source), progress=bar)
+        head = import_log(store, settings.cluster, read_lines(source), progress=bar)
+        save_snapshots(store, [settings.cluster])
+    return head
 
 
 def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> Head:
@@ -210,7 +212,7 @@ def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> Head:
 
     from ganger.cli.archives import name_of
     from ganger.cli.observing import has_log, missing_in, tell_what_was_read
-    from ganger.cli.open_cluster import open_for_writing, opened
+    from ganger.cli.open_cluster import open_for_writing, opened, save_snapshots
     from ganger.live.files import Tally, opened_source
     from ganger.live.following import follow
     from ganger.store.files.archive import export_log
@@ -232,6 +234,7 @@ def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> Head:
         archive.seek(0)
         with opened(settings, create=True) as store:
             head = import_log(store, settings.cluster, archive)
+            save_snapshots(store, [settings.cluster])
     tell_what_was_read(tally, unread, clock.now(), missing, log=has_log(sources))
     return head
 

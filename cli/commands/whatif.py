@@ -159,7 +159,7 @@ def _found(
         return Client(server, settings.cluster).whatif(question)
     from ganger.cli.open_cluster import open_for_reading
 
-    with open_for_reading(settings) as cluster:
+    with open_for_reading(settings, writable=save is not None) as cluster:
         return whatif(
             cluster,
             changes.make,

@@ -16,7 +16,7 @@ _HARMLESS: Final = frozenset({
 })  # fmt: skip
 """The parameters that are printed. Any other can be a secret, or the misspelled name of one."""
 
-_SCHEME: Final = re.compile(r"\s*[A-Za-z][\w+.-]*://")
+_SCHEME: Final = re.compile(r"\s*([A-Za-z][\w+.-]*://|postgres[\w+]*:/?)")
 _PARAMETER: Final = re.compile(r"(?:^|(?<=[\s?&;#,'\"]))([\w%.-]+)\s*=|(?i:password|token|secret)\s*=")
 _NO_PARAMETER: Final = re.compile(r"[?&#](?![\w%.-]+=|$)")
 _NO_PORT: Final = re.compile(r"(?:\[[^\]]*\]|[^:/?]|:\d+(?=[,/?]|$))*+:(?![/?]|$)")

@@ -6,6 +6,7 @@ from typing import Any, Final
 import psycopg
 from sqlalchemy import URL, Connection, Engine, create_engine, event
 from sqlalchemy.exc import DBAPIError, InvalidatePoolError
+from sqlalchemy.pool import ConnectionPoolEntry
 
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.store import errors
@@ -35,7 +36,7 @@ CONNECTING: Final = {
     "keepalives_count": "3",
     "tcp_user_timeout": "15000",
 }
-"""For libpq: how soon a lost server is noticed. docs/postgresql.md explains the values."""
+"""For libpq: how soon a lost server is noticed. docs/storage.md explains the values."""
 
 SESSION: Final = {
     "idle_in_transaction_session_timeout": "10s",
@@ -47,11 +48,14 @@ SESSION: Final = {
 """For the server: how soon it ends the transactions of a process that is paused or gone."""
 
 _SET: Final = """
-SELECT set_config(name, wanted.value, false)
+SELECT set_config(name, wanted.value, %s)
 FROM unnest(%s::text[], %s::text[]) AS wanted (name, value) JOIN pg_settings USING (name)
 WHERE source NOT IN ('client', 'user', 'database', 'database user')
 """
 """Settings that the URL or the database specifies are not changed."""
+
+_BEHIND_POOLER: Final = "ganger_behind_pooler"
+"""Key in the `info` of a connection: whether each of its transactions may get another session."""
 
 _ERRORS: dict[str, tuple[type[errors.StoreError], str]] = {
     "08": (errors.StoreUnavailable, "lost the connection: try again"),
@@ -143,6 +147,7 @@ class PostgreSQL:
         for engine in (self.engine, self._single):
             event.listen(engine, "connect", self._connected)
             event.listen(engine, "checkout", _check_alive)
+        event.listen(self.engine, "begin", self._begun)
 
     def close(self) -> None:
         self.engine.dispose()
@@ -190,7 +195,8 @@ class PostgreSQL:
 
     def disk_use(self, connection: Connection) -> DiskUse:
         rows = connection.exec_driver_sql(
-            "SELECT name, pg_total_relation_size(name::regclass) AS size FROM unnest(%s::text[]) AS name",
+            "SELECT name, pg_total_relation_size(name::regclass) AS size FROM unnest(%s::text[]) AS name"
+            " WHERE to_regclass(name) IS NOT NULL",
             (list(metadata.tables),),
         )
         tables = {row.name: row.size for row in rows}
@@ -214,11 +220,29 @@ class PostgreSQL:
             self.close()  # the next call opens new connections, perhaps to the new primary server
         return kind(f"the store {where} {text} ({answer})")
 
-    def _connected(self, connection: psycopg.Connection, _record: object = None) -> None:
-        """Set up a new connection."""
+    def _connected(self, connection: psycopg.Connection, record: ConnectionPoolEntry | None = None) -> None:
+        """Set up a new connection.
+
+        A pooler such as PgBouncer shares sessions among its clients, so nothing may stay in one: no prepared
+        statement and no setting. It shows itself by a process id that is not the session's.
+        """
         autocommit, connection.autocommit = connection.autocommit, True
-        connection.execute(_SET, (list(self._settings), list(self._settings.values())))
+        pooled = connection.execute("SELECT pg_backend_pid()").fetchone() != (connection.info.backend_pid,)
+        if pooled:
+            connection.prepare_threshold = None
+        else:
+            connection.execute(_SET, self._set_parameters(local=False))
         connection.autocommit = autocommit
+        if record is not None:
+            record.info[_BEHIND_POOLER] = pooled
+            connection.add_notify_handler(lambda _: None)  # or psycopg keeps those of a shared session
+
+    def _begun(self, connection: Connection) -> None:
+        if connection.info[_BEHIND_POOLER]:
+            connection.exec_driver_sql(_SET, self._set_parameters(local=True))
+
+    def _set_parameters(self, *, local: bool) -> tuple[bool, list[str], list[str]]:
+        return local, list(self._settings), list(self._settings.values())
 
 
 def _check_alive(connection: psycopg.Connection, _record: object, _proxy: object) -> None:

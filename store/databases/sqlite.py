@@ -1,9 +1,11 @@
 """SQLite: one file in WAL mode, every commit on disk, one writer at a time."""
 
 import json
+import os
 import sqlite3
 from collections.abc import Sequence
 from itertools import chain
+from pathlib import Path
 from typing import Any
 
 from sqlalchemy import URL, Connection, Engine, create_engine, event
@@ -12,6 +14,7 @@ from ganger.domain.log.hash_chain import GENESIS
 from ganger.store import errors
 from ganger.store.databases.backend import DiskUse, Rows, StreamRow
 from ganger.store.databases.poll import FilePoll
+from ganger.store.location import sqlite_path
 from ganger.store.retention.stored_lines import packed
 
 PAGE_SIZE = 8192
@@ -45,8 +48,8 @@ _ERRORS: dict[int, tuple[type[errors.StoreError], str]] = {
     sqlite3.SQLITE_CANTOPEN: (
         errors.StoreUnavailable,
         (
-            "cannot be opened: check that its folder exists, and the permissions of both; on read-only media,"
-            " open it as sqlite:///file:PATH?immutable=1&uri=true"
+            "cannot be opened: check that its folder exists, and the permissions of both; if it has a"
+            " -wal file in a read-only folder, copy both files to another folder"
         ),
     ),
     sqlite3.SQLITE_PERM: (errors.StoreUnavailable, "cannot be opened: check its permissions"),
@@ -68,7 +71,11 @@ class SQLite:
     unlocked_limit = 0  # there are no round trips to save
     clock: str | None = None
 
-    def __init__(self, url: URL, *, durable: bool) -> None:
+    def __init__(self, url: URL, *, durable: bool, read_only: bool = False) -> None:
+        path = sqlite_path(url)
+        protected = path.resolve() if read_only and path is not None and _is_protected(path) else None
+        if protected is not None:
+            url = _without_writing(url, protected)
         self.engine = create_engine(
             url,
             # sqlite3 does not begin transactions itself: `_begin` does, with the right kind.
@@ -85,8 +92,12 @@ class SQLite:
             connection.execute(f"PRAGMA synchronous = {synchronous}")
             connection.execute("PRAGMA foreign_keys = ON")
             connection.execute(f"PRAGMA journal_size_limit = {WAL_LIMIT}")
+            # Not `mode=ro`: such a connection cannot remove the -wal and -shm files when it closes.
+            connection.execute(f"PRAGMA query_only = {read_only}")
 
         event.listen(self.engine, "begin", _begin)
+        if protected is not None and "immutable" in url.query:
+            _refuse_changes(self.engine, protected)
 
     def close(self) -> None:
         self.engine.dispose()
@@ -158,6 +169,34 @@ def prepare_file(engine: Engine) -> None:
     with engine.execution_options(**{_BEGIN: ""}).connect() as connection:
         connection.exec_driver_sql(f"PRAGMA page_size = {PAGE_SIZE}")
         connection.exec_driver_sql("PRAGMA journal_mode = WAL")
+
+
+def _is_protected(path: Path) -> bool:
+    """Whether the file or its folder is read-only: for this user, or by its mode, which root could ignore."""
+    file = path.resolve()
+    return not all(os.access(each, os.W_OK) and each.stat().st_mode & 0o222 for each in (file, file.parent))
+
+
+def _without_writing(url: URL, path: Path) -> URL:
+    """The URL that reads `path` and creates no file beside it.
+
+    A reader in WAL mode needs the -wal and -shm files. Without them, no process has the store open and the
+    file has all events, so it is read without locks. Source: sqlite.org/wal.html, "Read-Only Databases".
+    """
+    wal, shared = Path(f"{path}-wal"), Path(f"{path}-shm")
+    in_use = wal.exists() and (shared.exists() or wal.stat().st_size > 0)
+    how = {"mode": "ro"} if in_use else {"immutable": "1"}
+    return url.set(database=path.as_uri()).update_query_dict({"uri": "true", **how})
+
+
+def _refuse_changes(engine: Engine, path: Path) -> None:
+    """Fail each transaction that ends after another user has written `path`, which is read without locks."""
+    opened = path.stat().st_mtime_ns
+
+    @event.listens_for(engine, "commit")
+    def _ended(_connection: Connection) -> None:
+        if path.stat().st_mtime_ns != opened:
+            raise errors.StoreLocked(f"the store {path} was changed while it was read: try again")
 
 
 def _insert(connection: Connection, into: str, rows: Sequence[tuple[object, ...]]) -> None:

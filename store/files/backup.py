@@ -1,7 +1,7 @@
 """Backups: all clusters of a store in one file, which SQLite and PostgreSQL can restore.
 
 A backup is JSON lines, compressed with zstd: a header; for each cluster a line about it, its log as a
-`ganger-log` file, and its idempotency keys; at the end the hash of everything before. `docs/backups.md`
+`ganger-log` file, and its idempotency keys; at the end the hash of everything before. `docs/storage.md`
 describes it.
 
 Other processes may write and prune during a backup. It reads in one transaction, which gives the store as it

@@ -4,6 +4,7 @@ import signal
 import sqlite3
 import subprocess
 import threading
+import time
 from pathlib import Path
 
 import httpx2
@@ -136,3 +137,18 @@ def test_an_address_that_is_taken(tmp_path: Path) -> None:
     assert process.returncode == 2
     assert "cannot listen on 127.0.0.1:" in told
     assert "Traceback" not in told
+
+
+def test_a_lost_store_is_told_without_its_password(tmp_path, postgres, postgres_url):
+    database = postgres_url.partition("?")[0].rpartition("/")[2]
+    with serving(tmp_path, store=f"{postgres_url}&password=hunter2&sslpassword=hunter2") as server:
+        postgres.execute(f"ALTER DATABASE {database} ALLOW_CONNECTIONS false")
+        postgres.execute(
+            f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = '{database}'"
+        )
+        until = time.monotonic() + TIMEOUT_S
+        while (ready := server.client.get("/readyz")).status_code == 200 and time.monotonic() < until:
+            time.sleep(0.05)
+        others = [server.client.get(path).text for path in ("/livez", "/metrics", f"{BOOK}/log/head")]
+    assert "password=***" in ready.text
+    assert "hunter2" not in "".join([ready.text, *others, *server.told])

@@ -15,7 +15,6 @@ from ganger.domain.errors import GangerError
 from ganger.store import errors
 from ganger.store.databases.sqlite import PAGE_SIZE
 from ganger.store.engine import Store, open_store, schema_versions, upgrade_store
-from ganger.store.location import parse_location, shown
 from ganger.store.log import EventLog
 from ganger.store.schema_revision import REVISION
 from ganger.store.tables import metadata
@@ -55,10 +54,6 @@ def test_ways_to_name_a_file(tmp_path: Path, form: str) -> None:
 def test_no_place_for_a_store(location: str, message: str) -> None:
     with pytest.raises(errors.StoreError, match=message):
         open_store(location, create=True)
-
-
-def test_a_password_is_not_shown() -> None:
-    assert shown(parse_location("postgresql://me:secret@host/db")) == "postgresql+psycopg://me:***@host/db"
 
 
 def test_what_an_sqlite_store_is_set_to(sqlite_path: Path) -> None:
@@ -237,7 +232,7 @@ def test_a_file_where_nothing_can_be_written_can_be_read(sqlite_path: Path) -> N
 
 
 def test_a_file_that_cannot_be_opened_says_what_can_be_done(tmp_path: Path) -> None:
-    with pytest.raises(errors.StoreUnavailable, match=r"immutable=1&uri=true"):
+    with pytest.raises(errors.StoreUnavailable, match="copy both files to another folder"):
         open_store(str(tmp_path), create=False)
 
 

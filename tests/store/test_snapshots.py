@@ -73,7 +73,6 @@ def test_none_of_an_empty_stream(new_log: NewLog) -> None:
         pytest.param({"digest": bytes(32)}, "it is damaged", id="digest"),
         pytest.param({"chain_hash": bytes(32)}, "it belongs to another log", id="another log"),
         pytest.param({"position": 99}, "it belongs to another log", id="beyond the head"),
-        pytest.param({"format": 2}, "it has format 2, not 1", id="another format"),
     ],
 )
 def test_a_bad_one_is_passed_over_told_and_deleted(
@@ -130,6 +129,17 @@ def test_a_bad_one_in_a_store_that_cannot_be_written(sqlite_store: Any) -> None:
     assert loaded.snapshot.position == 3
     assert loaded.notes[0] == "snapshot at position 7 ignored: it is damaged"
     assert loaded.notes[1].startswith("ignored snapshots were not deleted: ")
+
+
+def test_all_of_another_format_are_one_note(kept: Snapshots, log: EventLog) -> None:
+    save(kept, log, 3, 5, 7)
+    for position in (5, 7):
+        damage(log, position, format=2)
+    loaded = kept.load()
+    assert loaded.snapshot is not None
+    assert loaded.snapshot.position == 3
+    assert loaded.notes == ["snapshots of another version of ganger were ignored"]
+    assert kept.positions() == [3]
 
 
 def test_which_are_kept(log: EventLog) -> None:

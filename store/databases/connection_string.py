@@ -1,0 +1,79 @@
+"""The location of a PostgreSQL store, as libpq or SQLAlchemy reads it.
+
+Parsers, libpq and the server quote what they cannot use, and in a mistyped location that can be a part of the
+password. So the errors of the parsers are dropped, and what they misread is refused before it is sent.
+"""
+
+import re
+from contextlib import suppress
+from typing import Final
+
+import psycopg
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
+from sqlalchemy import URL, make_url
+from sqlalchemy.dialects.postgresql.psycopg import PGDialect_psycopg
+from sqlalchemy.exc import ArgumentError
+
+from ganger.domain.kube.locations import shown
+from ganger.store.errors import StoreError
+
+_SCHEME: Final = re.compile(r"^postgres(ql)?(\+\w+)?://")
+_OF_SQLALCHEMY: Final = re.compile(r"^\w+\+|[?&]host=.*&host=|[?&]options=-c\+")
+"""URLs that are meant for SQLAlchemy: with a driver, with `host` repeated, or with `+` for a space."""
+
+_AT_IN_PASSWORD: Final = re.compile(r"(?s)[\w+]+://[^:/]*:[^@]*@((?![?&]\w+=).)*@")
+_HOST: Final = re.compile(r"/.*|@?[\w.-]*|[\da-fA-F.]*(:[\da-fA-F.]*){2,}(%\w+)?")
+_PORTS: Final = re.compile(r"[\d, ]*")
+_PASSWORD: Final = re.compile(r"(?i)(password|pwd)\s*=")
+
+
+def server_url(location: str) -> URL:
+    """The URL for a URL of PostgreSQL or the `key=value` form of libpq. Raises StoreError."""
+    is_url = _SCHEME.match(location)
+    readers = [_as_libpq, _as_sqlalchemy] if is_url else [_as_libpq]
+    if _OF_SQLALCHEMY.search(location):
+        readers.reverse()
+    for read in () if _AT_IN_PASSWORD.match(location) else readers:
+        with suppress(psycopg.ProgrammingError, ArgumentError, ValueError):
+            return _url(read(location))
+    rule = (
+        "write postgresql://USER:PASSWORD@HOST:PORT/DATABASE?KEY=VALUE, and %40 for an @ in the password"
+        if is_url
+        else "write KEY=VALUE with spaces between them, and a value with spaces in single quotes"
+    )
+    raise StoreError(
+        f"{shown(location)!r} is not a location of PostgreSQL: {rule}; a KEY is a parameter of libpq"
+    )
+
+
+def _as_libpq(location: str) -> dict[str, str]:
+    found = _parameters(_SCHEME.sub("postgresql://", location))
+    if re.match(r"[\w+]+://[^@/]*:[^@/]*/[^?]*@", location):
+        raise ValueError("libpq takes a password with a slash for a port and a database")
+    return found
+
+
+def _as_sqlalchemy(location: str) -> dict[str, str]:
+    _, arguments = PGDialect_psycopg().create_connect_args(make_url(location))  # type: ignore[no-untyped-call]
+    return _parameters(make_conninfo(**arguments))
+
+
+def _parameters(conninfo: str) -> dict[str, str]:
+    return {key: str(value) for key, value in conninfo_to_dict(conninfo).items()}
+
+
+def _url(parameters: dict[str, str]) -> URL:
+    """Raises ValueError if a parameter has what was meant for another."""
+    password = parameters.pop("password", None)
+    hosts, ports = parameters.get("host", "").split(","), parameters.get("port", "")
+    if (
+        not all(map(_HOST.fullmatch, hosts))
+        or not _PORTS.fullmatch(ports)
+        or ports.count(",") not in (0, len(hosts) - 1)
+        or any(_PASSWORD.search(value) for key, value in parameters.items() if key != "sslpassword")
+    ):
+        raise ValueError("a parameter was misread")
+    if ports and "," not in ports:  # SQLAlchemy needs a port for each host
+        parameters["port"] = ",".join([ports] * len(hosts))
+    user, database = parameters.pop("user", None), parameters.pop("dbname", None)
+    return URL.create("postgresql+psycopg", user, password, database=database, query=parameters)

@@ -1,0 +1,157 @@
+"""A store is named as libpq names a database, and its password is never shown."""
+
+import shutil
+import socket
+import subprocess
+import time
+from contextlib import closing
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import psycopg
+import pytest
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
+from sqlalchemy import create_engine
+
+from drafts import draft, drafts
+from ganger.store.engine import open_store
+from ganger.store.location import parse_location
+from ganger.store.log import EventLog
+from ganger.store.verify import verify
+
+SECRET = "hunter2"
+
+OF_LIBPQ = [
+    "postgresql://g:{P}@127.0.0.1:{port}/a",
+    "postgres://g:{P}%40+%2F{P}@127.0.0.1:{port}/a",
+    "postgresql://g:{P}?#{P}@127.0.0.1:{port}/a",
+    "postgresql://g@127.0.0.1:{port}/a?password={P}+{P}",
+    "postgresql://127.0.0.1:{port}/a?password={P}@{P}&user=g@corp",
+    "postgresql://g@127.0.0.1:{port}/a?pass%77ord={P}&sslpassword={P}",
+    "postgresql://g:{P}@127.0.0.1:{port},[::1]:{port}/a?target_session_attrs=read-write",
+    "postgresql://g:{P}@%2Fno%2Fsuch%2Ffolder/a",
+    "host=127.0.0.1 port={port} dbname=a password={P}",
+    " password = '{P} \\' ://{P}' host=127.0.0.1 port={port}",
+    "application_name=x host=127.0.0.1,::1 port={port},{port} sslpassword={P}",
+]
+OTHERS = [
+    "postgresql+psycopg://g:{P}@127.0.0.1:{port},127.0.0.1:{port}/a",
+    "postgresql+psycopg2://g:{P}@127.0.0.1:{port}/a",
+    "postgresql://g@corp:{P}@127.0.0.1:{port}/a",
+    "postgresql://g:1/{P}%{P}@127.0.0.1:{port}/a",
+    "postgresql://g:1/{P}@127.0.0.1:{port}/a",
+    "postgresql://g:{P}@/a?host=127.0.0.1:{port}&host=127.0.0.1:{port}",
+    "postgresql://g:{P}@127.0.0.1:{port}/a?options=-c+lock_timeout%3D1s",
+    "host=127.0.0.1,127.0.0.1 port={port} password={P}",
+]
+REFUSED = [
+    "postgresql://g:{P}@{P}@127.0.0.1/a",
+    "postgresql://g:{P}@{P}/{P}@127.0.0.1/a",
+    "postgresql://g:{P}@{P}?{P}={P}@127.0.0.1/a",
+    "postgresql://g:{P}/a",
+    "postgresql://g:{P}@127.0.0.1:port/a",
+    "postgresql://g:{P}@[::1/a",
+    "postgresql://127.0.0.1/a&password={P}",
+    "postgresql://127.0.0.1/a?pasword={P}",
+    "postgresql://127.0.0.1/a?password={P}&{P}=1",
+    "postgresql://127.0.0.1/a?sslmode=require?password={P}",
+    "postgresql:/g:{P}@127.0.0.1/a",
+    "postgresql:g:{P}",
+    " postgresql://g:{P}@127.0.0.1/a",
+    "'postgresql://g:{P}@127.0.0.1/a'",
+    "jdbc:postgresql://127.0.0.1/a?password={P}",
+    "mysql://g:{P}@127.0.0.1/a",
+    "sqlite://g:{P}@/a.db",
+    "g:{P}@127.0.0.1",
+    "127.0.0.1?password={P}",
+    "host=127.0.0.1 password={P} {P}",
+    "host=127.0.0.1 password='{P}",
+    "host=127.0.0.1 pasword={P}",
+    "host= password={P}",
+    "host=127.0.0.1,password={P}",
+    "Server=127.0.0.1;Password={P}",
+]
+
+
+@pytest.fixture
+def closed_port():
+    with socket.socket() as held:
+        held.bind(("127.0.0.1", 0))
+        yield held.getsockname()[1]
+
+
+@pytest.mark.parametrize("form", OF_LIBPQ)
+def test_a_location_means_what_it_means_to_libpq(form):
+    location = form.format(P=SECRET, port=1)
+    url = parse_location(location)
+    _, arguments = create_engine(url).dialect.create_connect_args(url)
+    arguments.pop("context", None)
+    assert {key: str(value) for key, value in arguments.items()} == conninfo_to_dict(location)
+
+
+@pytest.mark.parametrize("form", OF_LIBPQ + OTHERS + REFUSED)
+def test_a_password_is_in_no_output_and_no_file_name(form, closed_port, ganger, folder, caplog):
+    for words in (["db", "upgrade"], ["db", "current"], ["get", "pods"], ["db", "backup", "b"]):
+        error = ganger.error("--store", form.format(P=SECRET, port=closed_port), *words)
+        assert SECRET not in error + caplog.text
+        assert ("cannot be reached" in error) == (form not in REFUSED)
+    assert list(folder.iterdir()) == []
+
+
+@pytest.mark.parametrize("name", ["year=2026.db", "me@work.db", "12:30.db", "postgres.db"])
+def test_odd_names_of_files_stay_files(name, ganger, folder):
+    ganger.out("--store", name, "db", "upgrade")
+    assert [each.name for each in folder.iterdir()] == [name]
+
+
+def test_a_running_server_is_named_without_the_password(postgres_url, ganger):
+    location = make_conninfo(postgres_url.replace("+psycopg", ""), password=SECRET)
+    error = ganger.error("--store", location, "get", "pods")
+    assert "cluster 'default' does not exist in " in error
+    assert SECRET not in error
+
+
+@pytest.fixture
+def pooled(postgres_url):
+    """The store behind PgBouncer in transaction mode, where all clients share one session."""
+    program = shutil.which("pgbouncer") or shutil.which("pgbouncer", path="/usr/sbin")
+    if program is None:
+        pytest.skip("PgBouncer is not installed")
+    server = conninfo_to_dict(postgres_url.replace("+psycopg", ""))
+    with TemporaryDirectory() as name:
+        folder = Path(name)
+        folder.chmod(0o777)
+        (folder / "ini").write_text(
+            f"[databases]\na = host={server['host']} dbname={server['dbname']} user={server['user']}\n"
+            f"[pgbouncer]\nunix_socket_dir = {folder}\nauth_type = any\npool_mode = transaction\n"
+            "default_pool_size = 1\n"
+        )
+        owner = Path(server["host"]).stat().st_uid  # PgBouncer does not run as root
+        location = f"host={folder} port=6432 dbname=a user=any"
+        with subprocess.Popen([program, "-q", folder / "ini"], user=owner) as process:
+            try:
+                while not (folder / ".s.PGSQL.6432").exists():
+                    assert process.poll() is None
+                    time.sleep(0.01)
+                yield location
+            finally:
+                process.kill()
+
+
+def test_nothing_stays_in_a_session_of_a_pooler(pooled):
+    settings = (
+        "SELECT current_setting('lock_timeout'), current_setting('idle_in_transaction_session_timeout')"
+    )
+    for _ in range(2):
+        with closing(open_store(pooled, create=False)) as store:
+            log = EventLog(store, "default")
+            for _ in range(10):
+                log.append([draft()], at=1)
+            log.append(drafts(300), at=1)
+            head = verify(log, deep=True)
+            with store.writing() as connection:
+                assert connection.exec_driver_sql(settings).one() == ("12s", "10s")
+    assert head.position == 620
+    with psycopg.connect(pooled) as other:
+        assert other.execute(settings).fetchone() == ("0", "0")
+        assert other.execute("SELECT name FROM pg_prepared_statements").fetchall() == []
