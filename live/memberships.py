@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.kube.unchecked_names import as_name
+from ganger.domain.log.unchecked_names import as_name
 from ganger.live.foreign.registry import ADAPTERS
 from ganger.live.journal import Journal
 from ganger.live.kept_objects import KeptPod

@@ -20,7 +20,6 @@ from ganger.domain.admission.check_stored import StoredManifests
 from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import KINDS, NODE, POD, POD_GROUP, PRIORITY_CLASS, Kind
-from ganger.domain.kube.unchecked_names import as_name
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import (
     PAYLOADS,
@@ -34,6 +33,7 @@ from ganger.domain.log.events import (
     PodUpdated,
     VerdictObserved,
 )
+from ganger.domain.log.unchecked_names import as_name
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.live.foreign.adapter import Adapter, ForeignGang
 from ganger.live.foreign.groups import MadeGroup, groups_of

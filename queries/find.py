@@ -14,8 +14,8 @@ from typing import Any, Final, NamedTuple
 
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind, kind_named, not_found
-from ganger.domain.kube.unchecked_names import as_name, as_owner_kind
 from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.log.unchecked_names import as_name, as_owner_kind
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.queries.deleted import DeletedObject, deleted_like

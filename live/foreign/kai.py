@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.kube.unchecked_names import as_name
+from ganger.domain.log.unchecked_names import as_name
 from ganger.live.foreign.adapter import Adapter, ForeignGang, SubGroup
 from ganger.live.kept_objects import Kept, KeptCondition, KeptEvent, KeptMetadata, KeptPod
 from ganger.live.verdicts import EVENT, SCHEDULED, Verdict, how_often, verdict_in, verdict_of
