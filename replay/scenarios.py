@@ -85,7 +85,7 @@ def find_scenarios(paths: Iterable[Path]) -> Iterator[Scenario]:
 def read_scenario(path: Path) -> Scenario:
     """The scenario in `path`. Raises BadScenario if it is not valid."""
     with path.open("rb") as file:
-        documents = read_documents(read_whole(file, str(path)), str(path))
+        documents = read_documents(read_whole(file, str(path)), str(path), letters_are_text=True)
     body = documents[0].value if len(documents) == 1 else None
     if not isinstance(body, dict) or not isinstance(body.get("steps"), list) or "name" not in body:
         raise BadScenario(f"{path}: must have `name` and a list of `steps`")

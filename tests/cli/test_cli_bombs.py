@@ -80,9 +80,7 @@ def test_a_small_file_that_holds_gigabytes(
             "more than 10,000,000 values",
             id="values",
         ),
-        pytest.param(
-            ["apply", "-f"], [b'{"a":', *[b"[" * MIB] * 20], "more than 10,000,000 values", id="nesting"
-        ),
+        pytest.param(["apply", "-f"], [b'{"a":', *[b"[" * MIB] * 20], "nested too deep", id="nesting"),
         pytest.param(
             ["apply", "-f"],
             [b"a: &a [x]\n", *(ALIASES % (n + 1, n + 1, *[n] * 9) for n in range(97, 109))],

@@ -114,7 +114,7 @@
   faults:
   - 'spec.nodeSelector: Invalid value: "!": $VALUE'
 
-- manifest: {apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {containers: [{name: main, image: app}], nodeName: N}}
+- manifest: {apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {containers: [{name: main, image: app}], nodeName: 'N'}}
   faults:
   - 'spec.nodeName: Invalid value: "N": $SUBDOMAIN'
 
@@ -252,7 +252,7 @@
   - 'spec.resourceClaims[0]: Invalid value: "": must specify one of: `resourceClaimName`, `resourceClaimTemplateName`'
   - 'spec.resourceClaims[0].name: Invalid value: "C": $LABEL'
 
-- manifest: {apiVersion: scheduling.k8s.io/v1beta1, kind: PodGroup, metadata: {name: g}, spec: {schedulingPolicy: {gang: {minCount: 2}}, resourceClaims: [{name: c, resourceClaimName: x}, {name: c, resourceClaimName: y}]}}
+- manifest: {apiVersion: scheduling.k8s.io/v1beta1, kind: PodGroup, metadata: {name: g}, spec: {schedulingPolicy: {gang: {minCount: 2}}, resourceClaims: [{name: c, resourceClaimName: x}, {name: c, resourceClaimName: 'y'}]}}
   faults:
   - 'spec.resourceClaims[1]: Duplicate value: {"name":"c","resourceClaimName":"y"}'
 

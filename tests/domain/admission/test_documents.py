@@ -41,7 +41,13 @@ def values(text: str | bytes) -> list[Any]:
         ("true", True),
         ("on", True),
         ("No", False),
-        ("y", "y"),
+        ("y", True),
+        ("N", False),
+        ("'y'", "y"),
+        ("12e4567", "12e4567"),
+        ("1e" + "7" * 38, "1e" + "7" * 38),
+        ("0x" + "f" * 40, "0x" + "f" * 40),
+        ("0x_", "0x_"),
         ("~", None),
         ("", None),
         ("!!str 5", "5"),
@@ -95,13 +101,13 @@ items:
 
 def test_aliases_and_merges_are_unfolded() -> None:
     text = (
-        "base: &b {x: 1, y: 2}\nall: {<<: *b, y: 3}\nmany: {<<: [{x: 7}, *b], z: 0}\nsame: [*b, *b]\n"
+        "base: &b {x: 1, w: 2}\nall: {<<: *b, w: 3}\nmany: {<<: [{x: 7}, *b], z: 0}\nsame: [*b, *b]\n"
         "twice: {<<: {x: 8}, <<: *b}"
     )
     read = values(text)[0]
-    assert read["all"] == {"x": 1, "y": 3}
-    assert read["many"] == {"x": 7, "y": 2, "z": 0}
-    assert read["twice"] == {"x": 8, "y": 2}
+    assert read["all"] == {"x": 1, "w": 3}
+    assert read["many"] == {"x": 7, "w": 2, "z": 0}
+    assert read["twice"] == {"x": 8, "w": 2}
     assert read["same"][0] == read["same"][1]
     assert read["same"][0] is not read["same"][1]
 
@@ -132,7 +138,8 @@ LAUGHTER = "\n".join(
         ("a: {[1]: 2}", "document 1, line 1, column 5: a key must be a string"),
         ("a: {<<: 1}", "document 1, line 1, column 9: only mappings can be merged"),
         ("a: .inf", "document 1, line 1, column 4: .inf is not a number"),
-        ("a: 1e400", "document 1, line 1, column 4: 1e400 is out of range"),
+        ("a: !!float 1e400", "document 1, line 1, column 4: 1e400 is out of range"),
+        ("a: 1e-" + "7" * 38, "document 1, line 1, column 4: 1e-77777777777777777 is out of range"),
         (f"a: {'9' * 301}", "document 1, line 1, column 4: the number has too many digits"),
         (
             "a: !!python/name:os.system",
@@ -177,6 +184,9 @@ def test_half_a_character_names_its_field(read: Any, text: str, complaint: str) 
         pytest.param("[" * 3000, id="deep lists"),
         pytest.param('{"a":' * 3000, id="deep mappings"),
         pytest.param('{"a":' * 101 + "1" + "}" * 101, id="a little too deep"),
+        pytest.param("[" * 1_000_000, id="deeper than the stack"),
+        pytest.param("- " * 100_000, id="deep without brackets"),
+        pytest.param(f"a: &a {'x' * 100_000}\nb: [{'*a,' * 1000}]", id="a long text, repeated"),
         pytest.param(LAUGHTER, id="a billion laughs"),
         pytest.param("a: b\x00", id="control character"),
     ],
@@ -200,6 +210,29 @@ def test_yaml_has_so_many_values_at_most(text: str) -> None:
     with pytest.raises(BadRequest, match=r"more than 100 values: use JSON|aliases expand to too many values"):
         read_documents(text, "f.yaml", most_of_yaml=100)
     assert read_documents(text, "f.yaml", most_of_yaml=1000) is not None
+
+
+@pytest.mark.parametrize(
+    ("items", "times", "end", "complaint"),
+    [
+        pytest.param(b"{},", 6_000_000, b"", "it has more than 10,000,000 values: split it", id="values"),
+        pytest.param(b'"]",', 1_000_000, b"[" * 99, "it is nested too deep", id="deep at its end"),
+    ],
+)
+def test_large_json_is_refused_before_it_is_parsed(items, times, end, complaint) -> None:
+    """The text is cut off, so that a parser would have another complaint."""
+    with pytest.raises(BadRequest, match=f"^f.yaml: {complaint}$"):
+        values(b'{"kind": "List", "items": [' + items * times + end)
+
+
+def test_brackets_and_commas_in_strings_do_not_count() -> None:
+    value = {"a": ['\\"[{x' * 1_000_000, "\\", "[," * 5_100_000]}
+    assert values(documents.json.dumps(value)) == [value]
+
+
+def test_letters_stay_names_where_kubectl_does_not_read() -> None:
+    [document] = read_documents("{y: n, a: yes}", "f", letters_are_text=True)
+    assert document.value == {"y": "n", "a": True}
 
 
 def test_an_object_may_be_as_deep_as_any_manifest() -> None:

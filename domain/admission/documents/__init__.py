@@ -1,39 +1,37 @@
 """Reads manifests: YAML with one or more documents, JSON, and lists of objects.
 
-Numbers keep every digit: a fraction becomes a Decimal. As in the API server, scalars follow YAML 1.1 (`on` is
-a boolean), but times remain strings, and there are no numbers with base sixty. Sources: sigs.k8s.io/yaml;
-kubectl, resource builder.
+Numbers keep every digit: a fraction becomes a Decimal. As in the API server, scalars follow YAML 1.1 (`on`
+and `y` are booleans), but times remain strings, and there are no numbers with base sixty. What Go cannot read
+as a number is a string, such as the commit `12e4567`. Sources: sigs.k8s.io/yaml; kubectl, resource builder.
 """
 
 import json
+import math
 import re
 from collections.abc import Iterator
-from decimal import Decimal
+from decimal import Decimal, InvalidOperation
 from typing import Any
 
 import msgspec
 import yaml
 
+from ganger.domain.admission.documents.limits import (
+    MOST_DEPTH,
+    MOST_YAML_VALUES,
+    TOO_DEEP,
+    check_json,
+    check_yaml,
+    malformed,
+)
 from ganger.domain.admission.encodings import as_utf8
 from ganger.domain.errors import BadRequest
 from ganger.domain.log.envelope import has_encoding
 
-_MAX_UNFOLDING = 10
-"""More values than this for each character can only come from aliases of aliases."""
-
-_ALWAYS = 1000
-
-MOST_VALUES = 10_000_000
-"""The most values in a JSON text, which need a gigabyte of memory: 30,000 Pods have as many."""
-
-MOST_YAML_VALUES = 3_000_000
-"""The same for YAML, whose reader needs more memory for each value, and counts the keys."""
-
 _MAX_DIGITS = 300
-_MAX_DEPTH = 100
-_TOO_DEEP = "it is nested too deep"
 _NO_CHARACTER = "half of a surrogate pair is not a character"
 _LIST_SUFFIX = "List"
+
+_JSON_OBJECT = re.compile(rb"\s*\{")
 
 _SURROGATE = re.compile(r"\\u[dD][89a-fA-F]")
 """The beginning of a JSON escape for one half of a character beyond the first 65,536."""
@@ -58,18 +56,6 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
 class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]  # chosen at run time
     """The fast loader, if libyaml is installed. Only its parser and resolver are used."""
 
-    most = MOST_YAML_VALUES
-    _values = 0
-
-    def descend_resolver(self, parent: yaml.Node | None, index: Any) -> None:
-        """Called before each value is read, to limit their number."""
-        self._values += 1
-        if self._values > self.most:
-            problem = f"it has more than {self.most:,} values: use JSON, or split it"
-            mark = None if parent is None else parent.start_mark
-            raise yaml.composer.ComposerError(None, None, problem, mark)
-        super().descend_resolver(parent, index)
-
 
 def _implicit(tag: str, pattern: str, first: str) -> None:
     _Loader.add_implicit_resolver(tag, re.compile(pattern), list(first))
@@ -81,6 +67,7 @@ _implicit(
     r"^(?:yes|Yes|YES|no|No|NO|true|True|TRUE|false|False|FALSE|on|On|ON|off|Off|OFF)$",
     "yYnNtTfFoO",
 )
+_implicit("letter", r"^[yYnN]$", "yYnN")
 _implicit("null", r"^(?:~|null|Null|NULL|)$", "~nN")
 _Loader.yaml_implicit_resolvers[""] = [("null", re.compile(r"^$"))]
 _implicit("int", f"^(?:{_INTEGER.pattern})$", "-+0123456789")
@@ -89,22 +76,26 @@ _implicit("float", r"^[-+]?\.(?:inf|Inf|INF|nan|NaN|NAN)$", "-+.")
 _implicit("merge", r"^<<$", "<")
 
 
-def read_documents(text: str | bytes, source: str, *, most_of_yaml: int = MOST_YAML_VALUES) -> list[Document]:
+def read_documents(
+    text: str | bytes, source: str, *, most_of_yaml: int = MOST_YAML_VALUES, letters_are_text: bool = False
+) -> list[Document]:
     """The objects in `text` in order, also those in lists of objects. YAML may have `most_of_yaml` values.
 
+    With `letters_are_text`, `y` and `n` are no booleans: that is for formats which kubectl does not read.
     Raises BadRequest with `source`, document, line and column if the text is malformed, has a duplicate key,
     or contains something that is not an object.
     """
-    decoded = _decoded(text, source)
-    if decoded.lstrip()[:1] == "{":
+    content = _encoded(text)
+    if _JSON_OBJECT.match(content):
         try:
-            value = _read_json(decoded, source)
+            value = _read_json(content, source)
         except _NotJson:
             pass  # it may be a flow mapping of YAML, whose reader reports any error
         else:
             return list(_flattened(value, source, 1, 1))
     documents: list[Document] = []
-    for index, line, value in _read_yaml(decoded, source, most_of_yaml):
+    check_yaml(content, source, most_of_yaml, _Loader)
+    for index, line, value in _read_yaml(_decoded(content, source), source, letters_are_text):
         documents += _flattened(value, source, index, line)
     return documents
 
@@ -112,24 +103,30 @@ def read_documents(text: str | bytes, source: str, *, most_of_yaml: int = MOST_Y
 def read_value(text: str | bytes, source: str) -> Any:
     """The JSON value in `text`, with numbers as in manifests. Raises BadRequest."""
     try:
-        return _read_json(_decoded(text, source), source)
+        return _read_json(_encoded(text), source)
     except _NotJson as error:
-        raise BadRequest(f"{source}: {error.__cause__ or _TOO_DEEP}") from error
+        raise BadRequest(f"{source}: {error.__cause__ or TOO_DEEP}") from error
 
 
 def is_too_deep(value: Any) -> bool:
     """Whether `value` is nested more deeply than a manifest may be."""
-    return _deeper_than(_MAX_DEPTH, value)
+    return _deeper_than(MOST_DEPTH, value)
+
+
+def needs_quotes(text: str) -> bool:
+    """Whether `text` without quotes may be read as something else than a string."""
+    return any(form.match(text) for _, form in _Loader.yaml_implicit_resolvers.get(text[:1], ()))
 
 
 class _NotJson(Exception):
     """The text is not a single JSON document."""
 
 
-def _decoded(text: str | bytes, source: str) -> str:
-    if isinstance(text, str):
-        return text
-    text = as_utf8(text)
+def _encoded(text: str | bytes) -> bytes:
+    return text.encode(errors="surrogatepass") if isinstance(text, str) else as_utf8(text)
+
+
+def _decoded(text: bytes, source: str) -> str:
     try:
         return text.decode()
     except UnicodeDecodeError as error:
@@ -157,10 +154,10 @@ def _with_kind_of(listed: dict[str, Any], item: Any) -> Any:
     return {"apiVersion": listed.get("apiVersion"), "kind": kind, **item}
 
 
-def _read_json(text: str, source: str) -> Any:
-    """The JSON value in `text`. Raises _NotJson, and BadRequest for text that cannot be stored."""
-    if sum(map(text.count, ",[{")) > MOST_VALUES:  # each value follows one of these
-        raise BadRequest(f"{source}: it has more than {MOST_VALUES:,} values: split it")
+def _read_json(content: bytes, source: str) -> Any:
+    """The JSON value in `content`. Raises _NotJson, and BadRequest for text that cannot be stored."""
+    check_json(content, source)
+    text = _decoded(content, source)
     try:
         value = json.loads(
             text,
@@ -213,51 +210,46 @@ def _no_number(name: str) -> Any:
     raise ValueError(f"{name} is not a number")
 
 
-def _read_yaml(text: str, source: str, most: int) -> Iterator[tuple[int, int, Any]]:
-    """The documents that are not empty, with their number and first line, both from 1; `most` values."""
+def _read_yaml(text: str, source: str, letters_are_text: bool) -> Iterator[tuple[int, int, Any]]:
+    """The documents that are not empty, with their number and first line, both from 1."""
     loader = None
     index = 0
     try:
         loader = _Loader(text)
-        loader.most = most
         while loader.check_node():
             index += 1
             node = loader.get_node()
-            unfolded = min(_MAX_UNFOLDING * len(text) + _ALWAYS, most)
-            value = _Values(source, index, unfolded).of(node)
+            value = _Values(source, index, letters_are_text).of(node)
             if value is not None:
                 yield index, node.start_mark.line + 1, value
     except yaml.MarkedYAMLError as error:
         mark = error.problem_mark or error.context_mark
-        raise _malformed(source, max(index, 1), mark, error.problem or str(error)) from error
+        raise malformed(source, max(index, 1), mark, error.problem or str(error)) from error
     except yaml.reader.ReaderError as error:
         before = text[: int(error.position)]
         line, column = before.count("\n") + 1, len(before) - (before.rfind("\n") + 1) + 1
         where = f"{source}, document {index + 1}, line {line}, column {column}"
         raise BadRequest(f"{where}: {error.reason}: {error.character}") from error
     except RecursionError as error:
-        raise BadRequest(f"{source}, document {max(index, 1)}: {_TOO_DEEP}") from error
+        raise BadRequest(f"{source}, document {max(index, 1)}: {TOO_DEEP}") from error
     finally:
         if loader is not None:
             loader.dispose()
 
 
 class _Values:
-    """Converts the nodes of one document to plain values, at most `most` of them."""
+    """Converts the nodes of one document to plain values."""
 
-    def __init__(self, source: str, index: int, most: int) -> None:
+    def __init__(self, source: str, index: int, letters_are_text: bool) -> None:
         self._source = source
         self._index = index
-        self._left = most
+        self._letters_are_text = letters_are_text
 
     def of(self, node: yaml.Node, depth: int = 0) -> Any:
-        self._left -= 1
-        if self._left < 0:
-            raise self._wrong(node, "its aliases expand to too many values")
         if isinstance(node, yaml.ScalarNode):
             return self._scalar(node)
-        if depth == _MAX_DEPTH:
-            raise self._wrong(node, _TOO_DEEP)
+        if depth == MOST_DEPTH:
+            raise self._wrong(node, TOO_DEEP)
         if isinstance(node, yaml.MappingNode):
             return self._mapping(node, depth + 1)
         return [self.of(item, depth + 1) for item in node.value]
@@ -290,12 +282,14 @@ class _Values:
 
     def _scalar(self, node: yaml.ScalarNode) -> Any:
         tag, text = node.tag.removeprefix("tag:yaml.org,2002:"), node.value
-        if tag in ("str", "merge"):
+        if tag in ("str", "merge") or (tag == "letter" and self._letters_are_text):
             return text
         if tag == "null":
             return None
-        if tag == "bool":
+        if tag in ("bool", "letter"):
             return text[:1] in "yYtT" or text.lower() == "on"
+        if node.tag in ("int", "float") and _is_no_number(text):  # these tags were not written
+            return text
         try:
             if tag == "int":
                 return _integer(text)
@@ -306,7 +300,15 @@ class _Values:
         raise self._wrong(node, f"the tag {node.tag} is not supported")
 
     def _wrong(self, node: yaml.Node, problem: str) -> BadRequest:
-        return _malformed(self._source, self._index, node.start_mark, problem)
+        return malformed(self._source, self._index, node.start_mark, problem)
+
+
+def _is_no_number(text: str) -> bool:
+    """Whether `text` only looks like a number: Go's 64 bits cannot hold it, or it has no digits."""
+    plain = text.replace("_", "").lstrip("+-")
+    if plain.startswith(("0b", "0o", "0x")):
+        return len(plain) == len("0x") or int(plain, 0) >= 1 << 64
+    return _FRACTION.fullmatch(plain) is not None and math.isinf(float(plain))
 
 
 def _integer(text: str) -> int:
@@ -323,12 +325,10 @@ def _integer(text: str) -> int:
 def _fraction(text: str) -> Decimal:
     if len(text) > _MAX_DIGITS or _FRACTION.fullmatch(text) is None:
         raise ValueError(f"{text[:20]} is not a number")
-    number = Decimal(text)
+    try:
+        number = Decimal(text)
+    except InvalidOperation:
+        raise ValueError(f"{text[:20]} is out of range") from None
     if abs(number.adjusted()) > _MAX_DIGITS:
         raise ValueError(f"{text[:20]} is out of range")
     return number
-
-
-def _malformed(source: str, index: int, mark: Any, problem: str) -> BadRequest:
-    where = f", line {mark.line + 1}, column {mark.column + 1}" if mark is not None else ""
-    return BadRequest(f"{source}, document {index}{where}: {problem}")
