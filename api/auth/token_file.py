@@ -15,6 +15,7 @@ from ganger.api.auth.access import Account, Unauthorized
 from ganger.api.auth.rights import PathRight, Right
 from ganger.api.auth.rules import QUESTIONS_BY_POST, READER_PATHS
 from ganger.api.errors import ServiceUnavailable
+from ganger.domain.admission.encodings import as_utf8
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import (
     DEVICE_CLASS,
@@ -113,7 +114,7 @@ class TokenFile:
 
     def _parse(self, content: bytes) -> dict[bytes, _TokenEntry]:
         entries = {}
-        for index, entry in enumerate(msgspec.convert(yaml.safe_load(content), _TokenList).tokens):
+        for index, entry in enumerate(msgspec.convert(yaml.safe_load(as_utf8(content)), _TokenList).tokens):
             digest = _digest(entry.token)
             if digest in entries:
                 raise BadTokenFile(f"{self._path}: tokens[{index}].token: must differ from all other tokens")

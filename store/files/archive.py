@@ -31,7 +31,6 @@ CHUNK: Final = 2000
 """Events between two reports of progress."""
 
 _GZIP: Final = b"\x1f\x8b"
-_OTHER_NEWLINES: Final = "the line ends with CR LF: a program has changed the file, use the original"
 _MARKS: Final = (FORMAT.encode(), b'{"chainHash"', b'"format":"ganger-')
 _PREFIX: Final = b'{"hash":"'
 _MIDDLE: Final = b'","event":'
@@ -155,7 +154,8 @@ def may_be_archive(first_line: bytes) -> bool:
 
 def read_archive(source: Iterable[bytes]) -> Archive:
     """The archive with the lines `source`, read up to the start. Raises BadArchive."""
-    lines = enumerate(source, 1)
+    # Windows changes the ends of lines, which no hash covers.
+    lines = enumerate((line[:-2] + b"\n" if line.endswith(b"\r\n") else line for line in source), 1)
     _, first = next(lines, (1, b""))
     header = parse_header(first)
     if not header.start_lines:
@@ -247,7 +247,7 @@ def parse_header(line: bytes) -> ArchiveHeader:
     try:
         header = msgspec.json.decode(line, type=ArchiveHeader)
         if canonical(header) + b"\n" != line:
-            raise ValueError(_OTHER_NEWLINES if line.endswith(b"\r\n") else "it is not in canonical form")
+            raise ValueError("it is not in canonical form")
         _parse_hash(header.chain_hash)
         _check_header(header)
     except ValueError as error:  # msgspec's errors are ValueErrors too
@@ -305,8 +305,6 @@ def _split(raw: bytes, middle: bytes, number: int, position: int | None) -> tupl
     if raw[:_EVENT_AT] == _PREFIX + digest + middle and raw.endswith(b"}\n"):
         with contextlib.suppress(ValueError):
             return raw[_EVENT_AT:-2], _parse_hash(digest.decode())
-    if raw.endswith(b"}\r\n"):
-        raise BadArchive(_OTHER_NEWLINES, line=number, position=position)
     what = "the line" if position is None else f"position {position}"
     raise BadArchive(
         f'{what} is cut off or not of the form {{"hash":…{middle[2:].decode()}…}}',

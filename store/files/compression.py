@@ -39,9 +39,9 @@ _GZIP: Final = b"\x1f\x8b"
 
 
 def open_archive(path: Path, mode: Literal["r", "w"]) -> BinaryIO:
-    """The bytes of the archive at `path`, written through zstd when the name ends in `.zst`."""
+    """The bytes of the archive at `path`: read as UTF-8, written through zstd when the name ends in `.zst`."""
     if mode == "r":
-        return decompressed(path.open("rb"))
+        return as_utf8_stream(decompressed(path.open("rb")))
     file = path.open("wb")
     return compressed(file) if path.suffix == ".zst" else file
 
@@ -72,12 +72,12 @@ def as_utf8_stream(file: BinaryIO) -> BinaryIO:
 
     The result has `peek`. It cannot seek, unless `file` can and needs no conversion.
     """
-    beginning = file.read(TELLING_BYTES)
-    convert = converter_to_utf8(beginning)
-    if convert is None and isinstance(file, io.BufferedReader) and file.seekable():
+    if isinstance(file, io.BufferedReader) and file.seekable():
+        beginning = file.read(TELLING_BYTES)
         file.seek(-len(beginning), io.SEEK_CUR)
-        return file
-    return io.BufferedReader(_Converted(file, beginning, convert or (lambda piece, _: piece)), _BUFFER)
+        if converter_to_utf8(beginning) is None:
+            return file
+    return io.BufferedReader(_Converted(file), _BUFFER)
 
 
 def read_lines(file: BinaryIO, *, most: int = MOST_LINE) -> Iterator[bytes]:
@@ -90,12 +90,12 @@ def read_lines(file: BinaryIO, *, most: int = MOST_LINE) -> Iterator[bytes]:
 
 def read_whole(file: BinaryIO, source: str, *, most: int = MOST_WHOLE) -> bytes:
     """The content of `file`, called `source` in messages. Raises TooLarge for more than `most` bytes."""
-    content = bytearray()
+    content = io.BytesIO()  # gives its bytes without a copy
     while piece := file.read(_BUFFER):
-        content += piece
-        if len(content) > most:
+        content.write(piece)
+        if content.tell() > most:
             raise TooLarge(f"{source} is larger than {most >> 20} MiB, the limit for such a file")
-    return bytes(content)
+    return content.getvalue()
 
 
 class _Readable(Protocol):
@@ -150,25 +150,19 @@ class _Decompressed(io.RawIOBase):
 
 
 class _Converted(io.RawIOBase):
-    """What `convert` makes of `beginning` and the rest of `file`."""
+    """What `file` holds, in UTF-8."""
 
-    def __init__(self, file: BinaryIO, beginning: bytes, convert: Callable[[bytes, bool], bytes]) -> None:
+    def __init__(self, file: BinaryIO) -> None:
         self._file = file
-        self._convert = convert
-        # `read1` does not wait for a full buffer, nor lose what came before a damaged part.
-        self._read: Callable[[int], bytes] = getattr(file, "read1", file.read)
-        self._beginning = beginning
+        self._pieces = _in_utf8(file)
         self._ready = memoryview(b"")
-        self._has_ended = False
 
     def readable(self) -> bool:
         return True
 
     def readinto(self, buffer: bytearray | memoryview) -> int:  # type: ignore[override]
-        while not self._ready and not self._has_ended:
-            piece, self._beginning = self._beginning + self._read(_BUFFER), b""
-            self._has_ended = not piece
-            self._ready = memoryview(self._convert(piece, self._has_ended))
+        if not self._ready:
+            self._ready = memoryview(next(filter(None, self._pieces), b""))
         count = min(len(buffer), len(self._ready))
         buffer[:count] = self._ready[:count]
         self._ready = self._ready[count:]
@@ -177,6 +171,17 @@ class _Converted(io.RawIOBase):
     def close(self) -> None:
         self._file.close()
         super().close()
+
+
+def _in_utf8(file: BinaryIO) -> Iterator[bytes]:
+    beginning = file.read(TELLING_BYTES)
+    convert = converter_to_utf8(beginning) or (lambda piece, _: piece)
+    # `read1` does not wait for a full buffer, nor lose what came before a damaged part.
+    read = partial(getattr(file, "read1", file.read), _BUFFER)
+    yield convert(beginning + read(), False)
+    for piece in iter(read, b""):
+        yield convert(piece, False)
+    yield convert(b"", True)
 
 
 class _Counted:

@@ -53,3 +53,10 @@ def test_a_mistake_is_named_without_the_token(tmp_path: Path, entries: str, said
     with pytest.raises(BadTokenFile, match=said) as raised:
         TokenFile(tmp_path / "tokens", "default")
     assert "secret" not in str(raised.value)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le", "utf-32"])
+def test_a_file_that_windows_saved(tmp_path, encoding) -> None:
+    text = f"tokens:\r\n- user: ada\r\n  token: {'t' * 16}\r\n  namespaces: [a]\r\n"
+    (tmp_path / "tokens").write_bytes(text.encode(encoding))
+    assert TokenFile(tmp_path / "tokens", "default").account_of("t" * 16).user == "ada"

@@ -239,12 +239,6 @@ def test_what_a_file_holds_says_how_it_is_read(
     [
         pytest.param(gzip.compress, "compressed with gzip", id="gzip"),
         pytest.param(lambda archive: b"", "it is empty", id="empty"),
-        pytest.param(lambda archive: archive.replace(b"\n", b"\r\n"), "CR LF", id="CR LF"),
-        pytest.param(
-            lambda archive: archive.replace(b"\n", b"\r\n").replace(b"\r\n", b"\n", 1),
-            "line 2: .*CR LF",
-            id="CR LF after the first line",
-        ),
     ],
 )
 def test_a_file_that_was_converted_says_so(
@@ -252,6 +246,13 @@ def test_a_file_that_was_converted_says_so(
 ) -> None:
     with pytest.raises(BadArchive, match=message):
         list(read_archive(io.BytesIO(spoil(archive))).events)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_file_that_windows_saved_has_the_same_events(archive, tmp_path, encoding) -> None:
+    (tmp_path / "log").write_bytes(archive.decode().replace("\n", "\r\n").encode(encoding))
+    with open_archive(tmp_path / "log", "r") as source:
+        assert list(read_archive(source).events) == list(read_archive(io.BytesIO(archive)).events)
 
 
 def test_the_published_verifier_checks_a_real_export(archive: bytes, log: EventLog, tmp_path: Path) -> None:
