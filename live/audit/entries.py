@@ -6,6 +6,7 @@ Two forms have fields of their own: the `LogEntry` of Google Cloud, and the tabl
 """
 
 import re
+from codecs import BOM_UTF8
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any, Final
@@ -77,6 +78,7 @@ class _AuditEvent(msgspec.Struct, rename="camel"):
     user: _User | None = None
     request_object: msgspec.Raw = NONE
     response_object: msgspec.Raw = NONE
+    annotations: Any = None
 
 
 class _Caller(msgspec.Struct, rename="camel"):
@@ -103,9 +105,11 @@ class _LogEntry(msgspec.Struct, rename="camel"):
     proto_payload: _Payload
     timestamp: str
     resource: _Monitored | None = None
+    labels: Any = None
 
 
 _TABLE: Final = {
+    "Annotations": "annotations",
     "AuditId": "auditID",
     "ObjectRef": "objectRef",
     "RequestObject": "requestObject",
@@ -119,6 +123,12 @@ _TABLE: Final = {
 }
 """The columns of AKSAudit and AKSAuditAdmin, and what `audit.k8s.io/v1` calls them."""
 
+_EMPTY_CELLS: Final = (None, "", "None")
+"""`az` prints each cell as Python's text of it."""
+
+_TRUNCATED: Final = "audit.k8s.io/truncated"
+"""The annotation of an entry from which the API server has dropped the objects, since they are too big."""
+
 _DRY_RUN: Final = re.compile(rb'"dryRun":\s*\["All"')
 
 _events: Final = msgspec.json.Decoder(_AuditEvent)
@@ -130,6 +140,7 @@ def requests_in(text: bytes) -> Iterator[AuditedRequest | None]:
     if not any(mark in text for mark in _MARKS):
         return
     text = text.strip().removesuffix(b",")  # a list with an entry a line
+    text = text.removeprefix(BOM_UTF8)  # files that were joined
     try:
         yield from _read(text)
     except (UnicodeDecodeError, ValueError, RecursionError):
@@ -172,7 +183,7 @@ def _unwrapped(value: Any) -> Iterator[AuditedRequest | None]:
 
 def _renamed(row: Mapping[str, Any]) -> dict[str, Any]:
     """A row of a table of Azure as `audit.k8s.io/v1` has it; objects may stand in it as text."""
-    found = {name: row[column] for column, name in _TABLE.items() if row.get(column) not in (None, "")}
+    found = {name: row[column] for column, name in _TABLE.items() if row.get(column) not in _EMPTY_CELLS}
     for name, value in found.items():
         if isinstance(value, str) and value.startswith("{"):
             with suppress(msgspec.DecodeError):
@@ -197,7 +208,9 @@ def _of_event(event: _AuditEvent) -> AuditedRequest:
         user="" if event.user is None else event.user.username,
         sent=_object(event.request_object),
         answer=_object(event.response_object),
-        cut=_is_text(event.request_object) or _is_text(event.response_object),
+        cut=_is_truncated(event.annotations)
+        or _is_text(event.request_object)
+        or _is_text(event.response_object),
         selective="Selector=" in event.request_uri,
     )
 
@@ -226,6 +239,7 @@ def _of_log_entry(entry: _LogEntry) -> Iterator[AuditedRequest]:
         user="" if caller is None else caller.principal_email,
         sent=_object(payload.request),
         answer=_object(payload.response),
+        cut=_is_truncated(entry.labels),
         cluster="/".join(
             filter(None, (labels.get(part) for part in ("project_id", "location", "cluster_name")))
         ),
@@ -241,6 +255,10 @@ def _object(found: msgspec.Raw) -> msgspec.Raw:
     """An object on one line; null if there is a text or a list in its place."""
     text = bytes(found)
     return msgspec.Raw(text.replace(b"\n", b" ")) if text.startswith(b"{") else NONE
+
+
+def _is_truncated(annotations: Any) -> bool:
+    return isinstance(annotations, dict) and annotations.get(_TRUNCATED) == "true"
 
 
 def _is_text(found: msgspec.Raw) -> bool:

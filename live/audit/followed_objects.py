@@ -6,8 +6,12 @@ never shown, a request alone says nothing, and a binding or a deletion of it is 
 
 Each API server dates its lines by its own clock. So a binding may stand before the Pod that it is about, and
 an update after the deletion. Both are told by the uid, for as long as it is among the last `MOST_REMEMBERED`.
+
+The request that creates a Pod with `generateName` lacks its name. When the scheduler binds or refuses an
+unknown Pod with such a name, that is the oldest of these. If they differ, it stays unknown.
 """
 
+from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
@@ -42,6 +46,10 @@ _FORMS: Final[dict[tuple[str, str], msgspec.json.Decoder[Any]]] = {
 
 _KUBELET: Final = "system:node:"
 """How the names of users begin which are kubelets."""
+
+_RANDOM_LETTERS: Final = 5
+_LONGEST_PREFIX: Final = 58
+"""A generated name is so much of `generateName`, and the random letters. Source: k8s.io/apiserver, names."""
 
 
 class Place(NamedTuple):
@@ -94,6 +102,13 @@ class _Followed(NamedTuple):
         return bool(uid and self.uid) and uid != self.uid
 
 
+class _Unnamed(NamedTuple):
+    """Pods with one `generateName`: what was requested for each, None if that differs; and when."""
+
+    sent: dict[str, Any] | None
+    times: deque[int]
+
+
 _T = TypeVar("_T")
 
 
@@ -115,6 +130,8 @@ class FollowedObjects:
         """The newest few requests about objects that are not known, by uid."""
         self._ended: _Latest[None] = _Latest()
         """The uids of deleted objects."""
+        self._unnamed: _Latest[_Unnamed] = _Latest()
+        """By `namespace/prefix`."""
 
     def observe(self, request: AuditedRequest) -> Iterator[_Seen]:
         """What came of `request`, which was carried out and is about one of `RESOURCES`."""
@@ -166,9 +183,12 @@ class FollowedObjects:
         known = self._known.get(place)
         if sent is None:
             if known is None and place.name and place[:2] in FOREIGN_GANGS:  # its Pods refer to it
-                yield self._seen(place, _Followed("", 0, _as_requested(request, {})))
+                yield self._seen(place, _Followed("", 0, _as_requested(place, request.at, {})))
             return
         uid = request.uid or (sent.get("metadata") or {}).get("uid") or ""
+        if known is None and place[:2] == _PODS and _is_of_scheduler(request, sent):
+            yield from self._named(place)
+            known = self._known.get(place)
         if known is not None and not known.is_other(uid):
             body = _after(msgspec.json.decode(known.body), request, sent)
             if body is not None:
@@ -176,7 +196,26 @@ class FollowedObjects:
         elif uid:
             self._early[uid] = [*self._early.get(uid, ())[-4:], request]
         elif request.verb == "create" and not request.subresource and place.name:
-            yield self._seen(place, _Followed("", 0, _as_requested(request, sent)))
+            yield self._seen(place, _Followed("", 0, _as_requested(place, request.at, sent)))
+        elif request.verb == "create" and not request.subresource and place[:2] == _PODS:
+            self._keep_unnamed(request, sent)
+
+    def _keep_unnamed(self, request: AuditedRequest, sent: dict[str, Any]) -> None:
+        key = f"{request.namespace}/{sent['metadata']['generateName'][:_LONGEST_PREFIX]}"
+        before = self._unnamed.pop(key, _Unnamed(sent, deque()))
+        before.times.append(request.at)
+        self._unnamed[key] = before if before.sent == sent else before._replace(sent=None)
+
+    def _named(self, place: Place) -> Iterator[_Seen]:
+        """The Pod at `place`, if it is one of those that were created without a name."""
+        key = f"{place.namespace}/{place.name[:-_RANDOM_LETTERS]}"
+        if key in self._unnamed:
+            sent, times = self._unnamed[key]
+            at = times.popleft()
+            if not times:
+                del self._unnamed[key]
+            if sent is not None:
+                yield self._seen(place, _Followed("", 0, _as_requested(place, at, sent)))
 
     def _seen(self, place: Place, now: _Followed) -> _Seen:
         """Keep what is needed of an object. What cannot be read is passed on, and is said to be so there."""
@@ -214,15 +253,23 @@ def _after(body: dict[str, Any], request: AuditedRequest, sent: dict[str, Any]) 
     return {**sent, "metadata": {**body["metadata"], **sent["metadata"]}}
 
 
-def _as_requested(request: AuditedRequest, sent: dict[str, Any]) -> bytes:
+def _is_of_scheduler(request: AuditedRequest, sent: dict[str, Any]) -> bool:
+    """Whether a request binds a Pod, or says why it is not scheduled."""
+    conditions = (sent.get("status") or {}).get("conditions") or ()
+    return request.subresource == "binding" or any(
+        (each.get("type"), each.get("status")) == ("PodScheduled", "False") for each in conditions
+    )
+
+
+def _as_requested(place: Place, at: int, sent: dict[str, Any]) -> bytes:
     """An object of which the log has not what the API server made of it."""
     metadata = {
         **(sent.get("metadata") or {}),
-        "name": request.name,
-        "creationTimestamp": rfc3339(request.at),
+        "name": place.name,
+        "creationTimestamp": rfc3339(at),
     }
-    if request.namespace:
-        metadata["namespace"] = request.namespace
+    if place.namespace:
+        metadata["namespace"] = place.namespace
     return msgspec.json.encode({**sent, "metadata": metadata})
 
 

@@ -4,6 +4,7 @@ What is logged of a request is a matter of the API server's policy, and clouds h
 say by which one it was written, so what its lines hold is counted.
 """
 
+from collections import Counter
 from collections.abc import Iterator
 from typing import Final
 
@@ -34,6 +35,7 @@ class Omissions:
     def __init__(self) -> None:
         self._first = LATEST
         self._cut = 0
+        self._unnamed: Counter[_Resource] = Counter()
         self._has_status = self._has_nodeless_bindings = False
         self._without_answer: set[_Resource] = set()
         self._without_spec: set[_Resource] = set()
@@ -55,6 +57,8 @@ class Omissions:
             self._has_status = True
         elif request.answer == NONE and not request.cut and request.verb == "create":
             (self._without_spec if request.sent == NONE else self._without_answer).add(resource)
+            if not request.name and request.sent != NONE:
+                self._unnamed[resource] += 1
         elif request.answer == request.sent == NONE and resource in FOREIGN_GANGS:
             self._without_spec.add(resource)
         if _is(resource, NODE) and request.verb != "delete":
@@ -94,6 +98,12 @@ class Omissions:
             yield (
                 f"{_called(resource)} are in this log as they were requested: what the API server added to"
                 " them, such as a priority, is unknown"
+            )
+        for resource, count in sorted(self._unnamed.items()):
+            found = " unless the scheduler names it later" if _is(resource, POD) else ""
+            yield (
+                f"{_called(resource)} with generateName are in this log without their names ({count}):"
+                f" each is lost{found}"
             )
         if self._cut:
             yield f"{so_many(self._cut, 'line')} of this log {number_of(self._cut, 'was', 'were')} cut"

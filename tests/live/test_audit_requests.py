@@ -377,3 +377,48 @@ def test_patches(patch: dict[str, Any], expected: dict[str, Any]) -> None:
 
 def test_null_removes_a_field() -> None:
     assert patched(BODY, {"a": None}) == {key: value for key, value in BODY.items() if key != "a"}
+
+
+def unnamed(**spec: Any) -> Line:
+    """The request that created a Pod of a Job, at the level Request."""
+    sent = {**pod("", **spec), "metadata": {"generateName": "train-"}}
+    return line("create", "pods/default/", sent=sent)
+
+
+def test_pods_with_generated_names_are_found_by_the_requests_of_the_scheduler() -> None:
+    refused = {"status": {"conditions": [{"type": "PodScheduled", "status": "False"}]}}
+    seen, lacks = read(
+        *[unnamed()] * 2,
+        line("patch", "pods/default/train-older/status", after=1, sent={"status": {"phase": "Running"}}),
+        line("create", "pods/default/other-aaaaa/binding", after=2, sent=ON_N1),
+        line("create", "pods/default/train-aaaaa/binding", after=3, sent=ON_N1),
+        line("patch", "pods/default/train-bbbbb/status", after=4, sent=refused),
+        line("create", "pods/default/train-ccccc/binding", after=5, sent=ON_N1),
+    )
+    assert seen == ["MODIFIED train-aaaaa", "MODIFIED train-aaaaa on n1", *["MODIFIED train-bbbbb"] * 2]
+    assert any("without their names (2): each is lost unless" in each for each in lacks)
+
+
+def test_pods_that_differ_are_not_guessed_from_a_generated_name() -> None:
+    bound = line("create", "pods/default/train-aaaaa/binding", after=1, sent=ON_N1)
+    assert read(unnamed(cpu="1"), unnamed(cpu="2"), bound)[0] == []
+
+
+def test_an_entry_that_the_api_server_truncated_is_counted() -> None:
+    cut = line("patch", "pods/default/a/status", after=1, annotations={"audit.k8s.io/truncated": "true"})
+    assert read(created(), cut)[1][-1] == "1 line of this log was cut"
+
+
+def test_none_in_a_table_of_azure_is_an_empty_cell() -> None:
+    row = {
+        "AuditId": "1",
+        "Annotations": "None",
+        "ObjectRef": '{"resource": "pods", "namespace": "default", "name": "a"}',
+        "RequestObject": "None",
+        "RequestReceivedTime": "2026-12-17T08:00:00Z",
+        "ResponseObject": msgspec.json.encode(stored(pod("a"))).decode(),
+        "ResponseStatus": "None",
+        "Stage": "ResponseComplete",
+        "Verb": "create",
+    }
+    assert read(row) == read(created())
