@@ -6,15 +6,17 @@ field means unknown, never zero.
 """
 
 import csv
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from itertools import chain, islice
 from pathlib import Path
 from typing import Any
 
 from ganger.domain.errors import GangerError
 from ganger.domain.state.stored_manifests import RUN_SECONDS
 from ganger.store.errors import BadArchive
-from ganger.store.files.compression import read_lines
+from ganger.store.files.compression import as_utf8_stream, read_lines
 
 GPU = "nvidia.com/gpu"
 GPU_MODEL = "ganger.dev/gpu-model"
@@ -25,6 +27,10 @@ _MOST_PODS = "110"
 _MOST_OF_A_JOB = 100_000
 _MOST = 10**10
 _LONGEST_LINE = 1 << 20
+_SEPARATORS = ",;\t|"
+_MOST_TITLE_LINES = 20
+_ZERO_FRACTION = re.compile(r"[.,]00?$")
+"""A spreadsheet writes 8 as `8.0` or `8,00`. Three zeros could be a thousand, and are refused."""
 
 
 class BadTrace(GangerError):
@@ -119,9 +125,10 @@ class _Row:
         value = self.fields.get(column)
         if not value:
             return None
+        shown, value = value[:20], _ZERO_FRACTION.sub("", value)
         if not value.isdecimal() or len(value) > len(str(most)) or not least <= int(value) <= most:
             raise BadTrace(
-                f"{self._place}: {column}: {value[:20]!r}: must be a whole number from {least} to {most}"
+                f"{self._place}: {column}: {shown!r}: must be a whole number from {least} to {most}"
             )
         return int(value)
 
@@ -143,18 +150,48 @@ class _Row:
 def _rows(path: Path, columns: tuple[str, ...]) -> Iterator[_Row]:
     try:
         with path.open("rb") as file:
-            reader = csv.DictReader(line.decode() for line in read_lines(file, most=_LONGEST_LINE))
-            missing = [column for column in columns if column not in (reader.fieldnames or ())]
-            if missing:
-                raise BadTrace(f"{path}: missing column {', '.join(missing)}")
-            for fields in reader:
-                yield _Row(path, reader.line_num, fields)
+            parts = read_lines(as_utf8_stream(file), most=_LONGEST_LINE)
+            lines = (line.decode() for part in parts for line in part.splitlines(keepends=True))
+            first = list(islice(lines, _MOST_TITLE_LINES + 1))
+            before, separator, names = _header(path, first, columns)
+            reader = csv.reader(chain(first[before + 1 :], lines), delimiter=separator, skipinitialspace=True)
+            for row in reader:
+                line, cells = before + 1 + reader.line_num, [cell.strip() for cell in row]
+                if any(cells[len(names) :]):
+                    raise BadTrace(
+                        f"{path}, line {line}: has {len(cells)} fields, the header has {len(names)}"
+                    )
+                if any(cells):
+                    yield _Row(
+                        path, line, {name: cell for name, cell in zip(names, cells, strict=False) if name}
+                    )
     except (csv.Error, BadArchive) as error:
         raise BadTrace(f"{path}: {error}") from error
     except UnicodeDecodeError as error:
         raise BadTrace(f"{path}: must be UTF-8 text") from error
     except OSError as error:
         raise BadTrace(f"{path}: {error.strerror}") from error
+
+
+def _header(path: Path, lines: list[str], columns: tuple[str, ...]) -> tuple[int, str, list[str]]:
+    """How many of `lines` stand before the header with `columns`, its separator, and the names in it."""
+    fewest_missing = list(columns)
+    for before, line in enumerate(lines):
+        for separator in _SEPARATORS:
+            cells = next(csv.reader([line], delimiter=separator, skipinitialspace=True), [])
+            written = ["_".join(cell.split()) for cell in cells]
+            names = [name.lower().replace("-", "_") for name in written]
+            missing = [column for column in columns if column not in names]
+            if missing:
+                fewest_missing = min(fewest_missing, missing, key=len)
+                continue
+            if set(columns) <= set(written):  # then the spelling of the others is meant: they become labels
+                known = (*_OWN_NODE_COLUMNS, "queue")
+                names = [name if name in known else own for name, own in zip(names, written, strict=True)]
+            if twice := sorted({name for name in names if name and names.count(name) > 1}):
+                raise BadTrace(f"{path}, line {before + 1}: column {', '.join(twice)} is there twice")
+            return before, separator, names
+    raise BadTrace(f"{path}: missing column {', '.join(fewest_missing)}")
 
 
 def _node(row: _Row) -> dict[str, Any]:

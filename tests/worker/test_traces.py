@@ -1,5 +1,6 @@
 """Traces: CSV files become manifests that admission takes, and a wrong field is named."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -166,3 +167,40 @@ def test_files_that_cannot_be_read(tmp_path: Path) -> None:
     with pytest.raises(BadTrace, match=r"jobs\.csv: must be UTF-8 text"):
         read_trace(tmp_path)
     assert issubclass(BadTrace, GangerError)
+
+
+@pytest.mark.parametrize(
+    "saved",
+    [
+        pytest.param(lambda text: text.replace(",", ";").encode(), id="semicolons"),
+        pytest.param(lambda text: text.replace(",", "\t").encode("utf-16"), id="tabs in UTF-16"),
+        pytest.param(lambda text: text.replace("\n", "\r\n").encode("utf-8-sig"), id="Excel"),
+        pytest.param(lambda text: text.replace("\n", "\r").encode(), id="carriage returns"),
+        pytest.param(lambda text: text.replace(",", " , ").encode(), id="spaces"),
+        pytest.param(lambda text: f"sep=,\nOur cluster\n\n{text},,,\n".encode(), id="title and empty rows"),
+        pytest.param(lambda text: text.replace(",8,", ",8.0,").encode(), id="8.0"),
+        pytest.param(
+            lambda text: re.sub("^.*", lambda head: head[0].replace("_", " ").title(), text).encode(),
+            id="Cpu Milli",
+        ),
+    ],
+)
+def test_a_trace_is_read_as_spreadsheets_save_it(tmp_path: Path, saved) -> None:
+    folder(tmp_path, f"{NODES},rack", node="n1,2500,1024,8,A100,trace,r7", job="j,0,5,2,2,100,64,8,,")
+    clean = read_trace(tmp_path)
+    for file in tmp_path.glob("*.csv"):
+        file.write_bytes(saved(file.read_text()))
+    assert read_trace(tmp_path) == clean
+
+
+@pytest.mark.parametrize(
+    ("nodes", "node", "complaint"),
+    [
+        (NODES, "n1,2.000,1024,8,,", "line 2: cpu_milli: '2.000': must be a whole number"),
+        (NODES, "n1,2,500,1024,8,A100,trace", "line 2: has 7 fields, the header has 6"),
+        (f"{NODES},GPU", "n1,2500,1024,8,,,4", "line 1: column gpu is there twice"),
+    ],
+)
+def test_what_is_ambiguous_is_refused(tmp_path: Path, nodes: str, node: str, complaint: str) -> None:
+    with pytest.raises(BadTrace, match=complaint):
+        read_trace(folder(tmp_path, nodes, node=node))
