@@ -47,6 +47,7 @@ class _UserInfo(msgspec.Struct, frozen=True):
 class _ReviewStatus(msgspec.Struct, frozen=True):
     authenticated: bool = False
     user: _UserInfo = _UserInfo()
+    audiences: tuple[str, ...] = ()
     allowed: bool = False
 
 
@@ -69,9 +70,20 @@ class _ReviewedAccount:
 
 class Reviews:
     """The API server of `access` as an Authority. Its rights hold only in `cluster`: a namespace of the same
-    name in another cluster of the store may have other owners."""
+    name in another cluster of the store may have other owners.
 
-    def __init__(self, access: Access, cluster: str, now_us: Callable[[], int] = steady_us) -> None:
+    A token must be for one of `audiences`; without any, for the API server itself.
+    """
+
+    def __init__(
+        self,
+        access: Access,
+        cluster: str,
+        now_us: Callable[[], int] = steady_us,
+        *,
+        audiences: tuple[str, ...] = (),
+    ) -> None:
+        self._audiences = audiences
         self._cluster = cluster
         self._tokens = RecentAnswers[_ReviewStatus](MOST_TOKENS, KEEP_US, now_us)
         self._rights = RecentAnswers[_ReviewStatus](MOST_RIGHTS, KEEP_US, now_us)
@@ -83,7 +95,7 @@ class Reviews:
     def check(self) -> None:
         """Raise ClusterError unless the API server answers both questions."""
         try:
-            self._post(TOKEN_REVIEWS, _token_review("none"))
+            self._post(TOKEN_REVIEWS, _token_review("none", self._audiences))
             self._post(ACCESS_REVIEWS, _access_review(_UserInfo("system:anonymous"), right_to_see()))
         except RequestRefused as error:
             if error.code != HTTPStatus.FORBIDDEN:
@@ -96,9 +108,11 @@ class Reviews:
             client.close()
 
     def account_of(self, token: str) -> Account:
-        status = self._status(self._tokens, TOKEN_REVIEWS, _token_review(token))
+        status = self._status(self._tokens, TOKEN_REVIEWS, _token_review(token, self._audiences))
         if not status.authenticated or not status.user.username:
             raise Unauthorized
+        if self._audiences and set(self._audiences).isdisjoint(status.audiences):
+            raise Unauthorized  # an authenticator that knows no audiences accepts the API server's tokens
         return _ReviewedAccount(status.user.username, self._cluster, partial(self._allows, status.user))
 
     def _allows(self, user: _UserInfo, right: Right) -> bool:
@@ -122,8 +136,9 @@ class Reviews:
             self._free.put(client)
 
 
-def _token_review(token: str) -> bytes:
-    return _encoded("authentication.k8s.io/v1", "TokenReview", {"token": token})
+def _token_review(token: str, audiences: tuple[str, ...]) -> bytes:
+    spec = {"token": token, "audiences": audiences} if audiences else {"token": token}
+    return _encoded("authentication.k8s.io/v1", "TokenReview", spec)
 
 
 def _access_review(user: _UserInfo, right: Right) -> bytes:

@@ -25,10 +25,15 @@ class BadServerOptions(GangerError):
 def open_policy(options: ServerOptions, cluster: str) -> Iterator[AccessPolicy]:
     """The policy for a server of `cluster`. Raises BadServerOptions, BadTokenFile and ClusterError."""
     _check_tls(options.tls_cert, options.tls_key)
+    if options.token_audiences and options.auth != KUBERNETES:
+        raise BadServerOptions("--token-audience is only for --auth kubernetes")
+    if "" in options.token_audiences:
+        raise BadServerOptions("--token-audience must not be empty")
     if options.auth is None or options.auth == NO_AUTH:
         yield AccessPolicy(None, options.read_only)
     elif options.auth == KUBERNETES:
-        with closing(Reviews(find_access(options.context, options.kubeconfig), cluster)) as reviews:
+        access = find_access(options.context, options.kubeconfig)
+        with closing(Reviews(access, cluster, audiences=options.token_audiences)) as reviews:
             reviews.check()
             yield AccessPolicy(reviews, options.read_only)
     else:

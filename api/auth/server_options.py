@@ -13,13 +13,15 @@ class ServerOptions:
     """The options of `ganger serve`.
 
     `auth` is KUBERNETES, NO_AUTH or the path of a file of tokens; None is allowed only on loopback.
-    `context` and `kubeconfig` select the Kubernetes, as for kubectl.
+    `context` and `kubeconfig` select the Kubernetes, as for kubectl. Its tokens must be for one of
+    `token_audiences`, if there are any.
     """
 
     host: str
     port: int
     allowed_hosts: tuple[str, ...] = ()
     auth: str | None = None
+    token_audiences: tuple[str, ...] = ()
     context: str | None = None
     kubeconfig: Path | None = None
     tls_cert: Path | None = None

@@ -39,6 +39,13 @@ _OPTIONS = (
         metavar="kubernetes|FILE|none",
         help="What checks tokens and rights. Needed unless the address is loopback.",
     ),
+    click.option(
+        "--token-audience",
+        "token_audiences",
+        metavar="NAME",
+        multiple=True,
+        help="With --auth kubernetes, accept only tokens for this audience; can be repeated.",
+    ),
     click.option("--tls-cert", type=_FILE, metavar="FILE", help="Serve HTTPS with this certificate, in PEM."),
     click.option("--tls-key", type=_FILE, metavar="FILE", help="Private key of the certificate, in PEM."),
     click.option("--read-only", is_flag=True, help="Refuse all changes over HTTP, and run no scheduler."),

@@ -12,6 +12,8 @@ from api_world import BOOK, CORE, NODES, PODS, SCHEDULING, Api
 from ganger.api.auth.access import AccessPolicy
 from ganger.api.auth.recent_answers import RecentAnswers
 from ganger.api.auth.reviews import ACCESS_REVIEWS, KEEP_US, TOKEN_REVIEWS, Reviews
+from ganger.api.auth.securing import open_policy
+from ganger.api.auth.server_options import ServerOptions
 from ganger.live.api_server.errors import ClusterError
 from ganger.live.api_server.opening import find_access
 from scripted_api_server import Reply, ScriptedApiServer, made, write_kubeconfig
@@ -114,3 +116,17 @@ def test_a_server_which_may_not_review_names_the_role(api: Api, kubernetes: Scri
 def test_only_the_newest_answers_are_kept() -> None:
     recent, numbers = RecentAnswers[int](2, 1, lambda: 0), iter(range(9))
     assert [recent.answer(question, lambda: next(numbers)) for question in "abacba"] == [0, 1, 0, 2, 1, 3]
+
+
+@pytest.mark.parametrize(("audiences", "code"), [(["ganger"], 200), (["other"], 401), ([], 401)])
+def test_a_token_must_be_for_the_audience(api, kubernetes, tmp_path, audiences, code) -> None:
+    user = {"username": "ada"}
+    kubernetes.answer(TOKEN_REVIEWS, _status(authenticated=True, user=user, audiences=audiences))
+    kubeconfig = write_kubeconfig(tmp_path, kubernetes.url)
+    options = ServerOptions(
+        host="", port=0, auth="kubernetes", kubeconfig=kubeconfig, token_audiences=("ganger",)
+    )
+    with open_policy(options, "default") as api.app.state.policy:
+        assert api.client.get(PODS).status_code == code
+    reviews = [json.loads(each.body)["spec"] for each in kubernetes.requests]
+    assert {"token": token_of("ada"), "audiences": ["ganger"]} in reviews

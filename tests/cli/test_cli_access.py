@@ -16,6 +16,7 @@ from tokens import token_of, write_tokens
     [
         *((["--host", host], "give --auth") for host in ("0.0.0.0", "0", "", "192.0.2.1")),
         (["--auth", "kubernets"], "kubernets: cannot read the file of tokens"),
+        (["--token-audience", "ganger"], "only for --auth kubernetes"),
         (["--auth", ""], "cannot read the file of tokens"),
         (["--auth", "kubernetes", "--kubeconfig", "missing"], "there is no such kubeconfig"),
         (["--context", "prod"], "only for --auth kubernetes"),
