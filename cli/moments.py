@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli.console import note
-from ganger.queries.written_times import local_time
+from ganger.queries.written_times import AGE, local_time
 
 if TYPE_CHECKING:
     from ganger.queries.moments import Moment
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 FORMS = "a position (120), a time (02:00, yesterday 14:30, 2026-12-17, or RFC 3339) or an age (-2h)"
 
-_OF_STORES = re.compile(r"\d+|-\d+[smhd]|\d{4}-\d\d-\d\dT\S+")
+_OF_STORES = re.compile(rf"\d+|{AGE.pattern}|\d{{4}}-\d\d-\d\dT\S+")
 """The forms that stores and servers take, too, and check."""
 
 

@@ -1,8 +1,6 @@
 """What would help, the same every time: the search has a number of tries, and its result is kept."""
 
-import threading
 import time
-from collections import OrderedDict
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from typing import Final, Generic, NamedTuple, TypeVar
 
@@ -11,6 +9,7 @@ from ganger.domain.counterfactuals.would_help import HelpfulChanges
 from ganger.domain.explaining.explanation import Explanation, HelpfulChange
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.state import State
+from ganger.queries.bounded_store import BoundedStore
 from ganger.queries.moments import Moment
 from ganger.queries.trial_fork import help_for, written_out
 from ganger.queries.why import why
@@ -28,8 +27,7 @@ class KeptAnswers(Generic[T]):
     """The MOST_KEPT answers that were used last. Threads can share it."""
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._answers: OrderedDict[Hashable, T] = OrderedDict()
+        self._answers: BoundedStore[T] = BoundedStore(MOST_KEPT)
 
     def get(
         self, key: Hashable | None, find: Callable[[Callable[[], bool]], T], unwanted: Callable[[], bool]
@@ -39,10 +37,9 @@ class KeptAnswers(Generic[T]):
         `find` gets a function that tells it to stop: after LONGEST_S, or when the answer is `unwanted`. Such
         an answer is not kept.
         """
-        with self._lock:
-            if key in self._answers:
-                self._answers.move_to_end(key)
-                return self._answers[key]
+        if (known := self._answers.get(key)) is not None:
+            self._answers.put(key, known)
+            return known
         end = time.monotonic() + LONGEST_S
 
         def stop() -> bool:
@@ -50,10 +47,7 @@ class KeptAnswers(Generic[T]):
 
         answer = find(stop)
         if key is not None and not stop():
-            with self._lock:
-                self._answers[key] = answer
-                if len(self._answers) > MOST_KEPT:
-                    self._answers.popitem(last=False)
+            self._answers.put(key, answer)
         return answer
 
 

@@ -6,14 +6,12 @@ from typing import NamedTuple
 
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, rfc3339_micro, without_zeros
-from ganger.queries.written_times import local_time
+from ganger.queries.written_times import AGE, UNIT_S, local_time
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
 
 FORMS = "a position (120), an RFC 3339 time (2026-01-01T00:00:00Z) or an age (-2h)"
 
-_AGE = re.compile(r"-(?P<count>\d+)(?P<unit>[smhd])")
-_UNITS = {"s": SECOND, "m": 60 * SECOND, "h": 3600 * SECOND, "d": 86_400 * SECOND}
 _LONGEST_D = 36_500
 
 
@@ -51,7 +49,7 @@ def is_moment(text: str) -> bool:
     try:
         parse_rfc3339(text)
     except ValueError:
-        return text.isdecimal() or _AGE.fullmatch(text) is not None
+        return text.isdecimal() or AGE.fullmatch(text) is not None
     return True
 
 
@@ -64,7 +62,7 @@ def written_in_utc(cluster: Cluster, text: str) -> str | None:
     meant = local_time(text, _utc(now), UTC)
     if meant is None:
         return None
-    near_end = _utc(min(now, cluster.log.head().at + 30 * _UNITS["d"]))
+    near_end = _utc(min(now, cluster.log.head().at + 30 * UNIT_S["d"] * SECOND))
     in_log = local_time(text, _utc(now), UTC, last_day=near_end.date())
     if in_log is not None and in_log.date() >= _utc(begins_at(cluster.log) or now).date():
         meant = in_log
@@ -86,7 +84,7 @@ def begins_at(log: EventLog) -> int | None:
 
 def span_of(text: str) -> int:
     """The duration in `text`, such as `90s` or `2h`, in microseconds. Raises ValueError."""
-    span = _AGE.fullmatch(f"-{text}")
+    span = AGE.fullmatch(f"-{text}")
     if span is None:
         raise ValueError("must be a duration, such as 90s, 15m or 2h")
     return _length(span)
@@ -108,7 +106,7 @@ def _time_at(cluster: Cluster, position: int) -> int:
 
 
 def _time_named(cluster: Cluster, text: str) -> int:
-    age = _AGE.fullmatch(text)
+    age = AGE.fullmatch(text)
     if age is not None:
         return max(cluster.clock.now() - _length(age), 0)
     try:
@@ -118,8 +116,8 @@ def _time_named(cluster: Cluster, text: str) -> int:
 
 
 def _length(found: re.Match[str]) -> int:
-    """The duration in a match of `_AGE`, in microseconds. Raises ValueError for more than a hundred years."""
-    length = int(found["count"]) * _UNITS[found["unit"]]
-    if length > _LONGEST_D * _UNITS["d"]:
+    """The duration in a match of `AGE`, in microseconds. Raises ValueError for more than a hundred years."""
+    length = int(found["count"]) * UNIT_S[found["unit"]]
+    if length > _LONGEST_D * UNIT_S["d"]:
         raise ValueError(f"must be at most {_LONGEST_D}d")
-    return length
+    return length * SECOND

@@ -17,7 +17,10 @@ _FORM = re.compile(rf"(?:(?P<day>{_DAY})(?:(?: at |[ t])(?=\d)|$))?(?:{_TIME}(?P
 _AGO = re.compile(
     r"(?P<count>\d{1,4}|an?) ?(?P<unit>[smhdw]|(?:sec|second|min|minute|hour|day|week)s?) ago",
 )
-_UNIT_S: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 7 * 86_400}
+
+UNIT_S: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 7 * 86_400}
+AGE: Final = re.compile(rf"-(?P<count>\d+)(?P<unit>[{''.join(UNIT_S)}])")
+"""An age as stores and servers take it: `-2h`."""
 
 
 def local_time(
@@ -31,7 +34,7 @@ def local_time(
     words = " ".join(text.lower().replace(",", " ").split())
     if ago := _AGO.fullmatch(words):
         count = int(ago["count"]) if ago["count"].isdecimal() else 1
-        return now.replace(microsecond=0) - timedelta(seconds=count * _UNIT_S[ago["unit"][0]])
+        return now.replace(microsecond=0) - timedelta(seconds=count * UNIT_S[ago["unit"][0]])
     found = _FORM.fullmatch(words)
     if found is None or not words:
         return None

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, cast
 
-from ganger.api.auth.rights import ResourceRight, Right, right_to_see
+from ganger.api.auth.rights import Right, right_to_see
 from ganger.domain.errors import Forbidden, Refused
 from ganger.worker.clocks import steady_us
 
@@ -75,10 +75,6 @@ class UserAccess:
         if right not in self._answers:
             self._answers[right] = self._account.has(right)
         return self._answers[right]
-
-    def may(self, verb: str, resource: str, namespace: str = "", **more: str) -> bool:
-        """As `has`, with the fields of a ResourceRight."""
-        return self.has(ResourceRight(verb, resource, namespace, **more))
 
     def sees(self, namespace: str) -> bool:
         """Whether answers may name `namespace` and its objects."""

@@ -8,8 +8,9 @@ are frozen, and shared by many records: with hundreds of thousands of Pods, each
 
 import enum
 from functools import lru_cache
+from operator import attrgetter
 from types import MappingProxyType
-from typing import Any, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeAlias, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -107,6 +108,27 @@ _ONLY_HELD_BACK = Exceptions(held_back=True)
 """Shared too: each Pod of a Job has a finalizer."""
 
 
+_T = TypeVar("_T")
+
+
+class _InExceptions(property, Generic[_T]):
+    """A field of a Pod's `exceptions`, as a field of the Pod. Reading it runs no Python code."""
+
+    def __init__(self, name: str) -> None:
+        read = attrgetter(f"exceptions.{name}")
+
+        def write(pod: "Pod", value: _T) -> None:
+            if value != read(pod):
+                pod.exceptions = replace(pod.exceptions, **{name: value})
+
+        super().__init__(read, write)
+
+    if TYPE_CHECKING:
+
+        def __get__(self, pod: Any, owner: type | None = None, /) -> _T: ...  # type: ignore[override]
+        def __set__(self, pod: Any, value: _T, /) -> None: ...
+
+
 class _Namespaced:
     """An object with a namespace; `key` is `namespace/name`."""
 
@@ -167,34 +189,19 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
     def terminal(self) -> bool:
         return self.phase in TERMINAL_PHASES
 
-    @property
-    def nominated(self) -> str | None:
-        """Its nominated node, or the last one if it has ended."""
-        return self.exceptions.nominated
-
-    @nominated.setter
-    def nominated(self, node: str | None) -> None:
-        if node != self.exceptions.nominated:
-            self.exceptions = replace(self.exceptions, nominated=node)
-
-    @property
-    def deletion(self) -> Deletion | None:
-        return self.exceptions.deletion
-
-    @deletion.setter
-    def deletion(self, deletion: Deletion | None) -> None:
-        if deletion is not self.exceptions.deletion:
-            self.exceptions = replace(self.exceptions, deletion=deletion)
-
-    @property
-    def deletion_observed(self) -> bool:
-        """Whether the deletion was read from a manifest, not requested here."""
-        return self.exceptions.deletion_observed
-
-    @deletion_observed.setter
-    def deletion_observed(self, observed: bool) -> None:
-        if observed is not self.exceptions.deletion_observed:
-            self.exceptions = replace(self.exceptions, deletion_observed=observed)
+    nominated = _InExceptions[str | None]("nominated")
+    """Its nominated node, or the last one if it has ended."""
+    deletion = _InExceptions[Deletion | None]("deletion")
+    deletion_observed = _InExceptions[bool]("deletion_observed")
+    """Whether the deletion was read from a manifest, not requested here."""
+    run_us = _InExceptions[int | None]("run_us")
+    """How long the simulated kubelet lets it run; None: until it is deleted."""
+    disruption = _InExceptions[Condition | None]("disruption")
+    """The condition DisruptionTarget: the scheduler has evicted it."""
+    generated = _InExceptions[Generated]("generated")
+    """The claims that were made for it from templates."""
+    assumed = _InExceptions[int | None]("assumed")
+    """Since when it has waited for its volumes or devices. It counts on `node`, but is not bound yet."""
 
     @property
     def held_back(self) -> bool:
@@ -207,46 +214,6 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
             self.exceptions = _ONLY_HELD_BACK
         elif held_back is not self.exceptions.held_back:
             self.exceptions = replace(self.exceptions, held_back=held_back)
-
-    @property
-    def run_us(self) -> int | None:
-        """How long the simulated kubelet lets it run; None: until it is deleted."""
-        return self.exceptions.run_us
-
-    @run_us.setter
-    def run_us(self, run_us: int | None) -> None:
-        if run_us != self.exceptions.run_us:
-            self.exceptions = replace(self.exceptions, run_us=run_us)
-
-    @property
-    def disruption(self) -> Condition | None:
-        """The condition DisruptionTarget: the scheduler has evicted it."""
-        return self.exceptions.disruption
-
-    @disruption.setter
-    def disruption(self, disruption: Condition | None) -> None:
-        if disruption is not self.exceptions.disruption:
-            self.exceptions = replace(self.exceptions, disruption=disruption)
-
-    @property
-    def generated(self) -> Generated:
-        """The claims that were made for it from templates."""
-        return self.exceptions.generated
-
-    @generated.setter
-    def generated(self, generated: Generated) -> None:
-        if generated != self.exceptions.generated:
-            self.exceptions = replace(self.exceptions, generated=generated)
-
-    @property
-    def assumed(self) -> int | None:
-        """Since when it has waited for its volumes or devices. It counts on `node`, but is not bound yet."""
-        return self.exceptions.assumed
-
-    @assumed.setter
-    def assumed(self, since: int | None) -> None:
-        if since != self.exceptions.assumed:
-            self.exceptions = replace(self.exceptions, assumed=since)
 
 
 class GroupClaims(msgspec.Struct, frozen=True, gc=False, array_like=True):

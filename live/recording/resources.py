@@ -5,8 +5,6 @@ from typing import Final
 from ganger.domain.kube.kinds import KINDS
 from ganger.live.foreign.registry import ADAPTERS
 
-VERBS: Final = ("list", "watch")
-
 RESOURCES: Final = tuple(
     sorted(
         {("", "events")}

@@ -48,7 +48,7 @@ def test_only_the_start_of_a_range_can_be_before_the_log_begins(cluster: Cluster
 
 
 @pytest.mark.parametrize(
-    "text", ["", "yesterday", "-2w", "-h", "2026-01-01", "2026-01-01T00:00:00", "1.5", "--2h"]
+    "text", ["", "yesterday", "-2y", "-h", "2026-01-01", "2026-01-01T00:00:00", "1.5", "--2h"]
 )
 def test_what_names_no_moment(text: str, cluster: Cluster) -> None:
     with pytest.raises(ValueError, match=r"position \(120\)"):
