@@ -7,6 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Literal, TextIO
 
+from ganger.queries.unsafe_characters import escaped, visible
+
 if TYPE_CHECKING:
     from rich.console import Console
     from rich.progress import Progress
@@ -39,30 +41,23 @@ STYLES: Mapping[str, str] = {
 
 GAP = "   "
 
-_PICTURES: Mapping[int, int] = (
-    {code: 0x2400 + code for code in range(0x20) if chr(code) not in "\t\n"}
-    | {0x7F: 0x2421}
-    | dict.fromkeys(range(0x80, 0xA0), 0xFFFD)
-)
-"""A visible character for each control character."""
+FURTHER_LINE = "| "
+"""Stands before each further line of a message, which could otherwise look like a line of ganger."""
 
 
-def visible(text: str) -> str:
-    """`text` with visible characters for control characters, so that an object cannot control the terminal.
-
-    The length stays the same, and with it columns and styles.
-    """
-    return text.translate(_PICTURES)
+def one_line(text: str) -> str:
+    """`text` with visible characters for unsafe ones, and for its line breaks."""
+    return visible(text).replace("\n", "\u240a")
 
 
 def note(text: str) -> None:
     """Print a note to standard error."""
-    print(visible(text), file=sys.stderr)
+    print(visible(text).rstrip("\n").replace("\n", f"\n  {FURTHER_LINE}"), file=sys.stderr)
 
 
 def warn(text: str) -> None:
     """Print a warning of admission, as kubectl does."""
-    print(f"Warning: {visible(text)}", file=sys.stderr)
+    note(f"Warning: {text}")
 
 
 class _Notes(logging.Handler):
@@ -106,7 +101,7 @@ def _console(stream: TextIO) -> "Console":
 
 def print_table(headers: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
     """Print a table as kubectl does, with the colours of `STYLES` on a terminal."""
-    lines = [visible(line) for line in align([headers, *rows])]
+    lines = align([headers, *rows])
     if not wants_colour(sys.stdout):
         print("\n".join(lines))
         return
@@ -135,12 +130,12 @@ def print_json(value: Any) -> None:
     """Print plain data or structs as indented JSON."""
     import msgspec
 
-    print(msgspec.json.format(msgspec.json.encode(value), indent=2).decode())
+    print(escaped(msgspec.json.format(msgspec.json.encode(value), indent=2).decode()))
 
 
 def align(rows: Sequence[Sequence[str]], *, gap: str = GAP) -> list[str]:
     """`rows` as lines with aligned columns; an empty cell gets `<none>`."""
-    filled = [[cell or "<none>" for cell in row] for row in rows]
+    filled = [[one_line(cell) or "<none>" for cell in row] for row in rows]
     widths = [max(map(len, column)) for column in zip(*filled, strict=True)]
     return [
         gap.join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()

@@ -13,13 +13,13 @@ import click
 from click.core import ParameterSource
 from click.shell_completion import CompletionItem
 
-from ganger.cli.console import visible
 from ganger.cli.errors import FromServer
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings
 from ganger.cli.source.kubectl_flags import with_kubectl_flags, without_truth_values
 from ganger.domain.errors import GangerError
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.domain.nodes.plugins.installed import load_with
+from ganger.queries.unsafe_characters import visible
 from ganger.worker.load_plugins import plugin_in_packages
 
 USE_OR_FAILURE = 2

@@ -5,6 +5,9 @@ from typing import Any
 
 import yaml
 
+from ganger.domain.admission.documents import needs_quotes
+from ganger.queries.unsafe_characters import UNSAFE, escaped
+
 
 class _Dumper(yaml.SafeDumper):
     """Indents lists under their key, and writes repeated objects in full, without aliases."""
@@ -13,9 +16,18 @@ class _Dumper(yaml.SafeDumper):
         return True
 
 
+def _string(dumper: _Dumper, text: str) -> yaml.ScalarNode:
+    """Also quotes what only kubectl takes for a boolean or a number, such as `y` and `1e3`."""
+    style = '"' if UNSAFE.search(text) else "'" if needs_quotes(text) else None
+    return dumper.represent_scalar("tag:yaml.org,2002:str", text, style)
+
+
+_Dumper.add_representer(str, _string)
+
+
 def dump(body: Any, output: str) -> str:
     """`body` as text, `output` is `json` or `yaml`."""
     if output == "json":
-        return json.dumps(body, indent=4, ensure_ascii=False) + "\n"
+        return escaped(json.dumps(body, indent=4, ensure_ascii=False)) + "\n"
     text: str = yaml.dump(body, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=2**31)
-    return text
+    return escaped(text)

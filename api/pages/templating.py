@@ -15,6 +15,7 @@ from ganger.domain.explaining.waiting.sentences import tried_when, waiting_line
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN
 from ganger.queries.history import Entry
+from ganger.queries.unsafe_characters import visible
 
 STATIC: Final = Path(__file__).with_name("static")
 SCRIPTS: Final = sorted(path.name for path in STATIC.glob("*.js"))
@@ -76,13 +77,12 @@ LATER: Final = Markup("<!-- later -->")
 
 def html(template: str, values: Mapping[str, Any], *, code: int = 200) -> Response:
     """The page from `template` with `values`."""
-    text = _environment.get_template(template).render(values)
-    return HTMLResponse(text, status_code=code, headers=_HEADERS)
+    return HTMLResponse(part(template, values), status_code=code, headers=_HEADERS)
 
 
 def part(template: str, values: Mapping[str, Any]) -> str:
     """A part of a page, from `template` with `values`."""
-    return _environment.get_template(template).render(values)
+    return visible(_environment.get_template(template).render(values))
 
 
 class PageInParts(StreamingResponse):

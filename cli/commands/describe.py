@@ -6,12 +6,12 @@ from collections.abc import Sequence
 import click
 
 from ganger.cli import options
-from ganger.cli.console import visible
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_objects
 from ganger.cli.source.objects import Objects, Shown
 from ganger.domain.kube.kinds import POD, Kind
 from ganger.queries.status_words import group_of
+from ganger.queries.unsafe_characters import visible
 
 LAST_ENTRIES = 10
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 import click
 
 from ganger.cli import options
-from ganger.cli.console import note, print_table
+from ganger.cli.console import note, one_line, print_table
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_objects
 from ganger.cli.source.objects import Objects, Shown, labels_of
@@ -68,7 +68,7 @@ def command(
             ]
             if output == "name":
                 for kind, shown in found:
-                    print(f"{kind.singular}/{shown['metadata']['name']}")
+                    print(one_line(f"{kind.singular}/{shown['metadata']['name']}"))
             else:
                 _print_manifests([shown for _, shown in found], output, one=_names_one(targets))
             nothing = output == "name" and not found

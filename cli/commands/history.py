@@ -15,6 +15,7 @@ from ganger.cli.named_objects import find_object
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.targets import parse_target
 from ganger.queries.history import Entry
+from ganger.queries.unsafe_characters import escaped
 
 
 @click.command()
@@ -107,6 +108,6 @@ def _print_json(entries: Iterable[Entry]) -> None:
     """Print `entries` as a JSON list, each when it is read."""
     separator = "["
     for entry in entries:
-        print(f"{separator}\n{msgspec.json.encode(entry).decode()}", end="")
+        print(f"{separator}\n{escaped(msgspec.json.encode(entry).decode())}", end="")
         separator = ","
     print("\n]" if separator == "," else "[]")

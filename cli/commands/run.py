@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import click
 
-from ganger.cli.console import note, notes_from
+from ganger.cli.console import note, notes_from, one_line
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.stop_signals import Ending
@@ -95,7 +95,7 @@ def _print_attempts(state: State, events: Sequence[Event]) -> None:
             lines.append(f"{event.position} {attempt.entity} {attempt.outcome}: {found}")
             bound = assumed = 0
     for line in reversed(lines):
-        print(line, flush=True)
+        print(one_line(line), flush=True)
 
 
 def _message(state: State, entity: str) -> str:

@@ -5,6 +5,8 @@ from textwrap import wrap
 
 from rich.text import Text
 
+from ganger.cli.console import FURTHER_LINE
+
 LABEL = "bold"
 FAINT = "dim"
 SHORT = "red"
@@ -26,12 +28,19 @@ class TextLines:
         self._indent = " " * indent
 
     def line(self, *parts: Cell) -> None:
-        """Add a line made of `parts`."""
+        """Add a line made of `parts`. If one of them has several lines, the further ones are marked."""
         text = Text(self._indent)
         for part in parts:
             text.append(*((part,) if isinstance(part, str) else part))
         text.rstrip()
-        self.lines.append(text)
+        if "\n" not in text.plain:
+            self.lines.append(text)
+            return
+        first, *further = text.split("\n")
+        mark = " " * (len(first) - len(first.plain.lstrip(" "))) + FURTHER_LINE
+        for line in (first, *(Text(mark) + each for each in further)):
+            line.rstrip()
+            self.lines.append(line)
 
     def gap(self) -> None:
         """Add an empty line, except at the beginning or after another one."""

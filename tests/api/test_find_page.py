@@ -125,3 +125,9 @@ def test_clusters_are_listed_without_opening_them(api_on_both: Api) -> None:
     assert api.clusters.opened("staging") is None
     api.post(NODES, node("n"))
     assert _leads_to(api, "/") == "/ui"
+
+
+def test_a_page_shows_no_character_that_turns_text_around(api: Api) -> None:
+    page = api.client.get("/ui/find", params={"object": "a\u202eb"}).text
+    assert "a\ufffdb" in page
+    assert "\u202e" not in page

@@ -9,8 +9,8 @@ from rich.text import Text
 
 from build import START, group, node, pod
 from cli_world import Ganger, Golden, MemoryCluster
-from ganger.cli.console import visible
 from ganger.domain.kube.times import rfc3339
+from ganger.queries.unsafe_characters import visible
 
 REST = """
 apiVersion: scheduling.k8s.io/v1

@@ -6,10 +6,11 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli import options
-from ganger.cli.console import align, note, print_json, visible
+from ganger.cli.console import align, note, print_json
 from ganger.cli.moments import MomentText, moment_of
 from ganger.cli.settings import Settings, pass_settings
 from ganger.domain.kube.wording import so_many
+from ganger.queries.unsafe_characters import visible
 
 if TYPE_CHECKING:
     from ganger.queries.disagreements.listing import DisagreementList, SchedulerDisagreement

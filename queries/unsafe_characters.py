@@ -1,0 +1,24 @@
+"""Characters with which a text from a cluster could control a terminal, or turn the text around it.
+
+Every command imports this module when it starts, so it needs the standard library only.
+"""
+
+import re
+from typing import Final
+
+UNSAFE: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
+"""Control characters but tab and line feed, Unicode's own line breaks, and the controls of direction."""
+
+
+def visible(text: str) -> str:
+    """`text` with a visible character for each unsafe one. Length, columns and styles stay."""
+    return UNSAFE.sub(lambda found: _picture(ord(found[0])), text)
+
+
+def _picture(code: int) -> str:
+    return chr(0x2400 + code) if code < 0x20 else "\u2421" if code == 0x7F else "\ufffd"
+
+
+def escaped(text: str) -> str:
+    """JSON or YAML with escapes for its unsafe characters, all of which must stand in double quotes."""
+    return UNSAFE.sub(lambda found: f"\\u{ord(found[0]):04x}", text)
