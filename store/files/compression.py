@@ -39,7 +39,7 @@ _GZIP: Final = b"\x1f\x8b"
 
 
 def open_archive(path: Path, mode: Literal["r", "w"]) -> BinaryIO:
-    """The bytes of the archive at `path`: read as UTF-8, written through zstd when the name ends in `.zst`."""
+    """The archive at `path`: read as UTF-8, written through zstd if its name ends in `.zst`."""
     if mode == "r":
         return as_utf8_stream(decompressed(path.open("rb")))
     file = path.open("wb")
