@@ -13,7 +13,7 @@ from ganger.cli.open_cluster import open_for_writing
 from ganger.cli.settings import DEFAULT_CLUSTER, ObservedCluster, Settings
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import so_many
-from ganger.domain.log.events import NotUnderstood
+from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.live.files import Source, Tally, opened_source
 from ganger.live.following import follow
 from ganger.live.later_list import LISTS, two_lists
@@ -34,7 +34,9 @@ def open_observed(observed: ObservedCluster) -> Iterator[Cluster]:
         tally = Tally()
         sources = _sources(observed, files, tally)
         unread = follow(cluster, clock, sources)
-        tell_what_was_read(tally, unread, clock.now(), missing_in(cluster), log=has_log(sources))
+        tell_what_was_read(
+            tally, unread, clock.now(), missing_in(cluster), log=has_log(sources), of=cluster.state.observed
+        )
         yield cluster
 
 
@@ -101,6 +103,7 @@ def tell_what_was_read(
     missing: Sequence[str] = (),
     *,
     log: bool = False,
+    of: ClusterObserved | None = None,
 ) -> None:
     """Say in a line what there was, then what is `missing`, and name what could not be read.
 
@@ -108,7 +111,8 @@ def tell_what_was_read(
     """
     skipped = f"; skipped: {_counted(tally.skipped)}" if tally.skipped else ""
     moment = "the log ends at" if log else "the cluster as of"
-    note(f"read {_counted(tally.read)}{skipped}; {moment} {rfc3339(now)}")
+    rules = "" if of is None else f"; {of.version.in_words}"
+    note(f"read {_counted(tally.read)}{skipped}; {moment} {rfc3339(now)}{rules}")
     for sentence in missing:
         note(sentence)
     for each in unread[:_MOST_UNREAD]:

@@ -84,6 +84,8 @@ class Source:
     lacks: Sequence[str] = ()
     cluster: str = ""
     listed: Sequence[KindListed] = ()
+    minor: int = 0
+    """The minor version that an API server has named."""
 
 
 class _Watched(msgspec.Struct, frozen=True):

@@ -14,6 +14,7 @@ from ganger.live.files import Moment, Source
 from ganger.live.kept_objects import whole
 from ganger.live.observer import Observer, turn_of
 from ganger.live.same_cluster import check_pods_have_nodes, check_same_cluster
+from ganger.live.versions.inference import VersionInference
 from ganger.store.errors import StreamNotEmpty
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -35,13 +36,18 @@ def follow(cluster: Cluster, clock: VirtualClock, sources: Sequence[Source]) -> 
     lacks = tuple(dict.fromkeys(chain.from_iterable(source.lacks for source in sources)))
     uid = next((source.cluster for source in sources if source.cluster), "")
     moments = _in_order(sources)
-    first = list(islice(moments, 1))
-    clock.advance_to(max((moment.at for moment in first), default=clock.now()))
-    cluster.append_observed([ClusterObserved(cluster=uid, source=kinds, lacks=lacks)])
+    first = list(islice(moments, AT_A_TIME))
+    clock.advance_to(first[0].at if first else clock.now())
+    inference = VersionInference(max((source.minor for source in sources), default=0))
+    minor, evidence = inference.note(moment.seen for moment in first)
+    observed = ClusterObserved(cluster=uid, source=kinds, lacks=lacks, minor=minor, minor_from=evidence)
+    cluster.append_observed([observed])
     for at, together in groupby(chain(first, moments), key=lambda moment: moment.at):
         clock.advance_to(max(at, clock.now()))
         while part := list(islice(together, AT_A_TIME)):
-            payloads = _told(observer, part, clock.now())
+            upgrade = observed.changed_to(inference.note(moment.seen for moment in part))
+            observed = upgrade[0] if upgrade else observed
+            payloads = [*upgrade, *_told(observer, part, clock.now())]
             unread += [payload for payload in payloads if isinstance(payload, NotUnderstood)]
             if payloads:
                 cluster.append_observed(payloads)

@@ -13,6 +13,7 @@ import msgspec
 from ganger.domain.devices.claim_entries import ENTRY_ANNOTATION
 from ganger.domain.devices.resource_claims import EXTENDED_RESOURCE_ANNOTATION
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
+from ganger.domain.kube.versions.alpha_groups import WorkloadRef
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE
 
 Quantity: TypeAlias = str | int | float
@@ -218,10 +219,20 @@ class KeptPodSpec(Kept):
     tolerations: list[dict[str, Any]] | None = None
     topology_spread_constraints: list[dict[str, Any]] | None = None
     volumes: list[KeptVolume] | None = None
+    workload_ref: WorkloadRef | None = None
 
     def __post_init__(self) -> None:
+        if self.workload_ref is not None and self.scheduling_group is None:
+            self.scheduling_group = KeptSchedulingGroup(pod_group_name=self.workload_ref.group_name)
         if self.volumes is not None:
             self.volumes = [each for each in self.volumes if each != KeptVolume(name=each.name)] or None
+
+
+class KeptExtraResources(Kept):
+    """What devices take of the node for a container or, without its name, for the whole Pod."""
+
+    container_name: str = ""
+    requests: dict[str, Quantity] | None = None
 
 
 class KeptPodStatus(Kept):
@@ -229,6 +240,7 @@ class KeptPodStatus(Kept):
 
     conditions: list[KeptCondition] | None = None
     extended_resource_claim_status: KeptClaimStatus | None = None
+    extra_node_allocatable_resources: list[KeptExtraResources] | None = None
     nominated_node_name: str | None = None
     phase: str | None = None
     reason: str | None = None

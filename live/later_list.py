@@ -47,7 +47,9 @@ def two_lists(first: Sequence[Source], second: Sequence[Source]) -> TwoLists:
             yield Moment(later, moment.seen, moment.place)
 
     lacks = tuple(dict.fromkeys(lack for source in (*first, *second) for lack in source.lacks))
-    return TwoLists(Source("watch", moments(), lacks), before, after)
+    return TwoLists(
+        Source("watch", moments(), lacks, minor=max(source.minor for source in second)), before, after
+    )
 
 
 def _sorted(sources: Iterable[Source]) -> list[Moment]:

@@ -7,7 +7,16 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.devices.device_objects import DeviceObjects
-from ganger.domain.kube.kinds import CLAIM_KINDS, COMPOSITE_POD_GROUP, POD_GROUP, VOLUME_KINDS, Kind
+from ganger.domain.devices.resource_slices import NOT_UNDERSTOOD
+from ganger.domain.kube.kinds import (
+    CLAIM_KINDS,
+    COMPOSITE_POD_GROUP,
+    POD_GROUP,
+    RESOURCE_SLICE,
+    VOLUME_KINDS,
+    Kind,
+)
+from ganger.domain.kube.versions.alpha_groups import WRITTEN_IN, as_current
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.stored_manifests import (
     SYSTEM,
@@ -19,7 +28,7 @@ from ganger.domain.state.stored_manifests import (
 )
 from ganger.domain.volumes.objects import VolumeObjects
 from ganger.live.kept_fields import kept_fields, upgrade_to_v1
-from ganger.live.kept_objects import KeptCondition, KeptMetadata, Source, whole
+from ganger.live.kept_objects import KeptCondition, KeptMetadata, KeptObject, Source, whole
 
 GROUP_KINDS: Final = (POD_GROUP, COMPOSITE_POD_GROUP)
 
@@ -81,6 +90,23 @@ def manifest_of(kind: Kind, metadata: KeptMetadata, body: dict[str, Any]) -> msg
     return msgspec.Raw(canonical(kept))
 
 
+def converted(kind: Kind, version: str, body: msgspec.Raw) -> msgspec.Raw:
+    """The manifest `body` of an object that was observed in the API `version`, as the log keeps it."""
+    version = version.rpartition("/")[2]
+    return (
+        msgspec.Raw(canonical(as_current(kind, version, whole(body)))) if version in kind.converted else body
+    )
+
+
+def without_devices(source: Source) -> tuple[str, str, msgspec.Raw]:
+    """Key, uid and manifest of a ResourceSlice that is not understood. Its pool stays complete with it."""
+    metadata, manifest = read_as(source, KeptObject).metadata, whole(source)
+    metadata.annotations = {NOT_UNDERSTOOD: "true"}
+    for field in ("devices", "sharedCounters"):
+        manifest["spec"].pop(field, None)
+    return metadata.key, metadata.uid, manifest_of(RESOURCE_SLICE, metadata, manifest)
+
+
 def as_written(source: Source) -> dict[str, Any]:
     """All that the authors of an object wrote: not its type, its status, nor what changes with each write."""
     manifest = whole(source)
@@ -89,7 +115,8 @@ def as_written(source: Source) -> dict[str, Any]:
         manifest.pop(field, None)
     for field in ("managedFields", "resourceVersion"):
         metadata.pop(field, None)
-    metadata.get("annotations", {}).pop(SYSTEM, None)  # only ganger says which gangs are of other systems
+    for annotation in (NOT_UNDERSTOOD, SYSTEM, WRITTEN_IN):  # only ganger writes these
+        metadata.get("annotations", {}).pop(annotation, None)
     return manifest
 
 

@@ -10,6 +10,7 @@ event, and so is one that began to run, and what a scheduler says of it.
 """
 
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from contextlib import suppress
 from sys import intern
 from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
@@ -19,7 +20,16 @@ from msgspec.structs import replace
 from ganger.domain.admission.check_stored import StoredManifests
 from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.kinds import KINDS, NODE, POD, POD_GROUP, PRIORITY_CLASS, Kind
+from ganger.domain.kube.kinds import (
+    KINDS,
+    NODE,
+    POD,
+    POD_GROUP,
+    PRIORITY_CLASS,
+    RESOURCE_SLICE,
+    WORKLOAD,
+    Kind,
+)
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import (
     PAYLOADS,
@@ -58,16 +68,20 @@ from ganger.live.observed_manifests import (
     check_name,
     check_readable,
     conditions_in,
+    converted,
     digest_of,
     indexable,
     key_in,
     manifest_of,
     read_as,
     with_all,
+    without_devices,
 )
 from ganger.live.observed_pods import EncodedPod, status_of
 from ganger.live.resized_pods import with_counted_requests
 from ganger.live.verdicts import Verdict, verdicts_of_group, verdicts_of_pod
+from ganger.live.versions.extra_resources import with_extra_resources
+from ganger.live.versions.workload_groups import GroupChange, WorkloadGroups
 
 Change = Literal["ADDED", "MODIFIED", "DELETED"]
 
@@ -97,6 +111,8 @@ class Observation(msgspec.Struct, frozen=True, gc=False):
     object: Source
     pod: KeptPod | None = None
     """`object`, if it is a Pod that was decoded already."""
+    version: str = ""
+    """The API version in which it was listed: the items of a list do not name it."""
 
 
 class Known(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -168,6 +184,7 @@ class Observer:
         self._on_seen = on_seen
         self._known = journal.open("known", tuple[str, str], Known)
         self._members = Memberships(journal)
+        self._of_workloads = WorkloadGroups(journal)
         self._gangs = journal.open("gangs", tuple[str, str], _Gang)
         """The gangs of other systems, by system and key."""
         self._gang_with = journal.open("gangWith", str, tuple[str, str])
@@ -198,6 +215,9 @@ class Observer:
                 key = yield from self._event(seen, at)
         except UNREADABLE as error:
             yield from self.refuse(seen, error)
+            if kind is RESOURCE_SLICE:
+                with suppress(*UNREADABLE):  # the refusal above is all that can be said of it
+                    yield from self._record_object(kind, *without_devices(seen.object))
         else:
             name = seen.api_group, seen.kind, key
             self._unread.pop(name)
@@ -218,7 +238,9 @@ class Observer:
             yield from (name[2] for name in names if name[:2] == (api_group, kind))
         if (own := _BY_GROUP.get((api_group, kind))) is not None:
             foreign = self._gang_with if own in GROUP_KINDS else ()
-            yield from (key for each, key in self._known if each == kind and key not in foreign)
+            made = self._of_workloads if own is POD_GROUP else ()
+            keys = (key for each, key in self._known if each == kind)
+            yield from (key for key in keys if key not in foreign and key not in made)
         elif adapter_for(api_group, kind) is not None:
             yield from (key for (_, key), gang in self._gangs.items() if gang.api_group == api_group)
 
@@ -282,6 +304,8 @@ class Observer:
             return None, known.body
         if (resized := with_counted_requests(pod, source)) is not None:
             source, pod = resized, read_as(resized, KeptPod)
+        if (extended := with_extra_resources(pod, source)) is not None:
+            source, pod = extended, read_as(extended, KeptPod)
         encoded = EncodedPod(pod)
         written = as_written(source) if self._keeps_all else None
         if written is None:
@@ -310,6 +334,7 @@ class Observer:
         if own is not None and own.pod_group_name:
             check_name(own.pod_group_name)
             yield from self._drop_unnamed(self._members.drop_pod(key))
+            yield from self._change_groups(self._of_workloads.add_pod(pod))
             return f"{namespace}/{own.pod_group_name}"
         named_by = namings_of(pod)
         unnamed = self._members.add_pod(key, named_by)
@@ -353,12 +378,14 @@ class Observer:
 
     def _object(self, seen: Observation, kind: Kind, at: int) -> Generator[Payload, None, str]:
         conditions: Sequence[KeptCondition] = ()
+        version = seen.version
         if kind is NODE:
             node = read_as(seen.object, KeptNode)
             metadata, body = node.metadata, msgspec.Raw(canonical(node))
         else:
             metadata = read_as(seen.object, KeptObject).metadata
             manifest = whole(seen.object)
+            version = manifest.get("apiVersion", version)
             conditions = () if kind not in GROUP_KINDS else conditions_in(manifest)
             body = manifest_of(kind, metadata, manifest)
         key: str = metadata.key
@@ -368,11 +395,25 @@ class Observer:
             written = as_written(seen.object)
             upgrade_to_v1(kind, written)
             body = with_all(body, written)
+        body = converted(kind, version, body)
         if kind in GROUP_KINDS and self._members.system_of(key) != KUBERNETES:
             yield from self._make_way(key)
         yield from self._record_object(kind, key, metadata.uid, body)
+        if kind is WORKLOAD:
+            yield from self._change_groups(self._of_workloads.put_workload(key, body))
         yield from self._add_verdicts(kind.name, key, verdicts_of_group(conditions), at)
         return key
+
+    def _change_groups(self, changes: Iterable[GroupChange]) -> Iterator[Payload]:
+        """The events for groups that are made of Workloads."""
+        for key, uid, body in changes:
+            if body is not None:
+                if self._members.system_of(key) != KUBERNETES:
+                    yield from self._make_way(key)
+                yield from self._record_object(POD_GROUP, key, uid, body)
+            elif key not in self._gang_with:
+                yield from self._forget(POD_GROUP, key)
+                self._members.drop_group(key)
 
     def _record_object(self, kind: Kind, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
         """The event for an object that is new or has changed."""
@@ -401,7 +442,10 @@ class Observer:
             if known is not None:
                 yield PodDeleted(key=key, group=known.group, node=known.node, uid=known.uid)
             yield from self._drop_unnamed(self._members.drop_pod(key))
+            yield from self._change_groups(self._of_workloads.drop_pod(key))
         elif known is not None:
+            if kind is WORKLOAD:
+                yield from self._change_groups(self._of_workloads.put_workload(key, None))
             fields: dict[str, Any] = {"key": key, "uid": known.uid}
             yield PAYLOADS[f"{kind.name}Deleted"](**fields)
 

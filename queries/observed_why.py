@@ -43,7 +43,7 @@ from ganger.live.advising.scheduler_verdicts import (
     system_of,
 )
 from ganger.live.advising.unjudged_reasons import kind_of_reason, unjudged_reasons_for, unread_behind
-from ganger.live.advising.unread_kinds import how_to_read, unread_kinds
+from ganger.live.advising.unread_kinds import about_unread, unread_kinds
 from ganger.live.advising.unread_objects import unread_nodes, was_read
 from ganger.live.foreign.adapter import Adapter
 from ganger.live.foreign.registry import ADAPTERS
@@ -364,7 +364,7 @@ class _Question:
         messages = messages_about(self.cluster, self.state, self.record)
         reasons = unjudged_reasons_for(self.state, self.pods, messages)
         unread = [*unread_kinds(self.state, self.pods), *unread_behind(self.state, ", ".join(reasons))]
-        to_read = f". {how_to_read(unread)}" if unread else ""
+        to_read = f". {about_unread(self.state, unread)}" if unread else ""
         if reasons:
             kind, said = kind_of_reason(reasons[0]), ", ".join(reasons)
             cause = Cause(

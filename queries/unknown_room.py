@@ -9,7 +9,7 @@ from ganger.domain.kube.resources import amounts_of
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_kinds import how_to_read, unread_kinds
+from ganger.live.advising.unread_kinds import about_unread, unread_kinds
 from ganger.live.advising.unread_objects import unread_nodes
 from ganger.queries.if_admitted import volumes_left_out, why_not_planned
 from ganger.queries.second_opinion import Opinion
@@ -61,7 +61,7 @@ def _unjudged_claims(cluster: Cluster, state: State, group: Group, opinion: Opin
         return f"{fits}, but {volume}"
     pods = [opinion.before.pods[place.pod] for place in opinion.decision.bindings]
     unread = unread_kinds(opinion.before, pods)
-    return f"{fits}, but its claims may decide. {how_to_read(unread)}" if unread else ""
+    return f"{fits}, but its claims may decide. {about_unread(state, unread)}" if unread else ""
 
 
 def _fits_without_taints(opinion: Opinion) -> bool:

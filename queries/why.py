@@ -14,7 +14,7 @@ from ganger.domain.errors import NotFound, PluginError
 from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt, tells_more
 from ganger.domain.explaining.detail.levels import as_logged, decided_again, eviction_in_detail
 from ganger.domain.explaining.explain import attempt_at, explain, explain_deleted, explain_system_class
-from ganger.domain.explaining.explanation import Explanation, LogMoment
+from ganger.domain.explaining.explanation import AppliedRules, Explanation, LogMoment
 from ganger.domain.explaining.findings import RecordedAttempt
 from ganger.domain.explaining.question import Binding, Evicted
 from ganger.domain.kube.kinds import Kind, not_found
@@ -64,7 +64,8 @@ def why(
         at = now if now is not None else cluster.clock.now() if position is None else state.at
         with naming_gaps(cluster.log, at):
             answer = why_observed(cluster, state, kind, key, now=at, level=level, budget=budget)
-        return replace(answer, not_watched=not_watched_at(cluster.log, at) or UNSET)
+        rules = UNSET if state.observed is None else AppliedRules.of(state.observed.version)
+        return replace(answer, not_watched=not_watched_at(cluster.log, at) or UNSET, rules=rules)
     if position is not None:
         state = cluster.state_at(position)
         past = PastCluster(cluster, state, state.at if now is None else now)

@@ -41,6 +41,7 @@ class ChangingApiServer(ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.kinds = [NODE, NAMESPACE, POD_GROUP, POD]
         self.forbidden: set[Kind] = set()
+        self.version: Manifest | None = None
         self.has_watch_list = True
         self.trouble = 0.0
         self.chance = random.Random(0)
@@ -133,6 +134,8 @@ class _Handler(BaseHTTPRequestHandler):
                 200,
                 {"items": [_served(each) for each in server.kinds if bool(each.group) == (plural == "apis")]},
             )
+        elif url.path == "/version" and server.version is not None:
+            self._answer(200, server.version)
         elif kind is None:
             self._answer(404)
         elif kind in server.forbidden:

@@ -269,7 +269,7 @@ class SmallCluster:
             spec["parentCompositePodGroupName"] = parent
         made = [composite(name, random.choice((None, *range(1, children + 1))), **spec)]
         for _ in range(children):
-            if level < 4 and random.random() < 0.25:
+            if level < 5 and random.random() < 0.25:
                 made += self._tree(rank, runs=runs, parent=name, level=level + 1)
             else:
                 made += self._gang(rank, runs=runs, parent=name)

@@ -404,9 +404,8 @@ def _error(text: str) -> list[str]:
 
 
 OURS: dict[str, list[str]] = {
-    # Here a tree has four levels at most, and a deeper one says so; Kubernetes 1.37 places five.
-    "cpg-depth-5": _error("hierarchy depth 5 exceeds maximum allowed depth 4"),
-    "cpg-depth-6": _error("hierarchy depth 6 exceeds maximum allowed depth 4"),
+    # Here a tree with more than five levels says so; Kubernetes 1.37 holds it back without a message.
+    "cpg-depth-6": _error("hierarchy depth 6 exceeds maximum allowed depth 5"),
     # The priorities of groups are compared, too, before those of Pods.
     "cpg-child-priority-mismatch": _error(OTHER_PRIORITY.format(100, 0)),
     "cpg-priority-mismatch": _error(OTHER_PRIORITY.format(0, 100)),

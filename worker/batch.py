@@ -8,7 +8,7 @@ import msgspec
 from ganger.domain.admission import admit
 from ganger.domain.admission.configuration.write import CONFIGURATION, configuration_of
 from ganger.domain.admission.deletion import Removal, delete, ended, release
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, Kind
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, WORKLOAD, Kind
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.objects import TERMINAL_PHASES, Group, PriorityClassFacts
@@ -24,6 +24,7 @@ from ganger.worker.object_views import (
     records_of,
     visible_of,
 )
+from ganger.worker.workload_groups import groups_made_of, groups_needed
 
 Result = TypeVar("Result")
 
@@ -260,6 +261,8 @@ class Batch:
         if admitted.gone:
             return self._remove(Removal(kind=kind, key=key, object=None))
         if admitted.change != "unchanged":
+            for group in list(groups_needed(self, kind, admitted.object)):  # first: a replay finds them there
+                self.apply(group, namespace=None)
             known = (kind.name, key) in self._done or record_of(self._state, kind.name, key) is not None
             suffix = "Updated" if known and admitted.change != "created" else "Added"
             self._record(kind, key, admitted.object)
@@ -279,6 +282,8 @@ class Batch:
                 self.payloads.append(self._marking(removal, before))
             self._record(kind, key, removal.object)
             return RequestOutcome(kind, key, "terminating", removal.object)
+        for name in groups_made_of(self, before) if kind is WORKLOAD else ():
+            self.remove(POD_GROUP, POD_GROUP.key_of(before["metadata"]["namespace"], name))
         self._record(kind, key, None)
         self.payloads.append(_gone(kind, key, before))
         if kind is POD:

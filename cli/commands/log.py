@@ -235,7 +235,7 @@ def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> Head:
         with opened(settings, create=True) as store:
             head = import_log(store, settings.cluster, archive)
             save_snapshots(store, [settings.cluster])
-    tell_what_was_read(tally, unread, clock.now(), missing, log=has_log(sources))
+    tell_what_was_read(tally, unread, clock.now(), missing, log=has_log(sources), of=cluster.state.observed)
     return head
 
 

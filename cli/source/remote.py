@@ -12,6 +12,7 @@ from ganger.domain.kube.kinds import CLAIM_KINDS, EVENT, Kind, kind_of
 from ganger.domain.kube.quantities import milli, whole
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.kube.versions.alpha_groups import as_current
 from ganger.queries.history import Entry
 from ganger.queries.printer_columns import Header, Table
 from ganger.queries.status_words import key_of
@@ -91,6 +92,7 @@ class RemoteObjects:
         Raises FromServer, and BadRequest for a kind that ganger does not know.
         """
         kind = kind_of(manifest)
+        manifest = as_current(kind, manifest["apiVersion"].rpartition("/")[2], manifest)
         given = manifest.get("metadata")
         metadata = given if isinstance(given, dict) else {}
         place = str(namespace or metadata.get("namespace") or DEFAULT_NAMESPACE)

@@ -23,6 +23,7 @@ from ganger.domain.errors import BadRequest, FieldError
 from ganger.domain.kube import kinds
 from ganger.domain.kube.kinds import Kind, kind_of
 from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.versions.alpha_groups import as_current
 from ganger.domain.state.objects import TERMINAL_PHASES, PriorityClassFacts
 
 UNKNOWN_FIELD = "unknown field "
@@ -229,7 +230,7 @@ def _ends(world: AdmissionView, kind: Kind, key: str, made: Object, old: Object)
 
 def _decoded(kind: Kind, manifest: Mapping[str, Any]) -> Any:
     version = str(manifest["apiVersion"]).rpartition("/")[2]
-    return decode(RULES[kind.name].model, kind, version, manifest)
+    return decode(RULES[kind.name].model, kind, version, as_current(kind, version, manifest))
 
 
 def _settle_namespace(kind: Kind, given: ObjectMeta, namespace: str | None) -> str:

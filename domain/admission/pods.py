@@ -10,6 +10,7 @@ from ganger.domain.admission.api_types.core import (
     Container,
     ContainerPort,
     Pod,
+    PodSchedulingGroup,
     PodSpec,
     PodStatus,
     ResourceRequirements,
@@ -19,6 +20,7 @@ from ganger.domain.admission.taints import toleration_faults
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.versions.alpha_groups import WorkloadRef
 from ganger.domain.state.objects import PREEMPT_LOWER
 
 DEFAULT_GRACE_SECONDS = 30
@@ -50,6 +52,9 @@ def set_defaults(pod: Pod) -> None:
             if spec.host_network and port.host_port is None:
                 port.host_port = port.container_port
     _default_pod_requests(spec)
+    if (named := spec.workload_ref) is not None and spec.scheduling_group is None:
+        reference = WorkloadRef(named.name or "", named.pod_group or "", named.pod_group_replica_key or "")
+        spec.scheduling_group = PodSchedulingGroup(pod_group_name=reference.group_name)
     if pod.status is None:
         pod.status = PodStatus()
     if not pod.status.phase:
@@ -65,7 +70,7 @@ def pod_faults(pod: Pod) -> list[FieldError]:
         found.append(
             faults.forbidden("spec.nodeName", "cannot be set until all schedulingGates have been cleared")
         )
-    return found + _scheduling_group_faults(spec)
+    return found + (_workload_ref_faults(spec) or _scheduling_group_faults(spec))
 
 
 def _all_containers(spec: PodSpec) -> list[Container]:
@@ -82,7 +87,11 @@ def containers_with_paths(spec: PodSpec) -> list[tuple[str, Container]]:
 def _default_requests(required: ResourceRequirements | None) -> None:
     """The default of a request is its limit."""
     if required is not None and required.limits:
-        required.requests = {**required.limits, **(required.requests or {})}
+        required.requests = {**_requestable(required.limits), **(required.requests or {})} or None
+
+
+def _requestable(limits: dict[str, str]) -> dict[str, str]:
+    return {name: amount for name, amount in limits.items() if name not in resources.ONLY_LIMITS}
 
 
 def _default_pod_requests(spec: PodSpec) -> None:
@@ -95,7 +104,9 @@ def _default_pod_requests(spec: PodSpec) -> None:
         if container.resources is not None
         for name in container.resources.requests or ()
     }
-    defaults = {name: amount for name, amount in spec.resources.limits.items() if name not in asked}
+    defaults = {
+        name: amount for name, amount in _requestable(spec.resources.limits).items() if name not in asked
+    }
     if defaults or spec.resources.requests:
         spec.resources.requests = {**defaults, **(spec.resources.requests or {})}
 
@@ -173,7 +184,9 @@ def _container_faults(path: str, container: Container, taken: set[str]) -> list[
     elif image != image.strip():
         found.append(faults.invalid(f"{path}.image", image, "must not have leading or trailing whitespace"))
     if container.resources is not None:
-        found += resources.requirements_faults(f"{path}.resources", container.resources)
+        found += resources.requirements_faults(
+            f"{path}.resources", container.resources, resources.ONLY_LIMITS
+        )
     return found
 
 
@@ -208,6 +221,19 @@ def _gate_faults(spec: PodSpec) -> list[FieldError]:
             found.append(faults.duplicate(path, name))
         seen.add(name)
     return found
+
+
+def _workload_ref_faults(spec: PodSpec) -> list[FieldError]:
+    if (named := spec.workload_ref) is None:
+        return []
+    checks = [("name", named.name or "", names.subdomain), ("podGroup", named.pod_group or "", names.label)]
+    if named.pod_group_replica_key:
+        checks.append(("podGroupReplicaKey", named.pod_group_replica_key, names.label))
+    return [
+        faults.invalid(f"spec.workloadRef.{field}", value, text)
+        for field, value, check in checks
+        for text in check(value)
+    ]
 
 
 def _scheduling_group_faults(spec: PodSpec) -> list[FieldError]:

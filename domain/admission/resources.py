@@ -3,13 +3,16 @@
 Source: Kubernetes 1.37, pkg/apis/core/validation and pkg/apis/core/helper.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from functools import lru_cache
 
 from ganger.domain.admission import faults, names
 from ganger.domain.admission.api_types.core import ResourceRequirements
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.quantities import parse_quantity
+
+ONLY_LIMITS = ("pids", "swap")
+"""Resources of Kubernetes 1.38 that have a limit and no request."""
 
 _CACHED = 4096
 
@@ -38,13 +41,16 @@ _STANDARD_RESOURCES = frozenset(
 )
 
 
-def requirements_faults(path: str, required: ResourceRequirements) -> list[FieldError]:
+def requirements_faults(
+    path: str, required: ResourceRequirements, also_limits: Collection[str] = ()
+) -> list[FieldError]:
     """The errors in a container's limits and requests at `path`, both in the order of names."""
     limits, requests = required.limits or {}, required.requests or {}
     found: list[FieldError] = []
     for name in sorted(limits):
         at = f"{path}.limits[{name}]"
-        found += _container_name_faults(at, name) + _amount_faults(at, name, limits[name])
+        found += [] if name in also_limits else _container_name_faults(at, name)
+        found += _amount_faults(at, name, limits[name])
     for name in sorted(requests):
         at = f"{path}.requests[{name}]"
         found += _container_name_faults(at, name) + _amount_faults(at, name, requests[name])
@@ -61,7 +67,8 @@ def pod_level_faults(path: str, required: ResourceRequirements) -> list[FieldErr
     for field, amounts in (("limits", limits), ("requests", requests)):
         for name in sorted(amounts):
             at = f"{path}.{field}[{name}]"
-            if name not in _POD_LEVEL_RESOURCES and not name.startswith(_HUGE_PAGES):
+            is_known = name in _POD_LEVEL_RESOURCES or (field == "limits" and name in ONLY_LIMITS)
+            if not is_known and not name.startswith(_HUGE_PAGES):
                 found.append(faults.not_supported(at, name, _POD_LEVEL_RESOURCES))
             found += _amount_faults(at, name, amounts[name])
             if field == "requests" and name in limits:

@@ -27,6 +27,7 @@ from ganger.domain.admission.claims.other_writers import OtherObjects, keep_of_c
 from ganger.domain.admission.priority import Classes
 from ganger.domain.errors import FieldError
 from ganger.domain.kube import kinds
+from ganger.domain.kube.versions.alpha_groups import alpha_version_of
 
 M = TypeVar("M", bound=Object)
 
@@ -79,7 +80,9 @@ def _keep_pod(known: Classes, pod: Pod, old: Pod) -> None:
 
 
 def _admit_group(known: Classes, group: PodGroup) -> None:
-    priority.resolve(kinds.POD_GROUP, group.meta.name or "", group.asked, known)
+    spec, is_alpha = group.asked, alpha_version_of(group.meta.annotations) is not None
+    if not is_alpha or spec.priority_class_name or spec.priority is not None:  # else its Pods have one
+        priority.resolve(kinds.POD_GROUP, group.meta.name or "", spec, known)
     groups.protect(group)
 
 

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from ganger.domain.admission import faults, names
 from ganger.domain.admission.api_types.core import Taint, Toleration
 from ganger.domain.errors import FieldError
+from ganger.domain.kube.taints import COMPARISONS, number_in
 
 EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 
@@ -52,6 +53,10 @@ def toleration_faults(path: str, toleration: Toleration) -> list[FieldError]:
         if value:
             text = "value must be empty when `operator` is 'Exists'"
             found.append(faults.invalid(f"{path}.operator", toleration.dump(), text))
+    elif operator in COMPARISONS:
+        if number_in(value) is None:
+            text = "must be a decimal integer of 64 bits without leading zeros"
+            found.append(faults.invalid(f"{path}.value", value, text))
     else:
         found.append(faults.not_supported(f"{path}.operator", operator, ("Equal", "Exists")))
     if toleration.effect and toleration.effect not in EFFECTS:

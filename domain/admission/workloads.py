@@ -29,7 +29,8 @@ from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import WORKLOAD
 
 MAX_TEMPLATES = 8
-MAX_LEVELS = 4
+MAX_LEVELS = 5
+"""WorkloadMaxTreeDepth of Kubernetes 1.38."""
 
 Template = PodGroupTemplate | CompositePodGroupTemplate
 Parent = WorkloadSpec | CompositePodGroupTemplate

@@ -15,6 +15,7 @@ from ganger.domain.devices.resource_claims import (
     resource_claim_facts,
 )
 from ganger.domain.devices.resource_slices import (
+    NOT_UNDERSTOOD,
     DeviceTaintRuleFacts,
     resource_slice_facts,
     taint_rule_facts,
@@ -34,6 +35,8 @@ class DeviceObjects:
         self.pools = Pools()
         self.usage = DeviceUsage()
         self.taint_rules: dict[str, DeviceTaintRuleFacts] = {}
+        self.not_understood: frozenset[str] = frozenset()
+        """The ResourceSlices whose devices are not known."""
 
     def put(self, kind: str, key: str, manifest: Mapping[str, Any]) -> None:
         """Add or replace an object."""
@@ -46,6 +49,9 @@ class DeviceObjects:
                 self.templates[key] = claimed_devices((manifest.get("spec") or {}).get("spec") or {})
             case "ResourceSlice":
                 self.pools.put(resource_slice_facts(key, manifest))
+                self.not_understood -= {key}
+                if NOT_UNDERSTOOD in ((manifest.get("metadata") or {}).get("annotations") or ()):
+                    self.not_understood |= {key}
             case "DeviceTaintRule":
                 self.taint_rules[key] = taint_rule_facts(manifest)
             case _:
@@ -62,6 +68,7 @@ class DeviceObjects:
                 del self.templates[key]
             case "ResourceSlice":
                 self.pools.remove(key)
+                self.not_understood -= {key}
             case "DeviceTaintRule":
                 del self.taint_rules[key]
             case _:
@@ -110,4 +117,5 @@ class DeviceObjects:
         copied.pools = self.pools.copy()
         copied.usage = self.usage.copy()
         copied.taint_rules = dict(self.taint_rules)
+        copied.not_understood = self.not_understood
         return copied

@@ -10,6 +10,9 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import Term, selects_node
 from ganger.domain.kube.taints import Taint, taint_of
 
+NOT_UNDERSTOOD = "ganger.dev/not-understood"
+"""Annotation: the devices and counters of an observed ResourceSlice could not be read, and are left out."""
+
 PoolId: TypeAlias = tuple[str, str]
 """The driver and the name of a pool."""
 

@@ -262,7 +262,8 @@ def _had(last: GroupFinding, pod: str) -> str:
 def _untried(state: State, last: GroupFinding) -> str:
     """Why a group was refused although all its Pods that were tried fit."""
     if last.topology_key is not None and last.domain is None and last.refused_with is None:
-        return f"no node has the label {last.topology_key}"
+        is_empty = any(last.topology_key in state.nodes.facts(name).labels for name in state.nodes.names())
+        return f"no node has {'a value for ' if is_empty else ''}the label {last.topology_key}"
     if lacks_places_for_more(last):
         return _had(last, names(last.untried)[0])
     kind, _, key = last.group.partition("/")

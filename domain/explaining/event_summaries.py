@@ -69,6 +69,8 @@ def summary_of(
             told = told or f"{payload.condition} is {payload.status or 'not set'}"
             author = _DISRUPTED_BY.get(payload.reason, payload.scheduler)
             return f"{author} says{_of(kind, key, subject)}: {told}"
+        case ev.ClusterObserved() if payload.minor:
+            return f"the log follows a cluster of Kubernetes 1.{payload.minor}"
         case ev.ClusterObserved():
             return "the log begins to follow a cluster"
         case ev.KindListed():

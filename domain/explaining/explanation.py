@@ -11,6 +11,8 @@ from typing import Optional
 import msgspec
 from msgspec import UNSET, UnsetType, field
 
+from ganger.domain.kube.versions.rules import ClusterVersion, Evidence
+
 LEVELS = (0, 1, 2, 3)
 """Levels of detail. 0: verdict and summary. 1: quorum, reasons by shape, the tree. 2: nodes grouped by
 result, placements, details of preemption. 3: every node and every score."""
@@ -473,6 +475,22 @@ class HelpfulChange(ExplanationPart, frozen=True, kw_only=True):
     evicts: tuple[str, ...] = ()
 
 
+class AppliedRules(ExplanationPart, frozen=True, kw_only=True):
+    """ganger judged by the rules of the version `kubernetes`.
+
+    `cluster` is the version of the cluster, None if it is not known. `evidence` says what shows it.
+    """
+
+    kubernetes: str
+    cluster: str | None
+    evidence: Evidence
+
+    @classmethod
+    def of(cls, version: ClusterVersion) -> "AppliedRules":
+        cluster = f"1.{version.minor}" if version.minor else None
+        return cls(kubernetes=f"1.{version.rules}", cluster=cluster, evidence=version.evidence)
+
+
 class Brief(ExplanationPart, frozen=True, kw_only=True):
     """The short answer. `note` is one sentence by ganger about the current state.
 
@@ -523,7 +541,7 @@ class Explanation(Brief, frozen=True, kw_only=True):
 
     Observed clusters: `scheduler` is what the scheduler of the cluster says, and `finding` what ganger finds.
     `agrees` says whether both refuse the object. It is None if one of them says nothing, or if something may
-    decide that ganger does not judge: `not_judged` names it.
+    decide that ganger does not judge: `not_judged` names it. `rules` are those that it judged by.
     """
 
     entity: str | None = None
@@ -568,6 +586,7 @@ class Explanation(Brief, frozen=True, kw_only=True):
     agrees: bool | None = None
     not_judged: tuple[str, ...] = ()
     finding: str = ""
+    rules: AppliedRules | UnsetType = UNSET
 
     @property
     def waits_for_victims(self) -> bool:

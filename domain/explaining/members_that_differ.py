@@ -58,8 +58,10 @@ def differing_pods(state: State, root: Group, members: Sequence[Pod]) -> list[Po
     `members` are Pods of a tree. Its Pods on nodes are checked, too.
     """
     first = members[0].spec.scheduler
-    wanted = (first, root.priority, root.preemption_policy)
-    return [pod for pod in (*members, *state.bound_below(root.kind, root.key)) if _rank(pod) != wanted]
+    pods = (*members, *state.bound_below(root.kind, root.key))
+    if root.alpha is not None:
+        return [pod for pod in pods if pod.spec.scheduler != first]
+    return [pod for pod in pods if _rank(pod) != (first, root.priority, root.preemption_policy)]
 
 
 def _rank(pod: Pod) -> tuple[str, int, str]:

@@ -15,7 +15,8 @@ RESOURCE = "resource.k8s.io"
 class Kind(msgspec.Struct, frozen=True, kw_only=True):
     """A kind of object. `versions` begins with the one in which its objects are stored.
 
-    `group` is empty for the core API; `short` are the abbreviations of kubectl.
+    `group` is empty for the core API; `short` are the abbreviations of kubectl. `converted` are versions
+    that are read too, but not served.
     """
 
     name: str
@@ -24,6 +25,7 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
     plural: str
     short: tuple[str, ...] = ()
     namespaced: bool = True
+    converted: tuple[str, ...] = ()
 
     @property
     def singular(self) -> str:
@@ -57,7 +59,12 @@ NODE = Kind(name="Node", versions=("v1",), plural="nodes", short=("no",), namesp
 NAMESPACE = Kind(name="Namespace", versions=("v1",), plural="namespaces", short=("ns",), namespaced=False)
 POD = Kind(name="Pod", versions=("v1",), plural="pods", short=("po",))
 POD_GROUP = Kind(
-    name="PodGroup", group=SCHEDULING, versions=("v1beta1", "v1alpha3"), plural="podgroups", short=("pg",)
+    name="PodGroup",
+    group=SCHEDULING,
+    versions=("v1beta1", "v1alpha3"),
+    plural="podgroups",
+    short=("pg",),
+    converted=("v1alpha2",),
 )
 COMPOSITE_POD_GROUP = Kind(
     name="CompositePodGroup",
@@ -65,9 +72,15 @@ COMPOSITE_POD_GROUP = Kind(
     versions=("v1alpha3",),
     plural="compositepodgroups",
     short=("cpg",),
+    converted=("v1beta1",),
 )
 WORKLOAD = Kind(
-    name="Workload", group=SCHEDULING, versions=("v1beta1", "v1alpha3"), plural="workloads", short=("wl",)
+    name="Workload",
+    group=SCHEDULING,
+    versions=("v1beta1", "v1alpha3"),
+    plural="workloads",
+    short=("wl",),
+    converted=("v1alpha2", "v1alpha1"),
 )
 PRIORITY_CLASS = Kind(
     name="PriorityClass",
@@ -159,7 +172,7 @@ _BY_NAME = {
 _BY_GROUP_VERSION = {
     (f"{kind.group}/{version}" if kind.group else version, kind.name): kind
     for kind in KINDS
-    for version in kind.versions
+    for version in (*kind.versions, *kind.converted)
 }
 
 

@@ -1,5 +1,6 @@
 """Taints and tolerations."""
 
+import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -8,6 +9,11 @@ import msgspec
 NO_SCHEDULE = "NoSchedule"
 NO_EXECUTE = "NoExecute"
 PREFER_NO_SCHEDULE = "PreferNoSchedule"
+
+COMPARISONS = ("Gt", "Lt")
+"""The operators of tolerations that compare numbers. Source: Kubernetes 1.35, KEP-5471."""
+
+_DECIMAL = re.compile(r"0|-?[1-9][0-9]{0,18}")
 
 
 class Taint(msgspec.Struct, frozen=True, gc=False, array_like=True, order=True):
@@ -53,4 +59,14 @@ def tolerated(taint: Taint, tolerations: Iterable[Toleration]) -> bool:
 def _covers(toleration: Toleration, taint: Taint) -> bool:
     if toleration.effect not in ("", taint.effect) or toleration.key not in ("", taint.key):
         return False
+    if toleration.operator in COMPARISONS:
+        limit, value = number_in(toleration.value), number_in(taint.value)
+        if limit is None or value is None:
+            return False
+        return value > limit if toleration.operator == "Gt" else value < limit
     return toleration.operator == "Exists" or toleration.value == taint.value
+
+
+def number_in(value: str) -> int | None:
+    """`value` as a number of 64 bits without leading zeros; None if it is none."""
+    return int(value) if _DECIMAL.fullmatch(value) and -(2**63) <= int(value) < 2**63 else None

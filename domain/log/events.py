@@ -14,6 +14,7 @@ from msgspec import UNSET, UnsetType
 
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER, Profile
 from ganger.domain.kube.resources import Amount
+from ganger.domain.kube.versions.rules import ClusterVersion, Evidence
 
 
 class Fact(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=False):
@@ -581,13 +582,25 @@ class ClusterObserved(Fact, frozen=True, kw_only=True):
 
     What comes after it was observed there, and taken as it was. `cluster` is the uid of its namespace
     kube-system, empty where that is not known. `source` says what was read: `objects`, `watch`, `audit` or
-    `api`. `lacks` has sentences about what the source leaves out.
+    `api`. `lacks` has sentences about what the source leaves out. `minor` and `minor_from` are its
+    `version`. The event is repeated when these two change.
     """
 
     cluster: str = ""
     keep: Keep = "scheduling"
     lacks: tuple[str, ...] = ()
+    minor: int = 0
+    minor_from: Evidence = "notRecorded"
     source: str
+
+    @property
+    def version(self) -> ClusterVersion:
+        return ClusterVersion(self.minor, self.minor_from)
+
+    def changed_to(self, version: ClusterVersion) -> "list[ClusterObserved]":
+        """The event which says that the cluster has `version` now; none if that is no news."""
+        changed = msgspec.structs.replace(self, minor=version.minor, minor_from=version.evidence)
+        return [changed] if version.minor and changed != self else []
 
 
 class PodPlaced(Fact, frozen=True, kw_only=True):
@@ -807,7 +820,7 @@ PAYLOADS: dict[str, type[Payload]] = {payload.__name__: payload for payload in g
 """Every type of event by its name on the wire."""
 
 VERSIONS: dict[str, int] = dict.fromkeys(PAYLOADS, 1) | {
-    "ClusterObserved": 2,
+    "ClusterObserved": 3,
     "GroupAttempted": 2,
     "SchedulerConfigured": 3,
 }

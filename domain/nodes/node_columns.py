@@ -126,8 +126,14 @@ class NodeColumns:
     """
 
     def __init__(
-        self, nodes: Iterable[NodeFacts], resources: list[str] | None = None, images: Images | None = None
+        self,
+        nodes: Iterable[NodeFacts],
+        resources: list[str] | None = None,
+        images: Images | None = None,
+        *,
+        empty_is_domain: bool = True,
     ) -> None:
+        self._empty_is_domain = empty_is_domain
         self.facts = sorted(nodes, key=lambda facts: facts.name)
         self.names = [facts.name for facts in self.facts]
         self.row = {name: row for row, name in enumerate(self.names)}
@@ -174,7 +180,10 @@ class NodeColumns:
         """The nodes that have the label `key`, by its value."""
         domains = self._domains.get(key)
         if domains is None:
-            domains = self._domains[key] = _domains(self.labels(key))
+            labels = self.labels(key)
+            if not self._empty_is_domain and "" in labels.values:
+                labels = _labels([facts.labels.get(key) or None for facts in self.facts])
+            domains = self._domains[key] = _domains(labels)
         return domains
 
     def offered(self, key: str) -> Whole:
@@ -190,7 +199,9 @@ class NodeColumns:
         part = self._parts.get((key, domain))
         if part is None:
             facts = [self.facts[row] for row in self.domains(key).rows_of(domain).tolist()]
-            part = self._parts[key, domain] = NodeColumns(facts, self.resources, self.images)
+            part = self._parts[key, domain] = NodeColumns(
+                facts, self.resources, self.images, empty_is_domain=self._empty_is_domain
+            )
         return part
 
     def remembered(self, what: Callable[..., T], shape: PodShape, *more: Hashable) -> T:

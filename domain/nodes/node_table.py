@@ -36,6 +36,7 @@ class NodeTable:
         self._ports = HostPorts()
         self.pods_on_nodes = PodsOnNodes()
         self._columns = NodeColumns(())
+        self._empty_is_domain = True
         self._outdated = False
         """Whether `_facts` have changed since `_columns` was made of them."""
         self._used: Whole = _nothing_used(self._columns)
@@ -57,6 +58,11 @@ class NodeTable:
     def facts(self, name: str) -> NodeFacts:
         """Raises KeyError if there is no node of this name."""
         return self._facts[name]
+
+    def count_empty_labels(self, *, as_domain: bool) -> None:
+        """Say whether the nodes with an empty label are a topology domain of groups."""
+        self._outdated |= as_domain != self._empty_is_domain
+        self._empty_is_domain = as_domain
 
     def put(self, facts: NodeFacts) -> None:
         if self._facts.get(facts.name) != facts:
@@ -144,6 +150,7 @@ class NodeTable:
         copy._ports = self._ports.copy()
         copy.pods_on_nodes = self.pods_on_nodes.copy()
         copy._columns = self._columns
+        copy._empty_is_domain = self._empty_is_domain
         copy._outdated = self._outdated
         copy._used = self._used.copy()
         copy._stale = self._stale.copy()
@@ -151,7 +158,10 @@ class NodeTable:
 
     def _rearrange(self) -> None:
         """Make new columns for the nodes as they are now, with the known usage of those that stay."""
-        old, self._columns = self._columns, NodeColumns(self._facts.values())
+        old, self._columns = (
+            self._columns,
+            NodeColumns(self._facts.values(), empty_is_domain=self._empty_is_domain),
+        )
         kept = np.array([old.row.get(name, -1) for name in self._columns.names], dtype=np.intp)
         if old.resources != self._columns.resources:
             kept = np.full_like(kept, -1)

@@ -53,6 +53,9 @@ def rebuilt_state(
     for event in chain(present, last):
         state.position = event.position - 1
         fold(state, [ev.Event(event.position, event.at, redacted(event.payload))])
+    if saved.observed is not None and state.observed is not None:
+        for upgraded in state.observed.changed_to(saved.observed.version):
+            state.follow(upgraded)
     _copy_numbers(saved, state)
     return state.copy()  # which derives the indexes again
 

@@ -15,8 +15,10 @@ from msgspec import UNSET
 from ganger.domain.admission.groups import PROTECTION
 from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
+from ganger.domain.devices.resource_slices import NOT_UNDERSTOOD
 from ganger.domain.kube.kinds import DEVICE_CLASS, DEVICE_KINDS
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.versions.alpha_groups import ALPHA_VERSIONS, WRITTEN_IN
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.redaction import claims
@@ -35,6 +37,8 @@ _WELL_KNOWN = frozenset(
         RUN_SECONDS,
         PROTECTION,
         SYSTEM,
+        WRITTEN_IN,
+        NOT_UNDERSTOOD,
         "kubernetes.io/arch",
         "kubernetes.io/hostname",
         "kubernetes.io/metadata.name",
@@ -402,7 +406,7 @@ class Redactor:
     def _value(self, key: str, value: Any) -> Any:
         if not isinstance(value, str) or key in (RUN_SECONDS, SYSTEM):
             return value
-        if key in claims.SWITCHES and value == "true":
+        if (key in claims.SWITCHES and value == "true") or (key == WRITTEN_IN and value in ALPHA_VERSIONS):
             return value
         if key in claims.ZONE_KEYS and "__" in value:
             return "__".join(map(self.name, value.split("__")))

@@ -10,12 +10,13 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ganger.domain.kube import messages as texts
+from ganger.domain.kube.versions.alpha_groups import V1ALPHA1
 from ganger.domain.log.events import FILTER_FAILED
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Group, Pod, SchedulingSpec
 from ganger.domain.state.state import State
 
-LEVELS = 4
+LEVELS = 5
 """How many levels a tree may have, that of the PodGroups included."""
 
 
@@ -42,8 +43,8 @@ class Fault(NamedTuple):
 
 def disagreement(state: State, tree: Tree, members: Sequence[Pod]) -> Fault | None:
     """The first fault among the groups of `tree`, then its pending `members`, then the bound ones; None if
-    there is none. Gangs of other systems have no such rules."""
-    if tree.group.foreign:
+    there is none. Gangs of other systems and of Kubernetes 1.35 have no such rules."""
+    if tree.group.foreign or (tree.group.alpha is not None and tree.group.alpha.version == V1ALPHA1):
         return None
     if tree.levels > LEVELS:
         return Fault(Rule.LEVELS, texts.too_deep(tree.levels, LEVELS))
@@ -76,6 +77,8 @@ def _among_pods(state: State, tree: Tree, members: Sequence[Pod]) -> Fault | Non
         spec = pod.spec
         if spec.scheduler != first:
             return Fault(Rule.SCHEDULER_NAME, texts.other_scheduler(spec.scheduler, first))
+        if root.alpha is not None:  # KEP-5710 forbids other priorities only from beta on
+            continue
         if spec.priority != root.priority:
             return Fault(Rule.PRIORITY, texts.other_priority(spec.priority, root.priority))
         if spec.preemption_policy != root.preemption_policy:

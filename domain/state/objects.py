@@ -223,6 +223,13 @@ class GroupClaims(msgspec.Struct, frozen=True, gc=False, array_like=True):
     generated: Generated = ()
 
 
+class AlphaOrigin(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """The alpha `version` in which a PodGroup was written, and whether it has a priority of its own."""
+
+    version: str
+    has_priority: bool
+
+
 class Group(_Namespaced, msgspec.Struct, gc=False):
     """A PodGroup or a CompositePodGroup, which is `kind`.
 
@@ -253,6 +260,7 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
     foreign: bool = False
     """A gang of another system: its Pods need not agree with it, nor with each other."""
     claims: GroupClaims = GroupClaims()
+    alpha: AlphaOrigin | None = None
 
     @property
     def entries(self) -> tuple[ClaimEntry, ...]:

@@ -45,6 +45,7 @@ from ganger.domain.state.claim_changes import changed_by
 from ganger.domain.state.conditions import SCHEDULER_ERROR, write_conditions
 from ganger.domain.state.gating import hold_of_group, hold_of_pod
 from ganger.domain.state.incomplete_tree import reported, reports_incomplete
+from ganger.domain.state.member_priority import is_ranked_by_new_member, ranked_by_members
 from ganger.domain.state.objects import (
     DISRUPTION_TARGET,
     POD_GROUP,
@@ -149,6 +150,8 @@ def _pod_added(state: State, added: ev.PodAdded, position: int, at: int) -> None
             _keep_conditions(state, others.pending, position, at)
     state.pods[pod.key] = pod
     state.add_pod(pod)
+    if pod.group is not None and is_ranked_by_new_member(state, pod.group):
+        _put_group(state, state.groups[pod.group], position, at)
     _mark_absence(state, pod.node, position, at)
     if (node := _node_used_by(state, pod)) is not None:
         hints.pod_placed(state, node, pod.spec, position)
@@ -725,7 +728,7 @@ def _group_updated(state: State, updated: ev.Updated, position: int, at: int) ->
 
 def _put_group(state: State, group: Group, position: int, at: int) -> None:
     _keep_conditions(state, _waiting_below(state, group.kind, group.key), position, at)
-    concerned = state.put_group(group)
+    concerned = state.put_group(ranked_by_members(state, group))
     if group.kind == POD_GROUP and group.deletion is not None:
         state.deleting_groups[group.key] = None
     for name in concerned:
@@ -781,9 +784,11 @@ def _victim_priority_changed(state: State, group: Group, position: int) -> None:
 
 
 def _cluster_observed(state: State, observed: ev.ClusterObserved, position: int, _: int) -> None:
-    if position != 1:
+    if position != 1 and (
+        state.observed is None or observed not in state.observed.changed_to(observed.version)
+    ):
         raise CorruptLog("only the first event can say that the log follows a real cluster")
-    state.observed = observed
+    state.follow(observed)
 
 
 def _not_understood(state: State, unread: ev.NotUnderstood, position: int, _: int) -> None:

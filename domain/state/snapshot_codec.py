@@ -117,7 +117,9 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimI
         raise CorruptLog(f"a state of format {image.format}, not {FORMAT}")
     state = State()
     state.position, state.at, state.config = image.position, image.at, image.config
-    state.observed, state.listed = image.observed, set(image.listed)
+    state.listed = set(image.listed)
+    if image.observed is not None:
+        state.follow(image.observed)
     state.specs = specs
     state.nodes.pods_on_nodes.namespaces.update(image.namespaces)
     state.load_groups((*composites, *groups))

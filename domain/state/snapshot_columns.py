@@ -30,7 +30,15 @@ from numpy.typing import NDArray
 from ganger.domain.kube.uids import KeptUid
 from ganger.domain.log.events import Deletion
 from ganger.domain.nodes.node_columns import Rows
-from ganger.domain.state.objects import Condition, Exceptions, Group, GroupClaims, Pod, SchedulingSpec
+from ganger.domain.state.objects import (
+    AlphaOrigin,
+    Condition,
+    Exceptions,
+    Group,
+    GroupClaims,
+    Pod,
+    SchedulingSpec,
+)
 
 T = TypeVar("T")
 
@@ -241,8 +249,8 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     disrupted_whole: Distinct[bool]
     disruptions: Distinct[Condition | None]
     kinds: Distinct[str]
-    foreign: Distinct[bool] | None = None
-    """None in what older versions have written, which knew no such groups."""
+    origins: Distinct[bool | AlphaOrigin] | None = None
+    """`alpha` where a group has that, else `foreign`. None in snapshots that know neither."""
     claims: Distinct[GroupClaims] | None = None
 
     @classmethod
@@ -265,12 +273,13 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
             disrupted_whole=Distinct.of([group.disrupted_whole for group in groups]),
             disruptions=Distinct.of([group.disruption for group in groups]),
             kinds=Distinct.of([group.kind for group in groups]),
-            foreign=Distinct.of([group.foreign for group in groups]),
+            origins=Distinct.of([group.alpha or group.foreign for group in groups]),
             claims=Distinct.of([group.claims for group in groups]),
         )
 
     def read(self) -> list[Group]:
         arrivals = self.arrivals.read()
+        origins = [False] * len(arrivals) if self.origins is None else self.origins.read()
         return _records(
             Group,
             self.keys,
@@ -290,8 +299,9 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
             self.disrupted_whole.read(),
             self.disruptions.read(),
             self.kinds.read(),
-            [False] * len(arrivals) if self.foreign is None else self.foreign.read(),
+            [origin is True for origin in origins],
             [GroupClaims()] * len(arrivals) if self.claims is None else self.claims.read(),
+            [origin if isinstance(origin, AlphaOrigin) else None for origin in origins],
         )
 
 

@@ -99,6 +99,11 @@ class State:
         self.assumed: dict[str, None] = {}
         """Pods that have their node, and wait for their volumes or devices before they are bound."""
 
+    def follow(self, observed: ClusterObserved) -> None:
+        """Be the State of an observed cluster, with the rules of its version."""
+        self.observed = observed
+        self.nodes.count_empty_labels(as_domain=observed.version.empty_label_is_domain)
+
     @property
     def volumes(self) -> VolumeObjects:
         return self.claims.cluster.volumes

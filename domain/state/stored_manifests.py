@@ -21,11 +21,13 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.resources import amounts_of, is_sidecar
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.uids import kept_uid
+from ganger.domain.kube.versions.alpha_groups import alpha_version_of
 from ganger.domain.nodes.plugins.claims.claimant import ContainerRequest, Generated
 from ganger.domain.state.budgets import DisruptionBudget, budget_of
 from ganger.domain.state.objects import (
     POD_GROUP,
     PREEMPT_LOWER,
+    AlphaOrigin,
     Group,
     GroupClaims,
     PriorityClassFacts,
@@ -136,6 +138,7 @@ def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created
     policy = spec.get("schedulingPolicy", {})
     gang = policy.get("gang")
     topology = (spec.get("schedulingConstraints") or {}).get("topology") or []
+    alpha = alpha_version_of(metadata.annotations) if kind == POD_GROUP else None
     return Group(
         key=metadata.key,
         kept_uid=kept_uid(metadata.uid),
@@ -153,6 +156,7 @@ def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created
         kind=kind,
         foreign=SYSTEM in (metadata.annotations or ()),
         claims=_group_claims(body) if "resourceClaims" in spec else _NO_CLAIMS,
+        alpha=None if alpha is None else AlphaOrigin(alpha, "priority" in spec),
     )
 
 

@@ -72,6 +72,8 @@ def unread_for_devices(state: State, pod: Pod) -> Iterator[Kind]:
             yield RESOURCE_CLAIM_TEMPLATE
     if claimant.entries or claimant.extended:
         yield from never_read(state, RESOURCE_SLICE, DEVICE_CLASS)
+        if state.devices.not_understood:
+            yield RESOURCE_SLICE
 
 
 def never_read(state: State, *kinds: Kind) -> list[Kind]:

@@ -2,7 +2,8 @@
 
 from collections.abc import Iterable, Sequence
 
-from ganger.domain.kube.kinds import RESOURCE_CLAIM, Kind
+from ganger.domain.kube.kinds import RESOURCE_CLAIM, RESOURCE_SLICE, Kind
+from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read, unread_for_devices, unread_for_volumes
@@ -25,6 +26,14 @@ def how_to_read(kinds: Iterable[Kind]) -> str:
     """A sentence with the command that saves `kinds`."""
     plurals = ",".join(dict.fromkeys(kind.plural for kind in kinds))
     return f"Save what was not read with `kubectl get {plurals} -A -o yaml` and give that file, too"
+
+
+def about_unread(state: State, kinds: Sequence[Kind]) -> str:
+    """Sentences about the unread `kinds`. It does not help to save a slice again that is not understood."""
+    slices = sorted(state.devices.not_understood) if RESOURCE_SLICE in kinds else []
+    missing = [kind for kind in kinds if kind is not RESOURCE_SLICE or not slices]
+    sentences = [f"ganger does not understand ResourceSlice {named(slices)}"] if slices else []
+    return ". ".join([*sentences, how_to_read(missing)] if missing else sentences)
 
 
 def needs_devices(state: State, pod: Pod) -> bool:

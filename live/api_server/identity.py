@@ -1,4 +1,4 @@
-"""By what clusters are told apart."""
+"""By what clusters are told apart, and which version one has."""
 
 from http import HTTPStatus
 
@@ -6,6 +6,7 @@ import msgspec
 
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import RequestRefused
+from ganger.live.versions.inference import minor_in
 
 
 class _NamespaceMeta(msgspec.Struct, frozen=True):
@@ -18,6 +19,22 @@ class _Namespace(msgspec.Struct, frozen=True):
 
 class _Namespaces(msgspec.Struct, frozen=True):
     items: list[_Namespace] | None = None
+
+
+class _ServerVersion(msgspec.Struct, frozen=True, rename="camel"):
+    emulation_minor: str = ""
+    git_version: str = ""
+
+
+def minor_of_cluster(client: ApiClient) -> int:
+    """The minor version of Kubernetes that the API server has, or emulates; 0 if it refuses to say."""
+    try:
+        said = client.read("/version", _ServerVersion)
+    except RequestRefused as error:
+        if error.code not in (HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND):
+            raise
+        return 0
+    return minor_in(f"1.{said.emulation_minor}") or minor_in(said.git_version)
 
 
 def uid_of_cluster(client: ApiClient) -> str:

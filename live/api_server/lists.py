@@ -93,7 +93,9 @@ def objects_of(client: ApiClient, collection: Collection, first: Page) -> Iterat
             known = msgspec.json.decode(item, type=_Object)
             name = kind.key_of(known.metadata.namespace, known.metadata.name)
             listed[name] = known
-            yield Listed(page.at, Observation("ADDED", kind.group, kind.name, item), name)
+            yield Listed(
+                page.at, Observation("ADDED", kind.group, kind.name, item, version=kind.version), name
+            )
         if not page.rest:
             break
         try:

@@ -12,7 +12,7 @@ from ganger.domain.log.events import KindListed
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.discovery import served_kinds
 from ganger.live.api_server.errors import RequestRefused
-from ganger.live.api_server.identity import uid_of_cluster
+from ganger.live.api_server.identity import minor_of_cluster, uid_of_cluster
 from ganger.live.api_server.kubeconfig import Access, access_by, kubeconfig_files, overridden
 from ganger.live.api_server.lists import Collection, Page, objects_of, page_of
 from ganger.live.api_server.overrides import NO_OVERRIDES, Overrides
@@ -78,7 +78,14 @@ def open_cluster(
             for each, _ in begun
             if each.kind.resource in CLAIM_RESOURCES
         ]
-        yield Source(SOURCE, moments, lacks, cluster=uid_of_cluster(client), listed=listed)
+        yield Source(
+            SOURCE,
+            moments,
+            lacks,
+            cluster=uid_of_cluster(client),
+            listed=listed,
+            minor=minor_of_cluster(client),
+        )
 
 
 def _begun(

@@ -96,7 +96,8 @@ def _events(
             mark = client.decoded(line.object, _Bookmark, path).metadata
             return WatchEvent(mark.resource_version, None, ends_list=_END_OF_LIST in (mark.annotations or ()))
         version = client.decoded(line.object, _Versioned, path).metadata.resource_version
-        return WatchEvent(version, Observation(line.type, kind.group, kind.name, line.object), len(text))
+        seen = Observation(line.type, kind.group, kind.name, line.object, version=kind.version)
+        return WatchEvent(version, seen, len(text))
 
     return map(
         event_in,

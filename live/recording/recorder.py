@@ -14,11 +14,12 @@ from typing import Final
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event, GapCause, KindListed, NotUnderstood, NotWatched
+from ganger.domain.kube.versions.rules import ClusterVersion
+from ganger.domain.log.events import ClusterObserved, Event, GapCause, KindListed, NotUnderstood, NotWatched
 from ganger.live.advising.unread_objects import SOME_NAMESPACES
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import RequestRefused
-from ganger.live.api_server.identity import uid_of_cluster
+from ganger.live.api_server.identity import minor_of_cluster, uid_of_cluster
 from ganger.live.api_server.lists import Collection
 from ganger.live.api_server.watches import newest_version
 from ganger.live.needed_kinds import CLAIM_RESOURCES
@@ -83,8 +84,10 @@ class Recorder:
         for collection in self._collections:
             if collection.kind.name == POD.name:
                 _check_allowed(client, collection)
-        identity = uid_of_cluster(client)
-        self._writer = RecordWriter(cluster, identity, keep, lacks=[SOME_NAMESPACES] if namespaces else [])
+        identity, minor = uid_of_cluster(client), minor_of_cluster(client)
+        self._writer = RecordWriter(
+            cluster, identity, keep, lacks=[SOME_NAMESPACES] if namespaces else [], minor=minor
+        )
         versions = {Scope.named(name): version for name, version in self._writer.versions().items()}
         _check_namespaces([scope.namespace for scope in versions if scope.kind == POD.name], namespaces)
         with self.progress.changing() as figures:
@@ -102,12 +105,13 @@ class Recorder:
         self._reflectors = Reflectors(
             client, namespaces, self._sorter.put, identity=identity, now=self._now, versions=versions
         )
+        self._reflectors.minor = minor
         self._tick_s = TICK_S
         self._stopped = Flag()
         self._seen: list[Observation] = []
         self._has_list_part = False
         self._versions: dict[Scope, str] = {}
-        self._facts: list[NotWatched] = []
+        self._facts: list[NotWatched | ClusterObserved] = []
         self._problems: set[str] = set()
         self._committed_at = self._awake_at = self._now()
 
@@ -143,6 +147,8 @@ class Recorder:
                 self._advice.note(arrival)
                 self._accept(arrival)
         self._facts += self._gaps.due(self._now())
+        if (observed := self._cluster.state.observed) is not None:
+            self._facts += observed.changed_to(ClusterVersion(self._reflectors.minor, "server"))
         if self._seen or self._versions or self._facts or self._now() - self._committed_at >= HEARTBEAT_US:
             self._flush()
         self._advise()

@@ -193,7 +193,10 @@ class Reflector:
             raise ClusterError(f"{self.client.who} lists {kind.resource} without a resourceVersion")
         self._put(ListBegan(self._scope))
         while True:
-            seen = [Observation("ADDED", kind.group, kind.name, each) for each in page.objects]
+            seen = [
+                Observation("ADDED", kind.group, kind.name, each, version=kind.version)
+                for each in page.objects
+            ]
             self._put(ListPart(self._scope, seen, sum(map(len, page.objects))))
             if not page.rest:
                 return page.version

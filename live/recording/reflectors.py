@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.discovery import served_kinds
 from ganger.live.api_server.errors import ClusterError
+from ganger.live.api_server.identity import minor_of_cluster
 from ganger.live.api_server.lists import Collection
 from ganger.live.needed_kinds import GROUPS, needed_kinds
 from ganger.live.recording.arrivals import Arrival, ListBegan, ListEnded, Scope, WatchBroke
@@ -52,6 +53,8 @@ class Reflectors:
         versions: Mapping[Scope, str],
     ) -> None:
         self.failure: Exception | None = None
+        self.minor = 0
+        """The minor version that the API server has named last."""
         self._client = client
         self._namespaces = namespaces
         self._put = put
@@ -83,6 +86,7 @@ class Reflectors:
         while not self._stopped.wait(every_s):
             try:
                 self._follow(collections_of(self._client, self._namespaces))
+                self.minor = minor_of_cluster(self._client)
             except ClusterError as error:
                 if not self._stopped.is_set():
                     log.warning("cannot look for new kinds: %s", error)

@@ -19,7 +19,7 @@ from ganger.live.observer import ObjectName, Observation, Observer, deletion_of
 from ganger.store.recorder_pages import RecorderPages
 from ganger.worker.cluster import Cluster
 
-OBSERVER_REVISION: Final = 1
+OBSERVER_REVISION: Final = 2
 """Raise it if the same objects give other events than before. Each record is then listed again, once."""
 
 
@@ -34,21 +34,36 @@ class _Memory(NamedTuple):
 
 
 class RecordWriter:
-    """The one writer of a recorded log. `identity` is the uid of kube-system. For one thread.
+    """The one writer of a recorded log. `identity` is the uid of kube-system.
+
+    `minor` is the version that the API server names, for a new log. For one thread.
 
     Raises Forbidden if the log is not this cluster's, and once another recorder has taken it over. After a
     StoreError, the same call can be made again.
     """
 
     def __init__(
-        self, cluster: Cluster, identity: str, keep: Keep = "scheduling", *, lacks: Sequence[str] = ()
+        self,
+        cluster: Cluster,
+        identity: str,
+        keep: Keep = "scheduling",
+        *,
+        lacks: Sequence[str] = (),
+        minor: int = 0,
     ) -> None:
         self._cluster = cluster
         self._keep = keep
         self._pages = RecorderPages(cluster.log.store, cluster.log.stream)
         self._unlisted: set[ObjectName] = set()
         self._memory: _Memory | None = None
-        first = ClusterObserved(cluster=identity, keep=keep, lacks=tuple(lacks), source="watch")
+        first = ClusterObserved(
+            cluster=identity,
+            keep=keep,
+            lacks=tuple(lacks),
+            source="watch",
+            minor=minor,
+            minor_from="server" if minor else "none",
+        )
         is_new = self._begin(first)
         _check_same_record(cluster, first)
         written_at = self._pages.take_over()

@@ -259,7 +259,8 @@ DEEP = [
     inner("mid", 1, parent="top"),
     inner("low", 1, parent="mid"),
     *leaf("near", 1, [1], parent="low"),
-    inner("last", 1, parent="low"),
+    inner("lower", 1, parent="low"),
+    inner("last", 1, parent="lower"),
     *leaf("far", 1, [1], parent="last"),
 ]
 
@@ -268,14 +269,21 @@ DEEP = [
 def test_the_way_to_the_group_that_is_too_deep(subject: str) -> None:
     told = MemoryLog(node("n"), *DEEP).decide().why(subject)
     assert told.cause is not None
-    assert [each.rpartition("/")[2] for each in told.cause.path] == ["top", "mid", "low", "last", "far"]
-    assert told.cause.text == "PodGroup far is 5 levels deep, the limit is 4"
+    assert [each.rpartition("/")[2] for each in told.cause.path] == [
+        "top",
+        "mid",
+        "low",
+        "lower",
+        "last",
+        "far",
+    ]
+    assert told.cause.text == "PodGroup far is 6 levels deep, the limit is 5"
 
 
 @pytest.mark.parametrize(
     ("subject", "path"),
     [
-        pytest.param("Pod/default/far-0", ["top", "mid", "low", "last", "far"], id="Pod"),
+        pytest.param("Pod/default/far-0", ["top", "mid", "low", "lower", "last", "far"], id="Pod"),
         pytest.param("CompositePodGroup/default/low", ["top", "mid", "low"], id="composite"),
         pytest.param("CompositePodGroup/default/mid", None, id="its own parent"),
     ],

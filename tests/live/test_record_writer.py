@@ -241,9 +241,10 @@ def test_state_and_pages_do_not_grow_with_the_jobs_of_the_past(
 def test_older_logs_kept_what_scheduling_reads(log: EventLog) -> None:
     writer_of(log)
     (first,) = log.read()
-    old = first.line.replace(b'"version":2', b'"version":1')
-    assert old != first.line
-    assert CURRENT.event(first.type, old).payload == CURRENT.event(first.type, first.line).payload
+    old = first.line.replace(b'"version":3', b'"version":1').replace(b'"minorFrom":"none",', b"")
+    assert b'"version":1' in old
+    observed = CURRENT.event(first.type, old).payload
+    assert (observed.cluster, observed.keep, observed.version.rules) == ("uid-a", "scheduling", 37)
 
 
 def test_another_cluster_or_keep_is_refused_and_disturbs_no_recorder(log: EventLog) -> None:

@@ -58,7 +58,7 @@ _TEXTS = (
     "no feasible placements found",
     "cannot determine domain",
     "composite pod group evaluation failed due to child error",
-    "hierarchy depth 5 exceeds maximum allowed depth 4",
+    "hierarchy depth 6 exceeds maximum allowed depth 5",
     "pod group preemption: found a placement for podgroup",
     "pod group preemption: ongoing preemption on nominated nodes",
     "pod group preemption: No preemption victims found",

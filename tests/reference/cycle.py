@@ -13,7 +13,7 @@ from reference.tree import ERROR, GROUP_UNSCHEDULABLE, SUCCESS, UNSCHEDULABLE, R
 from reference.trials import is_deleting, key_of, policy_of, priority_of, scheduler_of, try_pod
 
 SKIPPED, WAITING = "Skipped", "WaitingOnPreemption"
-LEVELS = 4
+LEVELS = 5
 """How many levels a tree may have, that of its PodGroups included."""
 
 

@@ -9,6 +9,14 @@ class PodSchedulingGroup(Struct):
     pod_group_name: str | None = None
 
 
+class PodWorkloadReference(Struct):
+    """Only Kubernetes 1.35 has it."""
+
+    name: str | None = None
+    pod_group: str | None = None
+    pod_group_replica_key: str | None = None
+
+
 class PodSchedulingGate(Struct):
     name: str | None = None
 
@@ -330,6 +338,7 @@ class PodSpec(Struct):
     hostname_override: str | None = None
     scheduling_group: PodSchedulingGroup | None = None
     eviction_responders: Opaque = None
+    workload_ref: PodWorkloadReference | None = None
 
 
 class PodStatus(Struct):

@@ -114,7 +114,8 @@ def _node_counts(usage: NodeUsage, need: Need, rows: Rows) -> str | None:
     """Whether the nodes have space for too few Pods, if each shape is counted as if it were alone."""
     places = need.places(usage, rows)
     if not places:
-        return f"no node has the label {need.key}"
+        is_empty = "" in usage.columns.labels(str(need.key)).values
+        return f"no node has {'a value for ' if is_empty else ''}the label {need.key}"
     if not need.is_leaf:
         return _group_counts(usage, need, places)
     most, bound = max(((_possible(usage, need, each), each) for each in places), key=lambda found: found[0])

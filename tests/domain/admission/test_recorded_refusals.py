@@ -38,7 +38,7 @@ FIXED = RECORDED["Pod update: nodeName changed"]["message"].split("\n")[0]
 SUBDOMAIN = RECORDED["PodGroup: bad parent name"]["message"].partition('"No_Body": ')[2]
 
 TEMPLATE = 'Workload.scheduling.k8s.io "w" is invalid: spec.compositePodGroupTemplates[0]'
-TOO_DEEP = f'{TEMPLATE}: Invalid value: "l1": maximum template hierarchy depth is 4'
+TOO_DEEP = f'{TEMPLATE}: Invalid value: "l1": maximum template hierarchy depth is 5'
 
 OURS = {
     # Kubernetes appends a diff of its internal structs.
@@ -49,8 +49,9 @@ OURS = {
     "Workload: duplicate template names": RECORDED["Workload: duplicate template names"]["message"].replace(
         ',"schedulingConstraints":null', ""
     ),
+    # Five levels are accepted, as in 1.38.
+    "Workload: 4 composite levels + leaf": None,
     # Kubernetes dumps its internal structs.
-    "Workload: 4 composite levels + leaf": TOO_DEEP,
     "Workload: 5 composite levels + leaf": TOO_DEEP,
     # KEP-6012 forbids it; Kubernetes 1.37 does not look.
     "Workload: parent all over child single": (
@@ -275,7 +276,9 @@ DELETED = "PodGroup: delete (what the API answers)"
 
 def expected(title: str) -> tuple[int, str | None]:
     recorded = RECORDED[title]
-    return (422, OURS[title]) if title in OURS else (recorded["code"], recorded["message"])
+    if title in OURS:
+        return (201 if OURS[title] is None else 422), OURS[title]
+    return recorded["code"], recorded["message"]
 
 
 def answer(act: Any) -> tuple[int, str | None]:

@@ -1,0 +1,1 @@
+"""What differs between Kubernetes 1.35 and 1.38."""

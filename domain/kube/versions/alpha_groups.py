@@ -1,0 +1,122 @@
+"""The gangs of Kubernetes 1.35 (`v1alpha1`) and 1.36 (`v1alpha2`), as objects of today's API.
+
+1.35 has no PodGroup. A Pod's `workloadRef` names a Workload, one of its `podGroups` and a replica key, and
+each such triple is a gang. ganger makes a PodGroup for it. Sources: k8s.io/api 0.35 and 0.36; KEP-4671.
+"""
+
+import hashlib
+from collections.abc import Mapping
+from typing import Any, Final
+
+import msgspec
+
+from ganger.domain.errors import BadRequest
+from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD, Kind
+
+WRITTEN_IN: Final = "ganger.dev/api-version"
+"""Annotation: the alpha version in which a PodGroup or a Workload was written."""
+
+V1ALPHA1: Final = "v1alpha1"
+V1ALPHA2: Final = "v1alpha2"
+ALPHA_VERSIONS: Final = (V1ALPHA1, V1ALPHA2)
+
+_MODES: Final = {"Pod": "single", "PodGroup": "all"}
+_LONGEST_NAME: Final = 253
+
+
+class WorkloadRef(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True, gc=False):
+    """The `workloadRef` of a Pod."""
+
+    name: str
+    pod_group: str
+    pod_group_replica_key: str = ""
+
+    @property
+    def group_name(self) -> str:
+        """The name of its PodGroup: `train.workers`, or with a replica key `train.workers.0`.
+
+        Only the name of a Workload can have dots. Then a digest keeps the names of two triples apart.
+        """
+        parts = (self.name, self.pod_group, self.pod_group_replica_key)
+        name = ".".join(filter(None, parts))
+        if "." not in self.name and len(name) <= _LONGEST_NAME:
+            return name
+        digest = hashlib.sha256("/".join(parts).encode()).hexdigest()[:8]
+        return f"{name[: _LONGEST_NAME - len(digest) - 1].rstrip('.-')}-{digest}"
+
+
+def alpha_version_of(annotations: Mapping[str, str] | None) -> str | None:
+    """The alpha version in which the object with these annotations was written; None if in none."""
+    version = (annotations or {}).get(WRITTEN_IN)
+    return version if version in ALPHA_VERSIONS else None
+
+
+def group_in(workload: Mapping[str, Any], name: str, template: str) -> dict[str, Any] | None:
+    """The PodGroup `name`, made of a `template` of a stored Workload; None if that defines no such gang."""
+    metadata = workload["metadata"]
+    templates = workload.get("spec", {}).get("podGroupTemplates", ())
+    found = next((each for each in templates if each.get("name") == template), None)
+    if found is None or alpha_version_of(metadata.get("annotations")) != V1ALPHA1:
+        return None
+    return {
+        "apiVersion": POD_GROUP.api_version,
+        "kind": POD_GROUP.name,
+        "metadata": {"name": name, "namespace": metadata["namespace"], "annotations": {WRITTEN_IN: V1ALPHA1}},
+        "spec": {
+            "workloadRef": {"workloadName": metadata["name"], "templateName": template},
+            "schedulingPolicy": found.get("schedulingPolicy", {}),
+        },
+    }
+
+
+def as_current(kind: Kind, version: str, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
+    """`manifest`, which is written in `version`, in the version that ganger stores.
+
+    A value of the wrong type stays, so that the check of types names it. Raises BadRequest.
+    """
+    if version not in kind.converted:
+        return manifest
+    made = {**manifest, "apiVersion": kind.api_version}
+    if version not in ALPHA_VERSIONS:
+        return made
+    metadata, spec = made.get("metadata"), made.get("spec")
+    if isinstance(metadata, dict) and isinstance(annotations := metadata.get("annotations") or {}, dict):
+        made["metadata"] = {**metadata, "annotations": {**annotations, WRITTEN_IN: version}}
+    if isinstance(spec, dict):
+        made["spec"] = _workload_spec(spec) if kind is WORKLOAD else _group_spec(spec)
+    return made
+
+
+def _workload_spec(spec: dict[str, Any]) -> dict[str, Any]:
+    spec = _renamed(spec, podGroups="podGroupTemplates")
+    if isinstance(templates := spec.get("podGroupTemplates"), list):
+        spec["podGroupTemplates"] = [
+            _with_mode(f"spec.podGroupTemplates[{index}]", _renamed(each, policy="schedulingPolicy"))
+            if isinstance(each, dict)
+            else each
+            for index, each in enumerate(templates)
+        ]
+    return spec
+
+
+def _group_spec(spec: dict[str, Any]) -> dict[str, Any]:
+    match spec:
+        case {"podGroupTemplateRef": {"workload": dict(reference)}, **rest}:
+            named = _renamed(reference, podGroupTemplateName="templateName")
+            return _with_mode("spec", {**rest, "workloadRef": named})
+        case _:
+            return _with_mode("spec", spec)
+
+
+def _with_mode(path: str, spec: dict[str, Any]) -> dict[str, Any]:
+    mode = spec.get("disruptionMode")
+    if not isinstance(mode, str):
+        return spec
+    if mode not in _MODES:
+        rule = 'supported values: "Pod", "PodGroup"'
+        raise BadRequest(f'{path}.disruptionMode: Unsupported value: "{mode}": {rule}')
+    return {**spec, "disruptionMode": {_MODES[mode]: {}}}
+
+
+def _renamed(fields: Mapping[str, Any], **names: str) -> dict[str, Any]:
+    return {names.get(name, name): value for name, value in fields.items()}

@@ -1,0 +1,45 @@
+"""By the rules of which version of Kubernetes a cluster is judged.
+
+Most differences follow from the objects: see `alpha_groups`. Only those that do not are here.
+"""
+
+from typing import Final, Literal, NamedTuple, TypeAlias
+
+OLDEST: Final = 35
+NEWEST: Final = 38
+DEFAULT: Final = 37
+"""Minor versions. DEFAULT is for simulated clusters, and for logs that name no version."""
+
+Evidence: TypeAlias = Literal["notRecorded", "none", "server", "apiVersions", "kubelets"]
+
+_EVIDENCE: Final[dict[Evidence, str]] = {
+    "notRecorded": "the log names no version",
+    "none": "the version is not known",
+    "server": "the API server is 1.{}",
+    "apiVersions": "the groups are of 1.{}",
+    "kubelets": "the newest kubelet is 1.{}",
+}
+
+
+class ClusterVersion(NamedTuple):
+    """The minor version of a cluster, 0 if it is not known, and what shows it."""
+
+    minor: int = 0
+    evidence: Evidence = "none"
+
+    @property
+    def rules(self) -> int:
+        """The minor version whose rules apply: the nearest one that ganger knows, else the newest."""
+        if self.evidence == "notRecorded":
+            return DEFAULT
+        return min(max(self.minor or NEWEST, OLDEST), NEWEST)
+
+    @property
+    def empty_label_is_domain(self) -> bool:
+        """Whether nodes with an empty label are a topology domain. Source: k8s.io/api, TopologyConstraint."""
+        return self.rules < 38
+
+    @property
+    def in_words(self) -> str:
+        """`rules of Kubernetes 1.36 (the API server is 1.36)`."""
+        return f"rules of Kubernetes 1.{self.rules} ({_EVIDENCE[self.evidence].format(self.minor)})"

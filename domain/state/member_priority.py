@@ -1,0 +1,24 @@
+"""A group of an alpha version need not have a priority. Then it has that of its oldest member."""
+
+from msgspec.structs import replace
+
+from ganger.domain.state.objects import Group
+from ganger.domain.state.state import State
+
+
+def ranked_by_members(state: State, group: Group) -> Group:
+    """`group` with the priority and the preemption policy that count for it."""
+    if group.alpha is None or group.alpha.has_priority:
+        return group
+    members = state.members_of(group.key)
+    pods = [state.pods[key] for key in (*members.pending, *members.bound)]
+    if not pods:
+        return group
+    spec = min(pods, key=lambda pod: pod.arrival).spec
+    return replace(group, priority=spec.priority, preemption_policy=spec.preemption_policy)
+
+
+def is_ranked_by_new_member(state: State, key: str) -> bool:
+    """Whether the Pod that was just added to the PodGroup `key` gives it its priority."""
+    group = state.groups.get(key)
+    return group is not None and group.alpha is not None and state.members_of(key).created == 1

@@ -1,0 +1,1 @@
+"""Finds the version of an observed cluster, and reads what only some versions have."""

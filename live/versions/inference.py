@@ -1,0 +1,80 @@
+"""The version of a cluster, as far as its objects show it.
+
+Each alpha version of the groups is served by one version of Kubernetes. A kubelet is never newer than its API
+server, so the newest kubelet gives the oldest version that the cluster can have.
+"""
+
+import re
+from collections.abc import Iterable
+from typing import Any, Final
+
+import msgspec
+
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, SCHEDULING, WORKLOAD
+from ganger.domain.kube.versions.alpha_groups import V1ALPHA1, V1ALPHA2
+from ganger.domain.kube.versions.rules import NEWEST, ClusterVersion
+from ganger.live.observed_manifests import read_as
+from ganger.live.observer import UNREADABLE, Observation
+
+_SERVED_BY: Final = {
+    (WORKLOAD.name, V1ALPHA1): (35, 35),
+    (WORKLOAD.name, V1ALPHA2): (36, 36),
+    (POD_GROUP.name, V1ALPHA2): (36, 36),
+    (COMPOSITE_POD_GROUP.name, "v1alpha3"): (37, NEWEST),
+    (COMPOSITE_POD_GROUP.name, "v1beta1"): (38, NEWEST),
+    **{(kind.name, version): (37, NEWEST) for kind in (POD_GROUP, WORKLOAD) for version in kind.versions},
+}
+"""The first and the last minor version that serve a kind in an API version."""
+
+_MINOR: Final = re.compile(r"v?1\.([0-9]{1,3})\b")
+
+
+class _NodeVersion(msgspec.Struct, rename="camel"):
+    kubelet_version: str = ""
+
+
+class _VersionInStatus(msgspec.Struct, rename="camel"):
+    node_info: _NodeVersion | None = None
+
+
+class _Versioned(msgspec.Struct, rename="camel"):
+    api_version: str = ""
+    status: _VersionInStatus | None = None
+
+
+def minor_in(version: Any) -> int:
+    """36 for `v1.36.2-eks-1a2b3c`; 0 if it is no version of Kubernetes."""
+    found = _MINOR.match(str(version))
+    return 0 if found is None else int(found[1])
+
+
+class VersionInference:
+    """Follows observations. What an API server has `said` of its version counts before them."""
+
+    def __init__(self, said: int = 0) -> None:
+        self._said = said
+        self._kubelets = 0
+        self._groups = (0, NEWEST)
+
+    def note(self, observations: Iterable[Observation]) -> ClusterVersion:
+        """The version that `observations` and all earlier ones show."""
+        if self._said:
+            return ClusterVersion(self._said, "server")
+        for seen in observations:
+            if seen.kind == NODE.name or seen.api_group == SCHEDULING:
+                self._note(seen)
+        first, last = self._groups
+        if first == last >= self._kubelets or first > self._kubelets > 0:
+            return ClusterVersion(first, "apiVersions")
+        return ClusterVersion(self._kubelets, "kubelets") if self._kubelets else ClusterVersion()
+
+    def _note(self, seen: Observation) -> None:
+        try:
+            found: _Versioned = read_as(seen.object, _Versioned)
+        except UNREADABLE:  # it shows no version; the observer reports it if scheduling needs it
+            return
+        if found.status is not None and found.status.node_info is not None:
+            self._kubelets = max(self._kubelets, minor_in(found.status.node_info.kubelet_version))
+        served = _SERVED_BY.get((seen.kind, found.api_version.rpartition("/")[2] or seen.version))
+        if served is not None:
+            self._groups = max(self._groups, served)

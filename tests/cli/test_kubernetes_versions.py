@@ -1,0 +1,259 @@
+"""Clusters of Kubernetes 1.35 to 1.38. The dumps in `versions/` are synthetic, after k8s.io/api."""
+
+import json
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from changing_api_server import ChangingApiServer
+from ganger.domain.kube.kinds import NAMESPACE, kind_of
+from ganger.domain.state.snapshot_codec import decode_state, encode_state
+from observed import added, observed
+from record_process import RecordProcess
+from scripted_api_server import write_kubeconfig
+
+DUMPS = Path(__file__).parent / "versions"
+LACKS_A_GPU = "it needs 3 nodes with 1 nvidia.com/gpu free, 2 have that"
+GANGS = [
+    ("k135-below-minimum", "Gated", "2 of 3 members exist"),
+    ("k135-lacks-gpus", "Unschedulable", LACKS_A_GPU),
+    ("k136-priority", "Unschedulable", LACKS_A_GPU),
+    ("k136-disruption-mode", "Unschedulable", LACKS_A_GPU),
+    ("k138-five-levels", "Unschedulable", LACKS_A_GPU),
+]
+
+
+def dump(name):
+    return json.loads((DUMPS / f"{name}.json").read_text())["items"]
+
+
+def of_kind(objects, kind):
+    return [each for each in objects if each["kind"] == kind]
+
+
+def saved(objects):
+    Path("dump.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    return "dump.json"
+
+
+def with_kubelets(objects, *versions):
+    for node, version in zip(of_kind(objects, "Node"), versions, strict=False):
+        node["status"]["nodeInfo"] = {"kubeletVersion": version}
+    return objects
+
+
+def why(ganger, *options):
+    return json.loads(ganger("why", "train", "-o", "json", *options).out)
+
+
+def rules_of(name, evidence):
+    return {"kubernetes": f"1.{name[2:4]}", "cluster": f"1.{name[2:4]}", "evidence": evidence}
+
+
+def check(answer, verdict, text):
+    assert answer["verdict"] == verdict
+    assert text in f"{answer['finding']} {answer['note']}"
+    assert answer["agrees"] is (True if verdict == "Unschedulable" else None)
+
+
+@contextmanager
+def serving(name) -> Iterator[ChangingApiServer]:
+    """An API server with a dump. As in a real one, the items of its lists name no kind and no version."""
+    kinds = {}
+    with ChangingApiServer().running() as server:
+        server.version = {"gitVersion": f"v1.{name[2:4]}.1-eks-1a2b3c"}
+        for each in dump(name):
+            served = replace(kind_of(each), versions=(each.pop("apiVersion").rpartition("/")[2],))
+            server.put(kinds.setdefault(each.pop("kind"), served), each)
+        server.kinds = [NAMESPACE, *kinds.values()]
+        yield server
+
+
+@pytest.mark.parametrize(("name", "verdict", "text"), GANGS)
+def test_a_gang_in_a_file(ganger, name, verdict, text):
+    answer = why(ganger, "-f", saved(dump(name)))
+    check(answer, verdict, text)
+    assert answer["rules"] == rules_of(name, "apiVersions")
+
+
+@pytest.mark.parametrize(("name", "verdict", "text"), GANGS)
+def test_a_gang_in_an_api_server(ganger, folder, name, verdict, text):
+    with serving(name) as server:
+        told = ganger("why", "train", "-o", "json", "--kubeconfig", str(write_kubeconfig(folder, server.url)))
+    check(json.loads(told.out), verdict, text)
+    assert json.loads(told.out)["rules"] == rules_of(name, "server")
+    assert f"; rules of Kubernetes 1.{name[2:4]} (the API server is 1.{name[2:4]})\n" in told.err
+
+
+@pytest.mark.parametrize(("name", "verdict", "text"), GANGS)
+def test_a_gang_in_a_record(ganger, folder, name, verdict, text):
+    with serving(name) as server, closing(RecordProcess(server.url, "ganger.db", folder)) as recorder:
+        server.has_watch_list = name == "k135-lacks-gpus"
+        recorder.start("--keep", "all" if name == "k136-disruption-mode" else "scheduling")
+        recorder.wait_for_note(f" kinds, {len(dump(name)) + 1} objects, ")
+        assert recorder.stop() == 0
+    answer = why(ganger)
+    check(answer, verdict, text)
+    assert answer["rules"] == rules_of(name, "server")
+
+
+@pytest.mark.parametrize("order", [list, reversed])
+@pytest.mark.parametrize(("name", "verdict", "text"), GANGS)
+def test_a_gang_that_is_applied(ganger, name, verdict, text, order):
+    objects = [{**each, "status": {}} if each["kind"] == "Pod" else each for each in dump(name)]
+    classes = of_kind(objects, "PriorityClass")
+    file = saved([*classes, *order([each for each in objects if each not in classes])])
+    assert ganger("apply", "-f", file).code == 0
+    assert ganger("run", "--until-settled").code == 0
+
+    answer = why(ganger)
+
+    assert answer["verdict"] == verdict
+    assert text in f"{answer['cause'] and answer['cause']['text']} {answer['note']}"
+    assert "rules" not in answer
+    assert ganger("replay").code == 0
+
+
+def test_the_groups_of_an_applied_workload_go_with_it(ganger):
+    ganger("apply", "-f", saved(dump("k135-below-minimum")))
+    assert "train.workers" in ganger("get", "podgroups").out
+    assert ganger("delete", "workload", "train").code == 0
+    assert "train.workers" not in ganger("get", "podgroups").out
+
+
+def test_each_replica_of_a_group_is_a_gang(folder):
+    objects = dump("k135-lacks-gpus")
+    for pod, replica in zip(of_kind(objects, "Pod"), "aab", strict=False):
+        pod["spec"]["workloadRef"]["podGroupReplicaKey"] = replica
+    with observed(folder, added(*reversed(objects))) as cluster:
+        state = cluster.state
+        members = {key: state.members_of(key).created for key in state.groups}
+    assert members == {"default/train.workers.a": 2, "default/train.workers.b": 1}
+
+
+@pytest.mark.parametrize("kind", ["Pod", "Workload"])
+def test_an_observed_gang_ends_with_its_pods_or_its_workload(ganger, folder, kind):
+    objects = dump("k135-lacks-gpus")
+    lines = [{"type": "ADDED", "object": each} for each in objects]
+    lines += [{"type": "DELETED", "object": each} for each in of_kind(objects, kind)]
+    (folder / "watch.jsonl").write_text("\n".join(map(json.dumps, lines)))
+    assert ganger("log", "import", "watch.jsonl").code == 0
+    assert "train.workers" not in ganger("get", "podgroups").out
+    assert "PodGroupDeleted" in ganger("history", "podgroup/train.workers", "-o", "json").out
+
+
+@pytest.mark.parametrize("order", [list, reversed])
+def test_a_group_without_a_priority_has_that_of_its_pods(folder, order):
+    with observed(folder, added(*order(dump("k136-priority")))) as cluster:
+        group = cluster.state.groups["default/train"]
+        assert group.priority == 1000
+        assert decode_state(encode_state(cluster.state)).groups[group.key] == group
+
+
+@pytest.mark.parametrize(("mode", "whole"), [("Pod", False), ("PodGroup", True)])
+def test_the_disruption_modes_of_1_36(folder, mode, whole):
+    objects = dump("k136-disruption-mode")
+    of_kind(objects, "PodGroup")[0]["spec"]["disruptionMode"] = mode
+    with observed(folder, added(*objects)) as cluster:
+        assert cluster.state.groups["default/train"].disrupted_whole is whole
+
+
+def test_the_minimum_of_an_alpha_group_cannot_be_lowered(ganger):
+    answer = why(ganger, "-f", saved(dump("k136-disruption-mode")))
+    assert [each["change"] for each in answer["wouldHelp"]] == ["add a node like n1"]
+
+
+@pytest.mark.parametrize("name", ["k138-composite", "k138-swap-and-pids", "k135-toleration-gt"])
+def test_apply_takes_what_newer_versions_have(ganger, name):
+    told = ganger("apply", "-f", saved(dump(name)))
+    assert (told.code, "unknown field" in told.err) == (0, False)
+
+
+def test_swap_and_pids_are_not_requested(ganger):
+    ganger("apply", "-f", saved(dump("k138-swap-and-pids")))
+    ganger("run", "--until-settled")
+    assert why(ganger)["verdict"] == "Scheduled"
+
+
+def test_a_slice_that_is_not_understood_leaves_the_answer_open(ganger):
+    answer = why(ganger, "-f", saved(dump("k138-counter-value-from")))
+    assert answer["agrees"] is None
+    assert answer["finding"].startswith("cannot tell: ")
+    assert answer["finding"].endswith("ganger does not understand ResourceSlice b")
+
+
+@pytest.mark.parametrize(("own", "free"), [({}, "0.9"), ({"cpu": "5"}, "2.9")])
+def test_what_devices_take_of_a_node_counts_once(ganger, own, free):
+    objects = dump("k138-extra-resources")
+    other = of_kind(objects, "Pod")[0]
+    other["spec"]["resources"] = {"requests": own}
+    other["status"]["extraNodeAllocatableResources"].insert(
+        0, {"containerName": "c", "requests": {"cpu": "2"}}
+    )
+    check(
+        why(ganger, "-f", saved(objects)),
+        "Unschedulable",
+        f"it requests 4 cpu, the best node has {free} free",
+    )
+
+
+@pytest.mark.parametrize(
+    ("kubelets", "finding"),
+    [
+        ((), "no node has a value for the label rack"),
+        (("v1.37.2", "v1.38.0"), "no node has a value for the label rack"),
+        (("v1.37.2",), "2 Pods fit"),
+    ],
+)
+def test_an_empty_label_is_no_domain_from_1_38_on(ganger, kubelets, finding):
+    file = saved(with_kubelets(dump("k138-empty-topology"), *kubelets))
+    assert finding in why(ganger, "-f", file)["finding"]
+
+
+@pytest.mark.parametrize(
+    ("operator", "taint", "fits"),
+    [
+        ("Gt", "950", True),
+        ("Gt", "1000", True),
+        ("Gt", "900", False),
+        ("Lt", "95", True),
+        ("Lt", "950", False),
+        ("Gt", "0950", False),
+        ("Gt", "high", False),
+    ],
+)
+def test_a_toleration_compares_numbers(ganger, operator, taint, fits):
+    objects = dump("k135-toleration-gt")
+    objects[0]["spec"]["taints"][0]["value"] = taint
+    objects[1]["spec"]["tolerations"][0]["operator"] = operator
+    assert (why(ganger, "-f", saved(objects))["finding"] == "1 Pod fits on n1") is fits
+
+
+@pytest.mark.parametrize(
+    ("name", "kubelets", "words"),
+    [
+        ("k135-toleration-gt", (), "1.38 (the version is not known)"),
+        ("k135-toleration-gt", ("v1.30.3+k3s1",), "1.35 (the newest kubelet is 1.30)"),
+        ("k135-toleration-gt", ("v1.41.0",), "1.38 (the newest kubelet is 1.41)"),
+        ("k136-priority", ("v1.34.1", "v1.35.0"), "1.36 (the groups are of 1.36)"),
+        ("k138-empty-topology", ("v1.36.4",), "1.37 (the groups are of 1.37)"),
+    ],
+)
+def test_the_note_names_the_rules(ganger, name, kubelets, words):
+    told = ganger("get", "nodes", "-f", saved(with_kubelets(dump(name), *kubelets)))
+    assert told.err.splitlines()[0].endswith(f"; rules of Kubernetes {words}")
+
+
+def test_a_record_follows_an_upgrade(ganger, folder):
+    with serving("k138-empty-topology") as server:
+        for version, finding in (("v1.37.2", "2 Pods fit"), ("v1.38.0", "no node has a value")):
+            server.version = {"gitVersion": version}
+            with closing(RecordProcess(server.url, "ganger.db", folder)) as recorder:
+                recorder.start()
+                recorder.wait_for_note(" kinds, 7 objects, ")
+                assert recorder.stop() == 0
+            assert finding in why(ganger)["finding"]
+    assert ganger("log", "verify").code == 0
