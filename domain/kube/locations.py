@@ -25,7 +25,8 @@ _NO_PORT: Final = re.compile(r"(?:\[[^\]]*\]|[^:/?]|:\d+(?=[,/?]|$))*+:(?![/?]|$
 def shown(location: str) -> str:
     """`location` with `***` for all that can be a secret. It can be a URL, with or without a scheme, the
     `key=value` form of libpq, a path, or a malformed one of these."""
-    parts, position = [], 0
+    parts: list[str] = []
+    position = 0
     for start, end in sorted(_secrets(location)):
         if start > position or not parts:
             parts += [location[position:start], HIDDEN]
