@@ -35,6 +35,7 @@ from rounds import rounds, sample
 LONG_S = 50
 HOST = (b"host", b"localhost")
 INCIDENTS = Path(__file__).parents[2] / "examples" / "incidents"
+NAMES = sorted(path.stem for path in INCIDENTS.glob("*.jsonl"))
 
 
 def _page(api: Api, path: str, code: int = 200) -> Page:
@@ -75,7 +76,7 @@ def _incident(api: Api, name: str) -> str:
     return f"/clusters/{name}/ui"
 
 
-@pytest.mark.parametrize("name", [path.stem for path in sorted(INCIDENTS.glob("*.jsonl"))])
+@pytest.mark.parametrize("name", sample(NAMES, every=3))
 def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) -> None:
     root = _incident(api, name)
     pages = _crawl(api, root)
@@ -119,7 +120,7 @@ def test_a_past_moment_is_kept_from_page_to_page(api: Api) -> None:
     assert all("position 12," in page.text for page in pages.values())
 
 
-@pytest.mark.parametrize("at", ["", "?at=12", "?at=-1s"])
+@pytest.mark.parametrize("at", sample(["", "?at=12", "?at=-1s"], every=2))
 def test_nothing_on_a_page_leads_to_another_cluster(api: Api, at: str) -> None:
     root = _incident(api, "part-too-big")
     pages = {each.partition("?")[0]: page for each, page in _crawl(api, f"{root}{at}").items()}
@@ -224,7 +225,7 @@ def _show_all(api: Api, prefix: str, level: int) -> None:
 
 @pytest.mark.parametrize(
     ("name", "level"),
-    sample(product(sorted(path.stem for path in INCIDENTS.glob("*.jsonl")), [1, 2, 3]), every=5),
+    sample(product(NAMES, [1, 2, 3]), every=5),
 )
 def test_a_page_shows_all_that_why_says(api: Api, name: str, level: int) -> None:
     _incident(api, name)

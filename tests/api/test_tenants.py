@@ -32,6 +32,7 @@ from ganger.testing.manifests import budget, priority_class
 from ganger.worker.loop import Worker
 from html_pages import Page
 from observed import FOREIGN, NATIVE, read_changes
+from rounds import rounds, sample
 from tokens import bearer, require_tokens, token_of
 from two_tenants import HOST, THEIRS, observe, secrets_of, simulate
 
@@ -141,7 +142,7 @@ def test_no_page_names_the_other_tenant(api: Api) -> None:
     assert filtered >= set("ui decisions find pods podgroups n1 tree train urgent victim web whatif".split())
 
 
-@pytest.mark.parametrize("system", ["coscheduling", "kueue", "volcano"])
+@pytest.mark.parametrize("system", rounds(["kueue"], ci=["coscheduling", "kueue", "volcano"]))
 def test_no_answer_about_an_observed_cluster_names_it(api: Api, tmp_path: Path, system: str) -> None:
     observe(api, tmp_path, system)
     past = api.served.cluster.position * 3 // 4
@@ -272,7 +273,7 @@ def test_no_advice_and_no_unreadable_object_names_it(api: Api, sqlite_store: Sto
     assert "/ui/decisions" in _filtered_pages(api, record.cluster.position)
 
 
-@pytest.mark.parametrize("text", ["zza/zzb", "-zza zzb\n<zzc>"])
+@pytest.mark.parametrize("text", sample(["-zza zzb\n<zzc>", "zza/zzb"], every=2))
 def test_names_which_kubernetes_does_not_check_break_no_answer(api: Api, text: str) -> None:
     holder = pod("zzholder", cpu="6", node="n1", namespace=THEIRS)
     holder["metadata"]["ownerReferences"] = [{"kind": text, "name": text, "uid": text}]
@@ -363,7 +364,7 @@ def _named_by_a_scheduler(api: Api) -> Advising:
     return record
 
 
-@pytest.mark.parametrize("guess", ["zzbig-llama", "zzteam/x", "zzBIG-LLAMA", "pod/zzteam"])
+@pytest.mark.parametrize("guess", sample(["zzbig-llama", "zzteam/x", "zzBIG-LLAMA", "pod/zzteam"], every=3))
 def test_a_guess_in_the_request_uncovers_no_name(api: Api, guess: str) -> None:
     _named_by_a_scheduler(api)
     parameters = (
