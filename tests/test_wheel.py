@@ -83,10 +83,11 @@ def test_ganger_has_a_link_to(folder: str) -> None:
     assert (REPO / "ganger" / folder).readlink() == Path("..", folder)
 
 
-@pytest.mark.parametrize("folder", FOLDERS)
+@pytest.mark.parametrize("folder", [*FOLDERS, "ganger_testing"])
 def test_wheel_has_every_file_of(folder: str, names: set[str]) -> None:
+    package = "ganger/" if folder in FOLDERS else ""
     ours = {
-        f"ganger/{path.relative_to(REPO).as_posix()}"
+        f"{package}{path.relative_to(REPO).as_posix()}"
         for path in (REPO / folder).rglob("*")
         if path.is_file() and "__pycache__" not in path.parts
     }
@@ -96,8 +97,7 @@ def test_wheel_has_every_file_of(folder: str, names: set[str]) -> None:
 
 def test_wheel_has_only_our_packages_with_their_types(names: set[str]) -> None:
     top = {name.split("/")[0] for name in names}
-    ours = {path.parent.name for path in REPO.glob("ganger*/__init__.py")}
-    assert {name for name in top if not name.endswith(".dist-info")} == ours
+    assert {name for name in top if not name.endswith(".dist-info")} == {"ganger", "ganger_testing"}
     inside = {name.split("/")[1] for name in names if name.startswith("ganger/")}
     assert inside == {"__init__.py", "py.typed", *FOLDERS}
 
