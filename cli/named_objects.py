@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from ganger.cli.console import note
 from ganger.cli.options import is_given
 from ganger.cli.targets import NamedObject, split_name
-from ganger.domain.kube.kinds import POD, Kind, known_kind
+from ganger.domain.kube.kinds import POD, POD_GROUP, WORKLOAD, Kind, known_kind
 from ganger.domain.kube.wording import so_many
 
 if TYPE_CHECKING:
@@ -46,6 +46,23 @@ def find_object(
         if (lost := lost_pods(cluster, state, name, first.key.partition("/")[0])) is not None:
             note(f"of its deleted Pods, {lost.text}")
     return first.kind, first.key
+
+
+def find_gang(
+    cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None
+) -> tuple[Kind, str]:
+    """As `find_object`. But a Workload of Kubernetes 1.35 means its gangs, and first one that waits."""
+    from ganger.queries.find import gangs_of_workload
+
+    kind, key = find_object(cluster, words, namespace, position)
+    if kind is not WORKLOAD:
+        return kind, key
+    gangs = gangs_of_workload(cluster, cluster.state if position is None else cluster.state_at(position), key)
+    if not gangs:
+        return kind, key
+    more = f", and {so_many(len(gangs) - 1, 'other gang')}" if len(gangs) > 1 else ""
+    note(f"workload/{key} has podgroup/{gangs[0]}{more}")
+    return POD_GROUP, gangs[0]
 
 
 def existing(cluster: "Cluster", targets: Iterable[NamedObject]) -> list[tuple[Kind, str]]:

@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple
 
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind, kind_named, not_found
+from ganger.domain.kube.versions.alpha_groups import V1ALPHA1
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.log.unchecked_names import as_name, as_owner_kind
 from ganger.domain.state.objects import Group, Pod
@@ -173,6 +174,19 @@ def made_by(
             raise NotFound(f"{text}; {hint}" if hint else text, name=name, kind=workload)
         found = elsewhere
     return [FoundObject(each_kind, key, asked) for each_kind, key in _as_gangs(state, found)]
+
+
+def gangs_of_workload(cluster: Cluster, state: State, key: str) -> list[str]:
+    """The keys of the PodGroups that ganger has made of a Workload of 1.35, those that wait first."""
+    namespace, _, name = key.partition("/")
+    made = [
+        group.key
+        for group in state.groups.values()
+        if group.alpha is not None
+        and (group.alpha.version, group.namespace) == (V1ALPHA1, namespace)
+        and cluster.manifest_at(group.manifest)["spec"].get("workloadRef", {}).get("workloadName") == name
+    ]
+    return sorted(made, key=lambda each: (not state.members_of(each).pending, each))
 
 
 def deleted_pods_of(cluster: Cluster, state: State, name: str, namespace: str) -> list[DeletedObject]:

@@ -234,6 +234,7 @@ def write_kubeconfig(
 def small_cluster(server: ScriptedApiServer) -> ScriptedApiServer:
     """Have `server` answer as the recorded one does, with three Nodes, five Pods and a PodGroup."""
     server.answer("/api", "discovery/aggregated-api").answer("/apis", "discovery/aggregated-apis")
+    server.answer("/version", "discovery/version")
     server.answer("/api/v1/nodes", "list/nodes")
     server.answer("/api/v1/pods", "list/pages-1", "list/pages-2", "list/pages-3")
     server.answer("/apis/scheduling.k8s.io/v1beta1/podgroups", "list/podgroups")

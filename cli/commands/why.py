@@ -5,7 +5,7 @@ import click
 from ganger.cli import options
 from ganger.cli.console import print_json, print_text
 from ganger.cli.moments import moment_of
-from ganger.cli.named_objects import find_object
+from ganger.cli.named_objects import find_gang
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.targets import parse_target
 from ganger.domain.counterfactuals.search_budget import DEADLINE_S
@@ -94,5 +94,5 @@ def _explanation(
     with open_for_reading(settings) as cluster:
         position, now = moment_of(cluster, at) or (None, None)
         with naming_gaps(cluster.log, now or cluster.clock.now()):
-            kind, key = find_object(cluster, words, namespace, position)
+            kind, key = find_gang(cluster, words, namespace, position)
         return why(cluster, kind, key, position=position, now=now, level=level, budget=until(deadline))

@@ -352,3 +352,10 @@ def test_a_server_with_too_much_to_do_is_asked_again(
         else:
             assert ganger("get", "nodes", "-o", "name", "--server", url).code == 0
             assert len(asked) == busy + 1
+
+
+@pytest.mark.parametrize("name", ["k135-lacks-gpus", "k136-disruption-mode", "k138-composite"])
+def test_groups_of_other_versions_are_applied_to_a_server(server: str, ganger: Ganger, name: str) -> None:
+    file = Path(__file__).parent / "versions" / f"{name}.json"
+    ganger("apply", "--server", server, "-f", str(file))
+    assert "train" in ganger("get", "podgroups", "--server", server).out

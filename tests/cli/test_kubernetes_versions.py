@@ -124,6 +124,26 @@ def test_the_groups_of_an_applied_workload_go_with_it(ganger):
     assert "train.workers" not in ganger("get", "podgroups").out
 
 
+def test_why_of_a_workload_explains_its_gang(ganger):
+    told = ganger("why", "workload/train", "-f", saved(dump("k135-lacks-gpus")))
+    assert (told.code, LACKS_A_GPU in told.out) == (1, True)
+
+
+@pytest.mark.parametrize("name", ["k135-lacks-gpus", "k136-priority", "k138-counter-value-from"])
+def test_a_redacted_log_gives_the_same_answer(ganger, name):
+    ganger("log", "import", saved(dump(name)))
+    assert ganger("log", "export", "--redact", "redacted.jsonl").code == 0
+    assert ganger("--cluster", "copy", "log", "import", "redacted.jsonl").code == 0
+    pods = json.loads(ganger("--cluster", "copy", "get", "pods", "-A", "-o", "json").out)["items"]
+    waiting = next(each["metadata"] for each in pods if "nodeName" not in each["spec"])
+    asked = "why", f"pod/{waiting['name']}", "-n", waiting["namespace"], "-o", "json"
+
+    answer, before = json.loads(ganger("--cluster", "copy", *asked).out), why(ganger)
+
+    for field in ("verdict", "agrees", "rules", "notJudged"):
+        assert answer[field] == before[field]
+
+
 def test_each_replica_of_a_group_is_a_gang(folder):
     objects = dump("k135-lacks-gpus")
     for pod, replica in zip(of_kind(objects, "Pod"), "aab", strict=False):
