@@ -14,15 +14,15 @@ from ganger.store.errors import BadArchive
 
 
 @contextmanager
-def kept(file: Path) -> Iterator[Path]:
+def kept(file: Path, *, folders: bool = False) -> Iterator[Path]:
     """A path at which the content of `file` can be read several times: a pipe is copied first.
 
-    Errors in the file become CannotDo with its name.
+    Errors in the file become CannotDo with its name. So does a folder, unless `folders` are allowed.
     """
-    if file.is_dir():
+    if file.is_dir() and not folders:
         raise CannotDo(f"{file} is a folder: give a file in it")
     with naming(file):
-        if file != STANDARD and (file.is_file() or not file.exists()):
+        if file != STANDARD and (file.is_file() or file.is_dir() or not file.exists()):
             yield file
             return
         with NamedTemporaryFile() as copy:

@@ -1,17 +1,21 @@
-"""Manifests from files, folders and standard input."""
+"""Manifests from files, folders, archives and standard input."""
 
 import sys
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, overload
 
+from ganger.cli.console import note, warn
 from ganger.cli.errors import CannotDo
-from ganger.domain.admission.documents import Document, read_documents
+from ganger.domain.admission.documents import Document
 from ganger.domain.errors import Refused
-from ganger.store.files.compression import read_whole
+from ganger.domain.kube.wording import so_many
+from ganger.live.saved.reader import read_saved
+from ganger.live.saved.skipped_kinds import CHANGE_PODS, is_skipped
+from ganger.store.errors import BadArchive
 
-SUFFIXES = (".yaml", ".yml", ".json")
 STANDARD_INPUT = "-"
 
 
@@ -47,23 +51,37 @@ class Manifests(Sequence[dict[str, Any]]):
 
 def read_manifests(paths: Sequence[str], *, recursive: bool = False) -> Manifests:
     """The manifests in `paths`. The files of a folder are read in the order of their names; `-` is standard
-    input.
+    input. Kinds that do not matter for scheduling are skipped, and a note counts them.
 
     Raises CannotDo if a path does not exist or there are no manifests, and BadRequest with file, document,
     line and column for malformed files.
     """
-    documents = [document for path in paths for document in _documents_in(path, recursive=recursive)]
+    documents: list[Document] = []
+    skipped: Counter[str] = Counter()
+    for path in paths:
+        for document in _documents_in(path, recursive=recursive):
+            if is_skipped(document.value):
+                skipped[document.value["kind"]] += 1
+            else:
+                documents.append(document)
     if not documents:
-        raise CannotDo(f"no objects found in {', '.join(paths)}")
+        others = f" that matter for scheduling (skipped: {counted(skipped)})" if skipped else ""
+        raise CannotDo(f"no objects found in {', '.join(paths)}{others}")
+    if skipped:
+        note(f"skipped: {counted(skipped)}")
+    for kind in sorted(CHANGE_PODS & skipped.keys()):
+        warn(f"a {kind} can change or refuse Pods, which ganger does not take into account")
     return Manifests(documents)
 
 
 def read_configuration(path: str) -> Manifests:
-    """The one document in a file, or on standard input. Raises CannotDo if there are more."""
-    documents = read_manifests((path,))
+    """The one document in a file, or on standard input. Raises CannotDo if there are more, or none."""
+    documents = list(_documents_in(path, recursive=False))
+    if not documents:
+        raise CannotDo(f"no objects found in {path}")
     if len(documents) != 1:
         raise CannotDo(f"{path}: a configuration must be one document, not {len(documents)}")
-    return documents
+    return Manifests(documents)
 
 
 @contextmanager
@@ -77,18 +95,24 @@ def naming_the_place(manifests: Manifests) -> Iterator[None]:
         raise CannotDo(f"{manifests.place}: {refusal}") from refusal
 
 
+def counted(kinds: Counter[str]) -> str:
+    """`12 Nodes, 98 Pods`."""
+    ranked = sorted(kinds.items(), key=lambda item: (-item[1], item[0]))
+    return ", ".join(so_many(count, kind) for kind, count in ranked)
+
+
 def _documents_in(path: str, *, recursive: bool) -> Iterator[Document]:
-    if path == STANDARD_INPUT:
-        yield from read_documents(read_whole(sys.stdin.buffer, "standard input"), "standard input")
-        return
-    place = Path(path)
-    if not place.exists():
+    is_piped = path == STANDARD_INPUT
+    if not is_piped and not Path(path).exists():
         raise CannotDo(f"{path} does not exist")
-    for file in _files_in(place, recursive=recursive) if place.is_dir() else (place,):
-        with file.open("rb") as content:
-            yield from read_documents(read_whole(content, str(file)), str(file))
-
-
-def _files_in(folder: Path, *, recursive: bool) -> list[Path]:
-    found = folder.rglob("*") if recursive else folder.iterdir()
-    return sorted(path for path in found if path.suffix in SUFFIXES and path.is_file())
+    name = "standard input" if is_piped else path
+    try:
+        saved = read_saved(sys.stdin.buffer if is_piped else Path(path), name, recursive=recursive)
+    except BadArchive as error:
+        raise CannotDo(f"{name}, {error}") from error
+    for sentence in (*saved.notes, *saved.lacks):
+        note(sentence)
+    for file in saved.files:
+        for found in file.objects():
+            for value in found.manifests():
+                yield Document(value=value, source=file.name, index=found.part.index, line=found.part.line)

@@ -1,6 +1,5 @@
 """Clusters that are read where they are, for one command: nothing is written but a folder that goes again."""
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -9,10 +8,10 @@ from tempfile import TemporaryDirectory
 from ganger.cli.archives import kept, name_of
 from ganger.cli.console import note
 from ganger.cli.errors import CannotDo
+from ganger.cli.files import counted
 from ganger.cli.open_cluster import open_for_writing
 from ganger.cli.settings import DEFAULT_CLUSTER, ObservedCluster, Settings
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.live.files import Source, Tally, opened_source
 from ganger.live.following import follow
@@ -59,7 +58,7 @@ def open_compared(
         compared = two_lists(*sources)
         unread = follow(cluster, clock, [compared.source])
         tell_what_was_read(tallies[0], [], compared.before)
-        tell_what_was_read(tallies[1], unread, compared.after)
+        tell_what_was_read(tallies[1], unread, compared.after, compared.source.lacks)
         yield (
             cluster,
             LogMoment(cluster.log.position_at(compared.before), compared.before),
@@ -86,8 +85,8 @@ def _sources(observed: ObservedCluster, opened: ExitStack, tally: Tally) -> list
         return [opened.enter_context(running)]
     sources = []
     for file in observed.files:
-        path = opened.enter_context(kept(file))
-        sources.append(opened.enter_context(opened_source(path, name_of(file), tally)))
+        path = opened.enter_context(kept(file, folders=True))
+        sources.append(opened.enter_context(opened_source(path, name_of(file), tally, observed.namespace)))
     return sources
 
 
@@ -109,11 +108,12 @@ def tell_what_was_read(
 
     An answer can be about an earlier time of a `log`, so the line says that it ends `now`.
     """
-    skipped = f"; skipped: {_counted(tally.skipped)}" if tally.skipped else ""
+    skipped = f"; skipped: {counted(tally.skipped)}" if tally.skipped else ""
     moment = "the log ends at" if log else "the cluster as of"
     rules = "" if of is None else f"; {of.version.in_words}"
-    note(f"read {_counted(tally.read)}{skipped}; {moment} {rfc3339(now)}{rules}")
-    for sentence in missing:
+    when = f"{moment} {rfc3339(now)}" if now else "the objects have no times"
+    note(f"read {counted(tally.read)}{skipped}; {when}{rules}")
+    for sentence in (*tally.notes, *missing):
         note(sentence)
     for each in unread[:_MOST_UNREAD]:
         note(f"not understood: {each.kind} {each.key}: {each.error}")
@@ -128,9 +128,3 @@ def missing_in(cluster: Cluster) -> list[str]:
     if not missing and not state.node_records:
         missing.append("no Node was read, so ganger cannot tell what fits: save the Nodes, too")
     return missing
-
-
-def _counted(kinds: Counter[str]) -> str:
-    """`12 Nodes, 98 Pods`."""
-    ranked = sorted(kinds.items(), key=lambda item: (-item[1], item[0]))
-    return ", ".join(so_many(count, kind) for kind, count in ranked)

@@ -169,7 +169,8 @@ def observed_options(*names: str, files: str = "--from") -> Decorator:
             overrides = _settings(click.get_current_context()).overrides
             asked = ObservedCluster(sources, context, kubeconfig, overrides)
             if asked != ObservedCluster():
-                _observe(asked, options.get("server"))
+                namespace = options.get("namespace") or asked.namespace
+                _observe(replace(asked, namespace=namespace), options.get("server"))
             return command(*args, **_in_namespace_of_context(options))
 
         for option in (
@@ -182,8 +183,8 @@ def observed_options(*names: str, files: str = "--from") -> Decorator:
                 type=click.Path(path_type=Path),
                 metavar="FILE|-",
                 multiple=True,
-                help="Ask about the cluster in a file: output of `kubectl get -o yaml`, a recorded watch, or "
-                "an audit log. Can be repeated.",
+                help="Ask about the cluster in a file, folder or archive: output of `kubectl get -o yaml`, a "
+                "support bundle, a recorded watch, or an audit log. Can be repeated.",
             ),
         ):
             read = option(read)

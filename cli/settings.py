@@ -20,6 +20,8 @@ class ObservedCluster:
     context: str | None = None
     kubeconfig: Path | None = None
     overrides: Overrides = NO_OVERRIDES
+    namespace: str = "default"
+    """That of the objects in `files` which name none."""
 
 
 @dataclass(frozen=True)

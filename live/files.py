@@ -4,45 +4,33 @@ Which of them a file is follows from what stands in it. Streams are read as they
 any length. Lists are one moment of a cluster; they are held in memory, and have a limit.
 """
 
-from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
-from itertools import islice
+from itertools import chain, islice, takewhile
 from pathlib import Path
 from typing import Any, BinaryIO, Final, Literal
 
 import msgspec
 
-from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import BadRequest, GangerError
-from ganger.domain.kube.kinds import (
-    KINDS,
-    PERSISTENT_VOLUME,
-    PERSISTENT_VOLUME_CLAIM,
-    PRIORITY_CLASS,
-    STORAGE_CLASS,
-)
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import KindListed
 from ganger.live.audit_logs import AuditLog, is_audit_log, opened_audit_log
+from ganger.live.listed_objects import ListedObject, in_namespace, listed_objects, without_decoding
 from ganger.live.observer import Change, Observation, is_read
-from ganger.live.saved_lists import saved_list
-from ganger.live.unreadable_files import SAVE_AGAIN, problem_with
+from ganger.live.saved.limits import MOST_OF_OBJECT
+from ganger.live.saved.messages import LOGS
+from ganger.live.saved.reader import Saved, SavedFile, is_container, read_saved
+from ganger.live.saved.unreadable import SAVE_AGAIN, problem_with
 from ganger.store.errors import BadArchive
-from ganger.store.files.compression import open_archive, read_lines, read_whole
+from ganger.store.files.compression import as_utf8_stream, open_archive, read_lines
 
 MOST_BLANK_LINES: Final = 1000
 """Lines at the beginning of a stream that may be blank."""
 
-_EXPORTED: Final = {kind.resource: kind for kind in KINDS} | {
-    "priorityClasses": PRIORITY_CLASS,
-    "pvcs": PERSISTENT_VOLUME_CLAIM,
-    "pvs": PERSISTENT_VOLUME,
-    "storageClasses": STORAGE_CLASS,
-}
-"""Kinds by the names of their lists in an export of kube-scheduler-simulator."""
+_MOST_DIGITS: Final = 40
 
 
 class BadSource(GangerError):
@@ -51,10 +39,14 @@ class BadSource(GangerError):
 
 @dataclass
 class Tally:
-    """How many objects of each kind were read, and how many of others were skipped; each counts once."""
+    """How many objects of each kind were read, and how many of others were skipped; each counts once.
+
+    `notes` are other remarks on the files.
+    """
 
     read: Counter[str] = field(default_factory=Counter)
     skipped: Counter[str] = field(default_factory=Counter)
+    notes: list[str] = field(default_factory=list)
     _seen: set[tuple[str, str]] = field(default_factory=set)
 
     def count(self, api_group: str, kind: str, name: str) -> bool:
@@ -68,16 +60,24 @@ class Tally:
 
 @dataclass(frozen=True)
 class Moment:
-    """Something that was observed, when (in microseconds) and where it stands in which file."""
+    """Something that was observed, when (in microseconds) and where it stands in which file.
+
+    An object of a saved list has its `key`, and as `version` its resourceVersion or 0.
+    """
 
     at: int
     seen: Observation
     place: str
+    key: str = ""
+    version: int = 0
 
 
 @dataclass(frozen=True)
 class Source:
-    """Observations in their order, to be read once. `cluster`, `kind` and `lacks` are for ClusterObserved."""
+    """Observations in their order, to be read once. `cluster`, `kind` and `lacks` are for ClusterObserved.
+
+    `if_empty` is the error if neither this source nor another one has anything.
+    """
 
     kind: str
     moments: Iterator[Moment]
@@ -86,6 +86,16 @@ class Source:
     listed: Sequence[KindListed] = ()
     minor: int = 0
     """The minor version that an API server has named."""
+    if_empty: str = "the cluster has no Node, Pod or PodGroup"
+
+
+class _Fields(msgspec.Struct):
+    """The fields that tell the lines of streams apart."""
+
+    event: msgspec.Raw = msgspec.Raw()
+    object: msgspec.Raw = msgspec.Raw()
+    resource: msgspec.Raw = msgspec.Raw()
+    type: msgspec.Raw = msgspec.Raw()
 
 
 class _Watched(msgspec.Struct, frozen=True):
@@ -107,37 +117,64 @@ _CHANGES: Final[dict[str, Change]] = {"Add": "ADDED", "Update": "MODIFIED", "Del
 
 
 @contextmanager
-def opened_source(path: Path, name: str, tally: Tally) -> Iterator[Source]:
-    """What the file at `path`, which messages call `name`, says of a cluster.
+def opened_source(path: Path, name: str, tally: Tally, namespace: str = "default") -> Iterator[Source]:
+    """What the file, folder or archive at `path`, which messages call `name`, says of a cluster.
 
-    Raises BadSource, BadRequest or BadArchive with line, field and rule, also while it is read.
+    Listed objects without a namespace are in `namespace`. Raises BadSource, BadRequest or BadArchive with
+    line, field and rule, also while it is read.
     """
-    fields: set[str] = set()
-    with open_archive(path, "r") as file, suppress(BadArchive):  # a first line without end is no stream
+    with ExitStack() as opened:
+        stream = None if is_container(path) else _stream(path, name, tally, opened)
+        if stream is not None:
+            yield stream
+            return
+        saved = read_saved(path, name, only_scheduling=True)
+        if (content := _audit_log_in(saved)) is not None:
+            yield _audited(opened.enter_context(opened_audit_log([content], name)), name, tally)
+        else:
+            source = _listed(saved, name, tally, namespace)
+            del saved  # its texts are freed with the last of their objects
+            yield source
+
+
+def _stream(path: Path, name: str, tally: Tally, opened: ExitStack) -> Source | None:
+    """The watch or the audit log in a file with an entry a line; None for other files."""
+    fields = _Fields()
+    with _text_of(path) as file, suppress(BadArchive):  # a first line without end is no stream
         first = islice(read_lines(file), MOST_BLANK_LINES)
         fields = _fields_of(next(filter(bytes.strip, first), b""))
-    with open_archive(path, "r") as file:
-        if {"event", "resource"} <= fields:
-            yield Source("watch", _in_time(_recorded(file, name), tally))
-        elif {"type", "object"} <= fields:
-            yield Source("watch", _in_time(_watched(file, name), tally))
-        elif _has_audited_lines(path):
-            with opened_audit_log(read_lines(file), name) as log:
-                yield _audited(log, name, tally)
-        elif (listed := saved_list(content := read_whole(file, name))) is not None:
-            yield Source("objects", _listed(listed, name, tally))
-        elif is_audit_log([content]):
-            with opened_audit_log([content], name) as log:
-                yield _audited(log, name, tally)
-        else:
-            yield Source("objects", _at_one_moment(content, name, tally))
+    if fields.event and fields.resource:
+        return Source("watch", _in_time(_recorded(opened.enter_context(_text_of(path)), name), tally))
+    if fields.type and fields.object:
+        return Source("watch", _in_time(_watched(opened.enter_context(_text_of(path)), name), tally))
+    if _has_audited_lines(path):
+        lines = read_lines(opened.enter_context(_text_of(path)))
+        return _audited(opened.enter_context(opened_audit_log(lines, name)), name, tally)
+    return None
+
+
+@contextmanager
+def _text_of(path: Path) -> Iterator[BinaryIO]:
+    with open_archive(path, "r") as file, as_utf8_stream(file) as text:
+        yield text
 
 
 def _has_audited_lines(path: Path) -> bool:
     """Whether one of the first lines of a file is of an audit log. Others may stand before it."""
-    with open_archive(path, "r") as file, suppress(BadArchive):
-        return is_audit_log(islice(read_lines(file), MOST_BLANK_LINES))
+    with _text_of(path) as file, suppress(BadArchive):
+        lines = islice(read_lines(file, most=MOST_OF_OBJECT), MOST_BLANK_LINES)
+        return is_audit_log(takewhile(lambda line: not line.startswith(LOGS), lines))
     return False
+
+
+def _audit_log_in(saved: Saved) -> bytes | None:
+    """The text of a single file, if it is an audit log in one JSON document."""
+    file = next((file for file in saved.files if not file.path), None)
+    if file is None or len(file.parts) != 1 or not file.parts[0].is_json:
+        return None
+    first = list(islice(file.documents[0], 1))
+    file.documents[0] = chain(first, file.documents[0])
+    return None if any(map(without_decoding, first)) or not is_audit_log([file.content]) else file.content
 
 
 def _audited(log: AuditLog, name: str, tally: Tally) -> Source:
@@ -152,11 +189,11 @@ def _in_requests(log: AuditLog, name: str, tally: Tally) -> Iterator[Moment]:
         yield Moment(at - at % SECOND, seen, name)
 
 
-def _fields_of(line: bytes) -> set[str]:
+def _fields_of(line: bytes) -> _Fields:
     try:
-        return set(msgspec.json.decode(line, type=dict[str, msgspec.Raw]))
+        return msgspec.json.decode(line, type=_Fields)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-        return set()
+        return _Fields()
 
 
 _Line = tuple[Change, dict[str, Any], str | None, str]
@@ -191,86 +228,80 @@ def _in_time(lines: Iterable[_Line], tally: Tally) -> Iterator[Moment]:
     """The observations of a stream, each as late as all the times that it has shown by then say."""
     at = 0
     for change, body, seen_at, place in lines:
-        observation = _observation(change, body, place, tally)
+        api_group, kind, key = _identity(body, place)
         at = max([at, *_times_in(body, seen_at)])
-        if observation is not None:
-            yield Moment(at, observation, place)
+        if tally.count(api_group, kind, key):
+            yield Moment(at, Observation(change, api_group, kind, body), place)
 
 
-def _listed(
-    objects: Sequence[tuple[dict[str, Any], msgspec.Raw]], name: str, tally: Tally
-) -> Iterator[Moment]:
-    """The objects of a list as kubectl prints it, each with its heading."""
-    place = f"{name}, document 1, line 1"
-    found = [
-        (msgspec.structs.replace(seen, object=text), place)
-        for heading, text in objects
-        if (seen := _observation("ADDED", heading, place, tally)) is not None
-    ]
-    at = max((time for heading, _ in objects for time in _times_in(heading)), default=0)
-    yield from _together(found, at, name, tally)
-
-
-def _at_one_moment(content: bytes, name: str, tally: Tally) -> Iterator[Moment]:
+def _listed(saved: Saved, name: str, tally: Tally, namespace: str) -> Source:
     """Objects as they are at one moment, which is the newest time that stands in one of them."""
-    if content.startswith((BOM_UTF16_LE, BOM_UTF16_BE)):  # written by `>` in PowerShell
-        content = content.decode("utf-16", errors="replace").encode()
+    found: list[tuple[Observation, str, str, int]] = []
+    skipped: Counter[str] = Counter()
+    at = 0
+    for listed in chain.from_iterable(map(_named_objects, saved.files)):
+        api_group, kind, key = _identity(listed.heading, listed.place)
+        at = max([at, *_times_in(listed.heading)])
+        if is_read(api_group, kind):
+            listed = in_namespace(listed, namespace)
+            _, _, key = _identity(listed.heading, listed.place)
+            seen = Observation("ADDED", api_group, kind, listed.text)
+            found.append((seen, listed.place, key, _version_of(listed.heading)))
+        else:
+            skipped[kind] += 1
+        tally.count(api_group, kind, key)
+    tally.notes += saved.notes
+    others = ", ".join(f"{count} {kind}" for kind, count in sorted(skipped.items()))
+    remarks = "; ".join(filter(None, [others and f"skipped: {others}", *saved.lacks[:1]]))
+    if_empty = f"{name} has no Node, Pod or PodGroup{f' ({remarks})' if remarks else ''}: {SAVE_AGAIN}"
+    return Source("objects", (Moment(at, *each) for each in found), saved.lacks, if_empty=if_empty)
+
+
+def _named_objects(file: SavedFile) -> Iterator[ListedObject]:
+    """The objects of `file`. In a folder or an archive, other data is passed over.
+
+    Raises BadSource if a file is known to be something else, or to be cut off.
+    """
+    if not (file.path or file.parts or file.messages):
+        raise BadSource(f"{file.name} {problem_with(b'')}")
     try:
-        found = [
-            (observation, place)
-            for body, place in _objects(content, name)
-            if (observation := _observation("ADDED", body, place, tally)) is not None
-        ]
+        for listed in chain.from_iterable(map(listed_objects, file.objects())):
+            try:
+                _identity(listed.heading, listed.place)
+            except (BadRequest, BadSource):
+                if not file.path or _is_needed(listed.heading):
+                    raise
+            else:
+                yield listed
     except (BadRequest, BadSource) as error:
-        problem = problem_with(content)
-        if problem is None:
-            raise
-        raise BadSource(f"{name} {problem}") from error
-    if not found:
-        problem = problem_with(content)
-        if problem is not None:
-            raise BadSource(f"{name} {problem}")
-    at = max((time for seen, _ in found for time in _times_in(seen.object)), default=0)
-    yield from _together(found, at, name, tally)
+        part = file.parts[-1]
+        if not part.is_json and (problem := problem_with(file.content[part.start : part.end])):
+            raise BadSource(f"{file.name} {problem}") from error
+        raise
 
 
-def _together(found: Sequence[tuple[Observation, str]], at: int, name: str, tally: Tally) -> Iterator[Moment]:
-    """What was `found` in the file `name`, all of it `at` one time. Raises BadSource if that is nothing."""
-    if not found:
-        skipped = ", ".join(f"{count} {kind}" for kind, count in sorted(tally.skipped.items()))
-        nothing = f"has no Node, Pod or PodGroup{f' (skipped: {skipped})' if skipped else ''}: {SAVE_AGAIN}"
-        raise BadSource(f"{name} {nothing}")
-    for seen, place in found:
-        yield Moment(at, seen, place)
+def _is_needed(body: dict[str, Any]) -> bool:
+    """Whether data without a kind or a name is a damaged object that scheduling reads, or a cut list."""
+    kind = body.get("kind")
+    if kind is None:
+        return "apiVersion" in body and "items" in body
+    return "metadata" in body and is_read(str(body.get("apiVersion") or "").rpartition("/")[0], str(kind))
 
 
-def _objects(content: bytes, source: str) -> Iterator[tuple[dict[str, Any], str]]:
-    """The objects in lists, documents or an export of kube-scheduler-simulator, and where each stands."""
-    for document in read_documents(content, source):
-        value = document.value
-        if "kind" in value or not value.keys() & _EXPORTED.keys():
-            yield value, document.place
-            continue
-        for name, items in value.items():
-            kind = _EXPORTED.get(name)
-            for number, item in enumerate(items if isinstance(items, list) else ()):
-                place = f"{source}, {name}[{number}]"
-                if not isinstance(item, dict):
-                    raise BadSource(f"{place}: an object is a mapping of fields")
-                of = {"kind": name} if kind is None else {"apiVersion": kind.api_version, "kind": kind.name}
-                yield {**of, **item}, place
+def _version_of(body: dict[str, Any]) -> int:
+    version = str(body["metadata"].get("resourceVersion"))
+    return int(version) if version.isdecimal() and len(version) < _MOST_DIGITS else 0
 
 
-def _observation(change: Change, body: dict[str, Any], place: str, tally: Tally) -> Observation | None:
-    """What was observed of an object; None if it is of a kind that says nothing about scheduling."""
+def _identity(body: dict[str, Any], place: str) -> tuple[str, str, str]:
+    """The API group, the kind and the key of an object."""
     kind, metadata = body.get("kind"), body.get("metadata")
     if not isinstance(kind, str) or not kind:
         raise BadRequest(f"{place}: kind: Required value: an object says of which kind it is")
     if not isinstance(metadata, dict) or not isinstance(metadata.get("name"), str):
         raise BadSource(f"{place}: metadata.name: Required value: an object has a name")
     api_group = str(body.get("apiVersion") or "").rpartition("/")[0]
-    name = f"{metadata.get('namespace') or ''}/{metadata['name']}"
-    return Observation(change, api_group, kind, body) if tally.count(api_group, kind, name) else None
+    return api_group, kind, f"{metadata.get('namespace') or ''}/{metadata['name']}"
 
 
 def _times_in(body: Any, *more: str | None) -> Iterator[int]:

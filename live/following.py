@@ -13,7 +13,8 @@ from ganger.domain.log.events import ClusterObserved, NotUnderstood, Payload
 from ganger.live.files import Moment, Source
 from ganger.live.kept_objects import whole
 from ganger.live.observer import Observer, turn_of
-from ganger.live.same_cluster import check_pods_have_nodes, check_same_cluster
+from ganger.live.one_moment import one_moment
+from ganger.live.same_cluster import check_pods_have_nodes
 from ganger.live.versions.inference import VersionInference
 from ganger.store.errors import StreamNotEmpty
 from ganger.worker.clocks import VirtualClock
@@ -68,12 +69,10 @@ def _in_order(sources: Sequence[Source]) -> Iterator[Moment]:
         listed = [_since_created(moment, begin) for source in lists for moment in source.moments]
         listed.sort(key=lambda moment: (moment.at, turn_of(moment.seen.api_group, moment.seen.kind)))
         return heapq.merge(listed, chain(first, changes), key=lambda moment: moment.at)
-    moments = [moment for source in sources for moment in source.moments]
+    moments = one_moment(sources)
     if len(sources) > 1:
-        check_same_cluster(moments)
         check_pods_have_nodes(moments)
     newest = max(moment.at for moment in moments)
-    moments.sort(key=lambda moment: turn_of(moment.seen.api_group, moment.seen.kind))
     return (Moment(newest, moment.seen, moment.place) for moment in moments)
 
 

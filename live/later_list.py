@@ -1,12 +1,12 @@
 """Two lists of one cluster, as what happened between them."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from ganger.live.files import Moment, Source
-from ganger.live.observer import turn_of
+from ganger.live.one_moment import one_moment
 from ganger.live.outlines import outline_of
 from ganger.live.same_cluster import check_same_cluster
 
@@ -31,7 +31,7 @@ def two_lists(first: Sequence[Source], second: Sequence[Source]) -> TwoLists:
 
     Raises BadSource if they are of different clusters.
     """
-    old, new = _sorted(first), _sorted(second)
+    old, new = one_moment(first), one_moment(second)
     check_same_cluster((*old, *new))
     before, after = (max((moment.at for moment in moments), default=0) for moments in (old, new))
     later = max(after, before + 1)
@@ -50,12 +50,6 @@ def two_lists(first: Sequence[Source], second: Sequence[Source]) -> TwoLists:
     return TwoLists(
         Source("watch", moments(), lacks, minor=max(source.minor for source in second)), before, after
     )
-
-
-def _sorted(sources: Iterable[Source]) -> list[Moment]:
-    """What `sources` say; groups come before the Pods that name them."""
-    moments = [moment for source in sources for moment in source.moments]
-    return sorted(moments, key=lambda moment: turn_of(moment.seen.api_group, moment.seen.kind))
 
 
 def _identity(moment: Moment) -> tuple[str, str, str | None, str]:

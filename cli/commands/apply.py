@@ -30,8 +30,9 @@ def command(
 ) -> None:
     """Create or update objects from manifests.
 
-    Manifests are YAML or JSON. A file may hold several documents, and lists of objects. Either all
-    manifests are applied or none. With --server they are applied one by one.
+    Manifests are YAML or JSON. A file may hold several documents, and lists of objects. Kinds that do
+    not matter for scheduling are skipped. Either all manifests are applied or none. With --server they are
+    applied one by one.
     """
     if not files:
         raise click.UsageError("no manifests given: use -f PATH, or -f - for standard input")

@@ -121,8 +121,8 @@ def import_(settings: Settings, files: Sequence[Path]) -> None:
 
     check_cluster_name(settings.cluster)
     with ExitStack() as opened:
-        paths = {file: opened.enter_context(kept(file)) for file in files}
-        exported = [file for file, path in paths.items() if _is_exported(path)]
+        paths = {file: opened.enter_context(kept(file, folders=True)) for file in files}
+        exported = [file for file, path in paths.items() if not path.is_dir() and _is_exported(path)]
         if exported and len(paths) > 1:
             raise CannotDo(f"{exported[0]} is an exported log: import it alone")
         head = _import_log(settings, paths[exported[0]]) if exported else _import_observed(settings, paths)

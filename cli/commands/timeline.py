@@ -74,7 +74,7 @@ def _split(
         if server is not None or observed.context is not None or observed.kubeconfig is not None:
             context = click.get_current_context()
             raise click.UsageError("give one cluster: a file, --context or --server", context)
-        settings = replace(settings, observed=ObservedCluster((*observed.files, *files)))
+        settings = replace(settings, observed=replace(observed, files=(*observed.files, *files)))
     return settings, moments[0] if moments else None
 
 

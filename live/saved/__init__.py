@@ -1,0 +1,1 @@
+"""Reads objects from files as people save them. `reader.py` is the entry; docs/files.md has the rules."""

@@ -1,0 +1,65 @@
+"""Which files of a folder or a support bundle have objects, and what their names say.
+
+Sources: kubectl, `cluster-info dump`; troubleshoot.sh, collector `clusterResources`; `oc adm inspect`.
+"""
+
+import re
+from typing import Any, Final
+
+from ganger.domain.kube.kinds import EVENT, KINDS
+from ganger.live.saved.messages import KIND_NAMES
+
+CLUSTER_INFO: Final = (
+    "`kubectl cluster-info dump` saves no PodGroups, PriorityClasses, budgets, volumes or devices, so they"
+    " were not read from it. Without -A, it has the Pods of two namespaces at most"
+)
+
+_OF_OBJECTS: Final = re.compile(
+    r"(?:\.(?:jsonl?|ndjson|ya?ml)|dump[^/]*\.txt)(?:\.gz|\.zst)?$", re.IGNORECASE
+)
+_ARCHIVE: Final = re.compile(r"\.(?:zip|tgz|tar(?:\.\w+)?)$", re.IGNORECASE)
+_NAMES: Final = "|".join(KIND_NAMES.values()).encode()
+_NAMES_A_KIND: Final = re.compile(rb"""kind["']?\s{0,9}:\s{0,9}["']?(?:%b)(?:List)?\b""" % _NAMES)
+_RESOURCE: Final = re.compile(r"(?:^|/)cluster-resources/([a-z-]+)(?:/[^/]+)?(?<!-errors)\.json$")
+_BY_FILE: Final = {kind.plural: kind for kind in (*KINDS, EVENT)}
+_SHORT: Final = {"pvs": "persistentvolumes", "pvcs": "persistentvolumeclaims"}
+_CLUSTER_INFO: Final = re.compile(rb'\nkind: ReplicationControllerList|"kind": "ReplicationControllerList"')
+_MOST_OF_MESSAGE: Final = 2000
+"""A `pods.json` without Pods that is shorter may have kubectl's reason for that."""
+
+
+def may_have_objects(path: str) -> bool:
+    """Whether a file is named like JSON or YAML. macOS keeps the attributes of `x` in `._x`."""
+    return _OF_OBJECTS.search(path) is not None and not path.rpartition("/")[2].startswith("._")
+
+
+def is_named_like_an_archive(path: str) -> bool:
+    return _ARCHIVE.search(path) is not None
+
+
+def is_about_scheduling(path: str, content: bytes) -> bool:
+    """Whether the name or the text of a file has a kind that is read."""
+    is_named = path.rpartition("/")[2].partition(".")[0] in KIND_NAMES and len(content) < _MOST_OF_MESSAGE
+    return is_named or bool(implied_by_path(path)) or _NAMES_A_KIND.search(content) is not None
+
+
+def lists_errors(path: str) -> bool:
+    """Whether troubleshoot.sh has saved in this file why it could not list a kind."""
+    return path.endswith("-errors.json")
+
+
+def implied_by_path(path: str) -> dict[str, Any]:
+    """The `apiVersion` and `kind` of the objects in a file. Older bundles have arrays without them."""
+    found = _RESOURCE.search(path)
+    kind = None if found is None else _BY_FILE.get(_SHORT.get(found[1], found[1].replace("-", "")))
+    return {} if kind is None else {"apiVersion": kind.api_version, "kind": kind.name}
+
+
+def is_of_cluster_info(path: str) -> bool:
+    """Whether only `kubectl cluster-info dump --output-directory` writes a file of this name."""
+    return path.rpartition("/")[2] in ("replication-controllers.json", "replication-controllers.yaml")
+
+
+def is_cluster_info(content: bytes, parts: int) -> bool:
+    """Whether a text with so many `parts` is the output of `kubectl cluster-info dump`."""
+    return parts > 1 and _CLUSTER_INFO.search(content) is not None

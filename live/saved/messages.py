@@ -1,0 +1,67 @@
+"""What kubectl prints around its objects, and what that says about the objects."""
+
+import re
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from ganger.domain.kube.kinds import EVENT, KINDS
+
+MESSAGE: Final = (
+    rb"Warning: |Error from server|error: |No resources found|Unable to connect to the server"
+    rb"|The connection to the server |Cluster info dumped to |[IWE]\d{4} \d\d:\d\d:\d\d"
+    rb"|kubectl(?:\.exe)? : |\$ (?:kubectl|oc) |==== START logs for "
+)
+"""A pattern for the beginning of a line that belongs to no object."""
+
+KIND_NAMES: Final = {kind.plural: kind.name for kind in (*KINDS, EVENT)}
+"""The kinds that are read, by their plural. The gangs of other systems have the same names."""
+
+_BEGIN: Final = re.compile(MESSAGE)
+LOGS: Final = b"==== START logs for "
+_POWERSHELL: Final = re.compile(
+    rb"kubectl(?:\.exe)? : (.{0,2000}?)\nAt .{0,2000}?FullyQualifiedErrorId[^\n]*", re.DOTALL
+)
+_FORBIDDEN: Final = re.compile(
+    r'cannot list resource \\?"([\w-]+)\\?"(?: in API group \S+ in the namespace \\?"([\w-]+))?'
+)
+_FAILED: Final = re.compile(r"error|Error|Unable|The connection")
+_LONGEST: Final = 2000
+
+
+def message_at(content: bytes, start: int) -> tuple[str, int] | None:
+    """The message that begins at `start`, and its end; None if none does.
+
+    The log of a container in `kubectl cluster-info dump` is one message without text.
+    """
+    if _BEGIN.match(content, start) is None:
+        return None
+    if wrapped := _POWERSHELL.match(content, start):
+        return " ".join(wrapped[1].decode(errors="replace").split()), wrapped.end()
+    end = _end_of_line(content, start)
+    line = content[start : min(end, start + _LONGEST)].rstrip()
+    if not line.startswith(LOGS):
+        return "" if line.startswith(b"$") else line.decode(errors="replace"), end
+    last = content.find(line.replace(b"START", b"END", 1), end)
+    if last < 0:
+        return "error: the dump ends in the log of a container", len(content)
+    return "", _end_of_line(content, last)
+
+
+def _end_of_line(content: bytes, start: int) -> int:
+    end = content.find(b"\n", start)
+    return len(content) if end < 0 else end
+
+
+def is_failure(message: str) -> bool:
+    """Whether kubectl has left something out when it printed `message`."""
+    return _FAILED.match(message) is not None
+
+
+def forbidden_in(messages: Iterable[str]) -> Iterator[str]:
+    """A sentence for each kind that `messages` say could not be listed."""
+    for message in messages:
+        for plural, namespace in _FORBIDDEN.findall(message):
+            kind = KIND_NAMES.get(plural, "")
+            kinds = kind + plural[len(kind) :] if plural.startswith(kind.lower()) else plural
+            where = f" of namespace {namespace}" if namespace else ""
+            yield f"{kinds}{where} were not read: the user who saved the objects may not list {plural}"

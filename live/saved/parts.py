@@ -1,0 +1,101 @@
+"""Cuts a text into its parts: JSON values, YAML documents and messages of kubectl.
+
+`>>` and `2>&1` put these one after the other, with nothing between them. A part is two offsets into the text.
+"""
+
+import re
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from ganger.domain.errors import BadRequest
+from ganger.live.saved.json_values import NotJson, end_of_value
+from ganger.live.saved.limits import Allowance
+from ganger.live.saved.messages import MESSAGE, message_at
+from ganger.live.saved.unreadable import CUT
+
+_BLANK: Final = re.compile(rb"(?:[ \t\r\n]*\n|#[^\n]*+|%(?:YAML|TAG) [^\n]*+|[ \t\r]+\Z)*+")
+_MARKER: Final = re.compile(rb"(?:---|\.\.\.)(?=\s|\Z)[ \t]*")
+_JSON: Final = re.compile(rb"[ \t]*(?=[\[{])")
+_TOP: Final = re.compile(
+    rb"\n(?![ \t]|- )(?=(?:---|\.\.\.)(?:\s|\Z)|%b|(apiVersion|kind|metadata|items):|([\[{]))" % MESSAGE
+)
+_FIRST_KEY: Final = re.compile(rb"(apiVersion|kind|metadata|items):")
+_MOST_OF_FLOW: Final = 1 << 20
+"""Bytes up to which a text that begins like JSON, and is none, is tried as YAML."""
+
+
+class Part(NamedTuple):
+    """The `index`-th document of a text, which begins in `line`; both count from 1."""
+
+    start: int
+    end: int
+    index: int  # type: ignore[assignment]  # hides a method of tuples
+    line: int
+    is_json: bool
+
+
+def parts_of(content: bytes, name: str, allowance: Allowance) -> Iterator[Part | str]:
+    """The documents and messages in `content`, in order. Raises BadRequest for malformed JSON."""
+    view = memoryview(content)
+    start = counted = index = 0
+    line = 1
+    is_open = False  # a `---` has begun a document that has nothing yet
+    while (start := _after_blanks(content, start)) < len(content):
+        allowance.count_objects(0 if is_open else 1)
+        begins_json = _JSON.match(content, start)
+        if begins_json is None and (marker := _MARKER.match(content, start)):
+            allowance.count_objects(is_open)
+            index += is_open
+            is_open, start = marker[0].startswith(b"-"), marker.end()
+            continue
+        if begins_json is None and (message := message_at(content, start)):
+            is_open, (text, start) = False, message
+            yield text
+            continue
+        index, is_open = index + 1, False
+        line, counted = line + content.count(b"\n", counted, start), start
+        end = None if begins_json is None else _end_of_json(content, view, begins_json.end(), name, index)
+        if begins_json is None or end is None:
+            part = Part(start, _end_of_yaml(content, start, allowance), index, line, is_json=False)
+        else:
+            part = Part(begins_json.end(), end, index, line, is_json=True)
+        yield part
+        start = part.end
+
+
+def _after_blanks(content: bytes, start: int) -> int:
+    found = _BLANK.match(content, start)
+    return start if found is None else found.end()
+
+
+def _end_of_json(content: bytes, view: memoryview, start: int, name: str, index: int) -> int | None:
+    """The end of the JSON value at `start`; None if it may be YAML in flow style."""
+    try:
+        return end_of_value(view, start)
+    except NotJson as error:
+        if error.offset is None:
+            raise BadRequest(f"{name} {CUT}") from error
+        if len(content) - start <= _MOST_OF_FLOW or content.find(b'"', start, error.offset) < 0:
+            return None
+        line = content.count(b"\n", 0, error.offset) + 1
+        column = error.offset - content.rfind(b"\n", 0, error.offset)
+        raise BadRequest(f"{name}, document {index}, line {line}, column {column}: {error}") from error
+
+
+def _end_of_yaml(content: bytes, start: int, allowance: Allowance) -> int:
+    """The end of the YAML document at `start`.
+
+    Without `---`, the next one begins where a whole object is followed by its first key again, or by JSON.
+    """
+    first = _FIRST_KEY.match(content, start)
+    keys = set() if first is None else {first[1]}
+    for found in _TOP.finditer(content, start):
+        key, bracket = found.groups()
+        is_whole = {b"apiVersion", b"kind"} < keys
+        if not (key or bracket) or (is_whole and (bracket or (first is not None and key == first[1]))):
+            return found.end()
+        if bracket or key in keys:
+            allowance.count_objects()  # bounds this loop
+        else:
+            keys.add(key)
+    return len(content)

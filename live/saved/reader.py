@@ -1,0 +1,164 @@
+"""The one reader of what follows `-f`: a file, a pipe, a folder or an archive.
+
+It works in two steps. The first finds the files, cuts them into parts and counts their objects, so that input
+beyond a limit is refused early. The second hands out the objects one by one, and keeps none.
+"""
+
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import dataclass, field
+from io import BytesIO
+from pathlib import Path
+from typing import IO, BinaryIO, cast
+
+from ganger.domain.errors import BadRequest
+from ganger.domain.kube.wording import named, so_many
+from ganger.live.saved import bundles
+from ganger.live.saved.containers import BLOCK, Member, in_archive, in_folder, is_archive
+from ganger.live.saved.limits import Allowance
+from ganger.live.saved.messages import forbidden_in, is_failure
+from ganger.live.saved.objects import SavedObject, objects_in
+from ganger.live.saved.parts import Part, parts_of
+from ganger.live.saved.unreadable import unknown_format
+from ganger.store.errors import BadArchive
+from ganger.store.files.compression import as_utf8_stream, decompressed
+
+
+@dataclass
+class SavedFile:
+    """A text in UTF-8, by its `path` in a folder or an archive; that is empty for a single file."""
+
+    name: str
+    path: str
+    content: bytes
+    parts: list[Part] = field(default_factory=list)
+    messages: list[str] = field(default_factory=list)
+    documents: list[Iterator[SavedObject]] = field(default_factory=list)
+
+    def objects(self) -> Iterator[SavedObject]:
+        """Its objects, to be read once. Raises BadRequest with the place."""
+        for document in self.documents:
+            yield from document
+
+
+@dataclass
+class Saved:
+    """Files in the order of their paths. `lacks` says what they leave out, `notes` what else to know."""
+
+    files: list[SavedFile] = field(default_factory=list)
+    lacks: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+
+
+def is_container(path: Path) -> bool:
+    """Whether `path` is a folder or an archive. Raises BadArchive."""
+    if path.is_dir():
+        return True
+    with path.open("rb") as file:
+        return is_archive(decompressed(file).read(BLOCK))
+
+
+def read_saved(
+    source: Path | BinaryIO, name: str, *, recursive: bool = True, only_scheduling: bool = False
+) -> Saved:
+    """What is in `source`, which messages call `name`. Raises BadRequest, BadArchive and TooLarge.
+
+    With `only_scheduling`, the files of a folder or an archive are passed over that name no kind of use.
+    """
+    reading = _Reading(name, only_scheduling=only_scheduling)
+    if not isinstance(source, Path):
+        reading.add_file(BytesIO(Allowance(name).read(source)))
+    elif source.is_dir():
+        for member in in_folder(source, reading.allowance, recursive=recursive):
+            reading.add_member(member)
+    else:
+        with source.open("rb") as file:
+            reading.add_file(file if file.seekable() else BytesIO(Allowance(name).read(file)))
+    return reading.finished()
+
+
+class _Reading:
+    """The first step."""
+
+    def __init__(self, name: str, *, only_scheduling: bool) -> None:
+        self.allowance = Allowance(name)
+        self._name = name
+        self._only_scheduling = only_scheduling
+        self._saved = Saved()
+        self._archives: list[str] = []
+        self._others = 0
+
+    def add_file(self, file: BinaryIO) -> None:
+        """Take a file that can seek."""
+        with closing(decompressed(cast(BinaryIO, BytesIO(file.read(2 << 20))))) as first:
+            beginning = first.read(BLOCK)
+        file.seek(0)
+        if problem := unknown_format(beginning):
+            raise BadRequest(f"{self._name} {problem}")
+        if is_archive(beginning):
+            in_archive(file, self._name, self.allowance, self.add_member)
+        else:
+            self._saved.files.append(SavedFile(self._name, "", self._text_of(file)))
+
+    def add_member(self, member: Member) -> None:
+        path, name = member.path, f"{self._name.rstrip('/')}/{member.path}"
+        if bundles.is_named_like_an_archive(path):
+            self._archives.append(path)
+            return
+        if not bundles.may_have_objects(path):
+            self._others += 1
+            return
+        try:
+            with member.open() as file:
+                content = self._text_of(file)
+        except BadArchive as error:
+            raise BadRequest(f"{name}, {error}") from error
+        if bundles.is_of_cluster_info(path):
+            self._saved.lacks.append(bundles.CLUSTER_INFO)
+        if bundles.lists_errors(path):
+            self._saved.lacks += forbidden_in([content[: 1 << 20].decode(errors="replace")])
+        elif not self._only_scheduling or bundles.is_about_scheduling(path, content):
+            self._saved.files.append(SavedFile(name, path, content))
+        else:
+            self._others += 1
+
+    def finished(self) -> Saved:
+        saved = self._saved
+        saved.files.sort(key=lambda file: file.path.split("/"))
+        if self._archives:
+            inner = f"{self._name} has archives in it, which are not opened ({named(sorted(self._archives))})"
+            if not saved.files:
+                raise BadRequest(f"{inner}: give one of them")
+            saved.notes.append(inner)
+        for file in saved.files:
+            self._cut(file)
+        if self._others and self._only_scheduling:
+            saved.notes.append(f"{self._name}: passed over {so_many(self._others, 'file')} of other content")
+        saved.lacks = list(dict.fromkeys(saved.lacks))
+        return saved
+
+    def _text_of(self, file: IO[bytes]) -> bytes:
+        with as_utf8_stream(decompressed(cast(BinaryIO, file))) as text:
+            return self.allowance.read(text)
+
+    def _cut(self, file: SavedFile) -> None:
+        for part in parts_of(file.content, file.name, self.allowance):
+            if isinstance(part, Part):
+                file.parts.append(part)
+            elif part:
+                file.messages.append(part)
+        implied = bundles.implied_by_path(file.path)
+        file.documents = [
+            objects_in(file.content, part, file.name, self.allowance, implied) for part in file.parts
+        ]
+        if not file.path and bundles.is_cluster_info(file.content, len(file.parts)):
+            self._saved.lacks.append(bundles.CLUSTER_INFO)
+        if file.path and self._only_scheduling and not file.parts and not file.messages:
+            self._saved.lacks.append(f"{file.name} is empty, so the command that wrote it may have failed")
+        for message in dict.fromkeys(file.messages):
+            if forbidden := list(forbidden_in([message])):
+                self._saved.lacks += forbidden
+            elif is_failure(message):
+                self._saved.lacks.append(f"{file.name} may lack objects, since kubectl said: {message}")
+            else:
+                self._saved.notes.append(f"{file.name}: kubectl said: {message}")
