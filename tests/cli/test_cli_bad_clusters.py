@@ -74,8 +74,9 @@ def test_a_file_without_a_cluster(ganger: Ganger, folder: Path, content: str, to
     assert ganger.error("queue", "--from", "cluster.yaml") == f"error: cluster.yaml{space}{told}"
 
 
-def test_a_folder(ganger: Ganger, folder: Path) -> None:
-    assert ganger.error("queue", "--from", str(folder)) == f"error: {folder} is a folder: give a file in it"
+def test_an_empty_folder(ganger: Ganger, folder: Path) -> None:
+    told = ganger.error("queue", "--from", str(folder))
+    assert told == f"error: {folder} has no Node, Pod or PodGroup: {KUBECTL}"
 
 
 def test_powershell_writes_utf_16(ganger: Ganger, folder: Path) -> None:

@@ -77,8 +77,8 @@ def test_a_small_file_that_holds_gigabytes(
         pytest.param(
             ["log", "import"],
             [b'{"apiVersion":"v1","kind":"List","items":[', *[b"{}," * (MIB // 3)] * 30, b"{}]}"],
-            "more than 10,000,000 values",
-            id="values",
+            "more than 500,000 objects",
+            id="objects",
         ),
         pytest.param(["apply", "-f"], [b'{"a":', *[b"[" * MIB] * 20], "nested too deep", id="nesting"),
         pytest.param(

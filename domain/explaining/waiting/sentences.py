@@ -11,8 +11,8 @@ _SHOWN = 3
 
 
 def waiting_line(explanation: Explanation) -> str:
-    """`since 2026-01-14T06:43:08Z (9d7h), 85 attempts`; empty if it does not wait."""
-    if explanation.waiting_since is None:
+    """`since 2026-01-14T06:43:08Z (9d7h), 85 attempts`; empty if it does not wait, or no time is known."""
+    if explanation.waiting_since is None or not parse_rfc3339(explanation.at.time):
         return ""
     waited = parse_rfc3339(explanation.at.time) - parse_rfc3339(explanation.waiting_since)
     tried = f", {so_many(explanation.attempts, 'attempt')}" if explanation.attempts else ""

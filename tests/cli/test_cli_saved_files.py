@@ -1,0 +1,270 @@
+"""Files as people save them give the answer of the clean file."""
+
+import gzip
+import io
+import json
+import lzma
+import shutil
+import tarfile
+import zipfile
+from pathlib import Path
+
+import pytest
+import yaml
+
+from build import node, pod
+
+SAVED = Path(__file__).parent / "saved"
+CLEAN = (SAVED / "cluster.json").read_text()
+ITEMS = json.loads(CLEAN)["items"]
+ANSWER = "it needs 3 nodes with 1 nvidia.com/gpu free, 2 have that"
+WARNING = "Warning: v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice"
+FORBIDDEN = (
+    'Error from server (Forbidden): volumeattachments.storage.k8s.io is forbidden: User "ana" cannot list'
+    ' resource "volumeattachments" in API group "storage.k8s.io" at the cluster scope'
+)
+LOG = "==== {} logs for container main of pod default/a ====\n"
+
+
+def listed(items):
+    return {"apiVersion": "v1", "items": items, "kind": "List", "metadata": {"resourceVersion": ""}}
+
+
+def of_kind(kind):
+    """The objects of `kind` as an API server lists them: without kind."""
+    return [
+        {field: value for field, value in item.items() if field not in ("apiVersion", "kind")}
+        for item in ITEMS
+        if item["kind"] == kind
+    ]
+
+
+def as_json(value):
+    return json.dumps(value, indent=4) + "\n"
+
+
+def as_tar(files):
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as archive:
+        for path, content in files.items():
+            entry = tarfile.TarInfo(path)
+            entry.size = len(content)
+            archive.addfile(entry, io.BytesIO(content))
+    return packed.getvalue()
+
+
+def as_zip(files):
+    packed = io.BytesIO()
+    with zipfile.ZipFile(packed, "w", zipfile.ZIP_DEFLATED) as archive:
+        for path, content in files.items():
+            archive.writestr(path, content)
+    return packed.getvalue()
+
+
+HALVES = listed(ITEMS[:5]), listed(ITEMS[5:])
+NO_NODES = listed([item for item in ITEMS if item["kind"] != "Node"])
+NODES = {"apiVersion": "v1", "items": of_kind("Node"), "kind": "NodeList"}
+FORMS = {
+    "appended JSON": "".join(map(as_json, HALVES)),
+    "appended YAML": "".join(map(yaml.safe_dump, HALVES)),
+    "appended objects": "".join(map(yaml.safe_dump, ITEMS)),
+    "YAML, then JSON": yaml.safe_dump(HALVES[0]) + as_json(HALVES[1]),
+    "JSON, then YAML": as_json(HALVES[0]) + yaml.safe_dump(HALVES[1]),
+    "twice": CLEAN + CLEAN,
+    "jq .items": as_json(ITEMS),
+    "jq .items[]": "".join(map(as_json, ITEMS)),
+    "jq -c .items[]": "\n".join(map(json.dumps, ITEMS)),
+    "jq -s": as_json(HALVES),
+    "yq .items": yaml.safe_dump(ITEMS),
+    "indented items": "kind: List\nitems:\n" + "".join(f"  - {json.dumps(item)}\n" for item in ITEMS),
+    "aliases of other items": yaml.safe_dump(listed([*ITEMS, ITEMS[0]])),
+    "typed list in JSON": as_json(NODES) + as_json(NO_NODES),
+    "typed list in YAML": yaml.safe_dump(NODES) + yaml.safe_dump(NO_NODES),
+    "lists without items": as_json(listed(None)) + CLEAN + yaml.safe_dump(listed(None)),
+    "messages around YAML": f"{WARNING}\n{yaml.safe_dump(listed(ITEMS))}No resources found\n",
+    "objects in a log": CLEAN + LOG.format("START") + as_json(node("n9")) + "{ cut" + LOG.format("END"),
+}
+
+
+@pytest.fixture
+def clean(ganger):
+    return ganger("why", "train", "-f", str(SAVED / "cluster.json"))
+
+
+@pytest.mark.parametrize("text", FORMS.values(), ids=FORMS)
+def test_forms_of_one_file(ganger, folder, clean, text):
+    (folder / "unix").write_text(text)
+    (folder / "windows").write_text(text, encoding="utf-16", newline="\r\n")
+    assert ANSWER in clean.out
+    for name in ("unix", "windows"):
+        told = ganger("why", "train", "-f", name)
+        assert (told.out, told.err.splitlines()[0]) == (clean.out, clean.err.splitlines()[0])
+
+
+@pytest.mark.parametrize("name", ["by-kind", "support-bundle.tar.gz", "must-gather.zip"])
+def test_folders_and_bundles(ganger, folder, name):
+    paths = [SAVED / name]
+    if paths[0].is_file():
+        shutil.unpack_archive(paths[0], folder / "unpacked")
+        paths.append(folder / "unpacked")
+    for path in paths:
+        told = ganger("why", "train", "-f", str(path))
+        assert ANSWER in told.out
+        assert "3 Pods, 2 Nodes, 1 PodGroup;" in told.err
+
+
+@pytest.mark.parametrize("pack", [as_zip, as_tar, lambda files: gzip.compress(as_tar(files))])
+def test_a_bundle_has_much_else(ganger, folder, clean, pack):
+    files = {
+        "b/cluster-resources/nodes.json": as_json(of_kind("Node")).encode(),
+        "b/rest.json.gz": gzip.compress(as_json(NO_NODES).encode("utf-16")),
+        "b/cluster-resources/resources.json": b'[{"kind": "APIResourceList", "resources": [{"kind": "Pod"}]}]',
+        "b/cluster-resources/pvs-errors.json": json.dumps([FORBIDDEN]).encode(),
+        "b/cluster-resources/pods/empty.json": b"[]",
+        "b/pods/a/main.log": as_json(node("n9")).encode(),
+        "b/._rest.json": b"\0\5kind: Pod",
+        "b/broken.yaml": b"{{ .Values }}: [",
+        "b/etcd.tar.gz": b"",
+        "../outside.json": b"{}",
+    }
+    (folder / "bundle").write_bytes(pack(files))
+    told = ganger("why", "train", "-f", "bundle")
+    assert told.out == clean.out
+    assert "VolumeAttachments were not read" in told.err
+    assert "not opened (b/etcd.tar.gz)" in told.err
+    assert [path.name for path in folder.iterdir()] == ["bundle"]
+
+
+@pytest.mark.parametrize("versions", [("9", "10"), ("10", "9")])
+def test_of_two_copies_the_newer_counts(ganger, folder, versions):
+    for name, version in zip("ab", versions, strict=True):
+        copy = pod("p", node=f"n{version}")
+        copy["metadata"]["resourceVersion"] = version
+        (folder / f"{name}.json").write_text(as_json(copy))
+    assert json.loads(ganger("get", "pod", "p", "-o", "json", "--from", ".").out)["spec"]["nodeName"] == "n10"
+
+
+@pytest.mark.parametrize("name", ["cluster-info-dump.txt", "cluster-info-dump"])
+def test_cluster_info_dump(ganger, name):
+    told = ganger("why", "pod/llm-0", "-f", str(SAVED / name))
+    assert told.out.startswith("Pod default/llm-0 is Unschedulable")
+    assert "read 6 Events, 3 Nodes, 3 Pods;" in told.err
+    assert "saves no PodGroups" in told.err
+
+
+@pytest.mark.parametrize(
+    ("text", "note"),
+    [
+        pytest.param(f"{WARNING}\n{CLEAN}", f"f: kubectl said: {WARNING}", id="a warning"),
+        pytest.param(f"{CLEAN}{FORBIDDEN}\n", "VolumeAttachments were not read", id="forbidden"),
+        pytest.param(f"{CLEAN}error: EOF\n", "f may lack objects, since kubectl said: error: EOF", id="error"),
+    ],
+)
+def test_messages_of_kubectl(ganger, folder, clean, text, note):
+    (folder / "f").write_text(text)
+    told = ganger("why", "train", "-f", "f")
+    assert told.out == clean.out
+    assert note in told.err
+
+
+def test_an_empty_list_beside_others(ganger, clean):
+    empty = str(SAVED / "no-budgets.yaml")
+    assert ganger("why", "train", "-f", str(SAVED / "cluster.json"), "-f", empty) == clean
+    assert "no-budgets.yaml has no Node, Pod or PodGroup: run" in ganger.error("why", "train", "-f", empty)
+
+
+@pytest.mark.parametrize(("options", "namespace"), [([], "default"), (["-n", "ml"], "ml")])
+def test_manifests_without_a_namespace(ganger, options, namespace):
+    told = ganger("why", "train", "-f", str(SAVED / "no-namespace.yaml"), *options)
+    assert told.out.startswith(f"PodGroup {namespace}/train is Unschedulable")
+    assert "2 of the 3 Pods it needs fit" in told.out
+    assert "1970" not in told.out + told.err
+
+
+def test_every_command_reads_an_archive(ganger, folder):
+    bundle = str(SAVED / "support-bundle.tar.gz")
+    assert ganger("diff", "--from", bundle, "--to", str(SAVED / "must-gather.zip")).code == 0
+    assert ganger("--cluster", "a", "log", "import", bundle).code == 0
+    assert ganger("--cluster", "b", "log", "import", str(SAVED / "by-kind")).code == 0
+    (folder / "m.zip").write_bytes(as_zip({"a/m.json": as_json([node("n1")]) + as_json(node("n2"))}))
+    assert ganger.out("apply", "-f", "m.zip") == "node/n1 created\nnode/n2 created\n"
+    assert ganger.out("delete", "-f", "m.zip") == 'node "n1" deleted\nnode "n2" deleted\n'
+
+
+def test_kinds_that_do_not_matter_are_skipped(ganger):
+    chart, skipped = str(SAVED / "helm-pods.yaml"), "skipped: 1 ConfigMap, 1 Service\n"
+    assert ganger("apply", "-f", chart) == (0, "pod/tune created\n", skipped)
+    assert ganger("delete", "-f", chart) == (0, 'pod "tune" deleted\n', skipped)
+    told = ganger("whatif", "--from", str(SAVED / "cluster.json"), "-f", chart)
+    assert "Scheduled immediately, on n1" in told.out
+    assert skipped in told.err
+
+
+@pytest.mark.parametrize(
+    ("api_version", "kind", "spec"),
+    [
+        ("batch/v1", "Job", {}),
+        ("apps/v1", "Deployment", {}),
+        ("jobset.x-k8s.io/v1alpha2", "JobSet", {}),
+        ("ray.io/v1", "RayCluster", {"headGroupSpec": {"template": {}}}),
+        ("scheduling.volcano.sh/v1beta1", "PodGroup", {}),
+        ("v1", "Pods", {}),
+    ],
+)
+def test_kinds_that_may_matter_are_refused(ganger, folder, api_version, kind, spec):
+    other = {"apiVersion": api_version, "kind": kind, "metadata": {"name": "a"}, "spec": spec}
+    (folder / "f").write_text(as_json([node("n1"), other]))
+    assert f'no matches for kind "{kind}"' in ganger.error("apply", "-f", "f")
+
+
+TAR = as_tar({"a.json": CLEAN.encode(), "b.json": b"{}"})
+WHOLE = yaml.safe_dump(listed(ITEMS))
+
+
+@pytest.mark.parametrize(
+    ("content", "told"),
+    [
+        pytest.param(TAR[: TAR.index(b"b.json")], "f is a damaged archive", id="tar cut between files"),
+        pytest.param(TAR[:2000], "f is a damaged archive", id="tar cut in a file"),
+        pytest.param(gzip.compress(TAR)[:-4], "cannot be decompressed", id="gzip without end"),
+        pytest.param(as_zip({"a.json": CLEAN})[:-30], "f is a damaged archive", id="zip cut"),
+        pytest.param(as_zip({"a.json": CLEAN[:-30]}), "f/a.json ends in the middle", id="JSON cut in a zip"),
+        pytest.param(
+            as_zip({"a.yaml": WHOLE[: WHOLE.index("kind: List")]}),
+            "f/a.yaml ends in the middle",
+            id="YAML cut in a zip",
+        ),
+        pytest.param(as_zip({"a.zip": b"", "b.tgz": b""}), "f has archives in it", id="archive of archives"),
+        pytest.param(lzma.compress(TAR), "f is packed with xz", id="xz"),
+        pytest.param(FORBIDDEN.encode(), "(VolumeAttachments were not read", id="only an error"),
+        pytest.param(
+            f"{WHOLE}kind: Pod\n".encode(),
+            f"f, document 1, line {WHOLE.count(chr(10)) + 1}, column 1: duplicate key 'kind'",
+            id="a key twice",
+        ),
+    ],
+)
+def test_a_refusal_names_the_cause(ganger, folder, content, told):
+    (folder / "f").write_bytes(content)
+    assert told in ganger.error("why", "train", "-f", "f")
+
+
+@pytest.mark.parametrize(
+    ("limit", "content", "told"),
+    [
+        ("limits.MOST_OBJECTS", as_json(ITEMS).encode(), "has more than 2 objects"),
+        ("limits.MOST_OBJECTS", WHOLE.encode(), "has more than 2 objects"),
+        ("limits.MOST_OBJECTS", b"---\n" * 5, "has more than 2 objects"),
+        ("limits.MOST_FILES", as_zip(dict.fromkeys("abc", b"")), "has more than 2 files"),
+        ("limits.MOST_WHOLE", as_zip({"a.json": b"{}", "b.json": b"{}"}), "the limit for JSON and YAML"),
+        ("objects.MOST_OF_OBJECT", CLEAN.encode(), "the limit for an object"),
+        ("containers.MOST_UNPACKED", TAR, "GiB, the limit"),
+        ("containers.MOST_OF_INDEX", as_zip({"a": b""}), "has a table of contents of more than"),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_each_limit(ganger, folder, monkeypatch, limit, content, told):
+    monkeypatch.setattr(f"ganger.live.saved.{limit}", 2)
+    (folder / "f").write_bytes(content)
+    assert told in ganger.error("why", "train", "-f", "f")
+    assert told in ganger.error("apply", "-f", "f")
