@@ -9,7 +9,8 @@ from typing import Any, overload
 
 from ganger.cli.console import note, warn
 from ganger.cli.errors import CannotDo
-from ganger.domain.admission.documents import MOST_VALUES, Document
+from ganger.domain.admission.documents import Document
+from ganger.domain.admission.documents.limits import MOST_VALUES
 from ganger.domain.errors import Refused
 from ganger.domain.kube.wording import so_many
 from ganger.live.saved.reader import read_saved
@@ -17,9 +18,6 @@ from ganger.live.saved.skipped_kinds import CHANGE_PODS, is_skipped
 from ganger.store.errors import BadArchive
 
 STANDARD_INPUT = "-"
-
-_BEFORE_VALUES = (b",", b"[", b"{", b": ", b"- ")
-"""One of these stands before each value. All manifests are in memory as plain data, so they are counted."""
 
 
 class Manifests(Sequence[dict[str, Any]]):
@@ -113,7 +111,7 @@ def _documents_in(path: str, *, recursive: bool) -> Iterator[Document]:
         saved = read_saved(sys.stdin.buffer if is_piped else Path(path), name, recursive=recursive)
     except BadArchive as error:
         raise CannotDo(f"{name}, {error}") from error
-    if sum(file.content.count(mark) for file in saved.files for mark in _BEFORE_VALUES) > MOST_VALUES:
+    if sum(file.most_values() for file in saved.files) > MOST_VALUES:  # all are kept as plain data
         raise CannotDo(f"{name} has more than {MOST_VALUES:,} values: split it")
     for sentence in (*saved.notes, *saved.lacks):
         note(sentence)

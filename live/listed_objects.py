@@ -14,6 +14,7 @@ from ganger.domain.kube.kinds import (
     STORAGE_CLASS,
 )
 from ganger.live.kept_objects import plain, whole
+from ganger.live.saved.limits import MOST_OF_OBJECT
 from ganger.live.saved.objects import SavedObject
 
 _EXPORTED: Final = {kind.resource: kind for kind in KINDS} | {
@@ -78,7 +79,7 @@ def listed_objects(saved: SavedObject) -> Iterator[ListedObject]:
 
 def without_decoding(saved: SavedObject) -> ListedObject | None:
     """`saved` if it is JSON with a kind and a name; else None."""
-    if isinstance(saved.content, dict):
+    if isinstance(saved.content, dict) or len(saved.content) > MOST_OF_OBJECT:
         return None
     try:
         heading = msgspec.to_builtins(_heading(saved.content))

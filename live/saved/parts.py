@@ -17,7 +17,7 @@ _BLANK: Final = re.compile(rb"(?:[ \t\r\n]*\n|#[^\n]*+|%(?:YAML|TAG) [^\n]*+|[ \
 _MARKER: Final = re.compile(rb"(?:---|\.\.\.)(?=\s|\Z)[ \t]*")
 _JSON: Final = re.compile(rb"[ \t]*(?=[\[{])")
 _TOP: Final = re.compile(
-    rb"\n(?![ \t]|- )(?=(?:---|\.\.\.)(?:\s|\Z)|%b|(apiVersion|kind|metadata|items):|([\[{]))" % MESSAGE
+    rb"\n(?!\s|- )(?=(?:---|\.\.\.)(?:\s|\Z)|%b|(apiVersion|kind|metadata|items):|([\[{]))" % MESSAGE
 )
 _FIRST_KEY: Final = re.compile(rb"(apiVersion|kind|metadata|items):")
 _MOST_OF_FLOW: Final = 1 << 20

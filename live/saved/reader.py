@@ -40,6 +40,15 @@ class SavedFile:
         for document in self.documents:
             yield from document
 
+    def most_values(self) -> int:
+        """How many values it has at most, without aliases: each follows one of these marks."""
+        of_json = (b",", b"[", b"{")
+        return sum(
+            self.content.count(mark, part.start, part.end)
+            for part in self.parts
+            for mark in (of_json if part.is_json else (*of_json, b":", b"- "))
+        )
+
 
 @dataclass
 class Saved:

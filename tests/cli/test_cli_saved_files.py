@@ -157,7 +157,9 @@ def test_cluster_info_dump(ganger, name):
     [
         pytest.param(f"{WARNING}\n{CLEAN}", f"f: kubectl said: {WARNING}", id="a warning"),
         pytest.param(f"{CLEAN}{FORBIDDEN}\n", "VolumeAttachments were not read", id="forbidden"),
-        pytest.param(f"{CLEAN}error: EOF\n", "f may lack objects, since kubectl said: error: EOF", id="error"),
+        pytest.param(
+            f"{CLEAN}error: EOF\n", "f may lack objects, since kubectl said: error: EOF", id="error"
+        ),
     ],
 )
 def test_messages_of_kubectl(ganger, folder, clean, text, note):
