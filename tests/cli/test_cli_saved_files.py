@@ -118,7 +118,7 @@ def test_a_bundle_has_much_else(ganger, folder, clean, pack):
     files = {
         "b/cluster-resources/nodes.json": as_json(of_kind("Node")).encode(),
         "b/rest.json.gz": gzip.compress(as_json(NO_NODES).encode("utf-16")),
-        "b/cluster-resources/resources.json": b'[{"kind": "APIResourceList", "resources": [{"kind": "Pod"}]}]',
+        "b/cluster-resources/groups.json": b'[{"kind": "APIResourceList", "resources": [{"kind": "Pod"}]}]',
         "b/cluster-resources/pvs-errors.json": json.dumps([FORBIDDEN]).encode(),
         "b/cluster-resources/pods/empty.json": b"[]",
         "b/pods/a/main.log": as_json(node("n9")).encode(),
