@@ -9,6 +9,7 @@ import csv
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from decimal import Decimal
 from itertools import chain, islice
 from pathlib import Path
 from typing import Any
@@ -29,8 +30,8 @@ _MOST = 10**10
 _LONGEST_LINE = 1 << 20
 _SEPARATORS = ",;\t|"
 _MOST_TITLE_LINES = 20
-_ZERO_FRACTION = re.compile(r"[.,]00?$")
-"""A spreadsheet writes 8 as `8.0` or `8,00`. Three zeros could be a thousand, and are refused."""
+_NUMBER = re.compile(r"\d{1,20}(?:[.,]00?|(?:[.,]\d{1,20})?[eE]\+?\d\d?)?")
+"""Spreadsheets and R also write `8.0`, `8,00` and `1e+05`. `8.000` could be thousands, and is refused."""
 
 
 class BadTrace(GangerError):
@@ -125,12 +126,12 @@ class _Row:
         value = self.fields.get(column)
         if not value:
             return None
-        shown, value = value[:20], _ZERO_FRACTION.sub("", value)
-        if not value.isdecimal() or len(value) > len(str(most)) or not least <= int(value) <= most:
+        number = Decimal(value.replace(",", ".")) if _NUMBER.fullmatch(value) else None
+        if number is None or not least <= number <= most or number != int(number):
             raise BadTrace(
-                f"{self._place}: {column}: {shown!r}: must be a whole number from {least} to {most}"
+                f"{self._place}: {column}: {value[:20]!r}: must be a whole number from {least} to {most}"
             )
-        return int(value)
+        return int(number)
 
     def needed(self, column: str, *, least: int = 0, most: int = _MOST) -> int:
         value = self.whole(column, least=least, most=most)

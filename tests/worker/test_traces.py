@@ -179,6 +179,7 @@ def test_files_that_cannot_be_read(tmp_path: Path) -> None:
         pytest.param(lambda text: text.replace(",", " , ").encode(), id="spaces"),
         pytest.param(lambda text: f"sep=,\nOur cluster\n\n{text},,,\n".encode(), id="title and empty rows"),
         pytest.param(lambda text: text.replace(",8,", ",8.0,").encode(), id="8.0"),
+        pytest.param(lambda text: text.replace("2500", "2.5E+03").encode(), id="exponent"),
         pytest.param(
             lambda text: re.sub("^.*", lambda head: head[0].replace("_", " ").title(), text).encode(),
             id="Cpu Milli",

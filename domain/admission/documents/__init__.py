@@ -22,6 +22,7 @@ from ganger.domain.admission.documents.limits import (
     check_json,
     check_yaml,
     malformed,
+    not_yaml,
 )
 from ganger.domain.admission.encodings import as_utf8
 from ganger.domain.errors import BadRequest
@@ -223,8 +224,7 @@ def _read_yaml(text: str, source: str, letters_are_text: bool) -> Iterator[tuple
             if value is not None:
                 yield index, node.start_mark.line + 1, value
     except yaml.MarkedYAMLError as error:
-        mark = error.problem_mark or error.context_mark
-        raise malformed(source, max(index, 1), mark, error.problem or str(error)) from error
+        raise not_yaml(text.encode(), source, max(index, 1), error) from error
     except yaml.reader.ReaderError as error:
         before = text[: int(error.position)]
         line, column = before.count("\n") + 1, len(before) - (before.rfind("\n") + 1) + 1

@@ -4,8 +4,10 @@ Objects need a hundred times the memory of their text. So a large text is measur
 keeps nothing: what is beyond a limit is refused at little cost, wherever in the text the excess stands.
 """
 
+import re
 from collections.abc import Iterator
-from itertools import accumulate
+from io import BytesIO
+from itertools import accumulate, islice
 from typing import Any, Final
 
 import yaml
@@ -32,6 +34,12 @@ TOO_DEEP: Final = "it is nested too deep"
 _PIECE: Final = 1 << 20
 _SMALL_YAML: Final = 16 << 10
 _ALWAYS: Final = 1000
+
+_HINTS: Final = (
+    (rb"^ *\t", "indent with spaces, not with tabs"),
+    (rb"^```", "remove the lines with ```"),
+    (rb"\xc2\xa0", "replace the no-break spaces (U+00A0) with spaces"),
+)
 
 _NO_STRUCTURE: Final = bytes(set(range(256)) - set(b'"[]{},'))
 _DEPTH_STEPS: Final = bytes.maketrans(b"[{]}", b"\x01\x01\xff\xff")
@@ -78,8 +86,7 @@ def check_yaml(content: bytes, source: str, most: int, parser: Any) -> None:
     try:
         measure.read(parser(content))
     except yaml.MarkedYAMLError as error:
-        mark = error.problem_mark or error.context_mark
-        raise malformed(source, max(measure.documents, 1), mark, error.problem or str(error)) from error
+        raise not_yaml(content, source, max(measure.documents, 1), error) from error
     except yaml.reader.ReaderError:
         return  # the reader stops at the same character, and says where it is
 
@@ -130,6 +137,15 @@ class _YamlMeasure:
 
 def _beyond(problem: str, event: Any) -> yaml.MarkedYAMLError:
     return yaml.MarkedYAMLError(problem=problem, problem_mark=event.start_mark)
+
+
+def not_yaml(content: bytes, source: str, index: int, error: yaml.MarkedYAMLError) -> BadRequest:
+    """The error for a fault in `content`, with a hint if its line has what editors and web pages add."""
+    mark, problem = error.problem_mark or error.context_mark, error.problem or str(error)
+    if mark is not None and isinstance(error, yaml.scanner.ScannerError):
+        near = b"".join(islice(BytesIO(content), max(mark.line - 1, 0), mark.line + 1))
+        problem += next((f": {hint}" for sign, hint in _HINTS if re.search(sign, near, re.MULTILINE)), "")
+    return malformed(source, index, mark, problem)
 
 
 def malformed(source: str, index: int, mark: Any, problem: str) -> BadRequest:

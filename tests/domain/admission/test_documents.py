@@ -124,7 +124,27 @@ LAUGHTER = "\n".join(
     [
         ("a: [1,\nb: {", "document 1, line 3, column 1: did not find expected node content"),
         ("a: 1\nb:\n  - c\n d: 2", "document 1, line 4, column 2: did not find expected key"),
-        ("a:\n\t- b", "document 1, line 2, column 1: found character that cannot start any token"),
+        (
+            "a:\n\t- b",
+            (
+                "document 1, line 2, column 1: found character that cannot start any token: "
+                "indent with spaces, not with tabs"
+            ),
+        ),
+        (
+            "```yaml",
+            (
+                "document 1, line 1, column 1: found character that cannot start any token: "
+                "remove the lines with ```"
+            ),
+        ),
+        (
+            "a:\xa0b\nc: d",
+            (
+                "document 1, line 2, column 2: mapping values are not allowed in this context: "
+                "replace the no-break spaces (U+00A0) with spaces"
+            ),
+        ),
         (
             "a: 1\n---\nb: 1\n---\nc: ]",
             "document 3, line 5, column 4: did not find expected node content",
