@@ -147,5 +147,9 @@ def test_the_containers_record_and_answer(
             metrics = client.get(f"{urls[port]}/metrics", headers=bearer("ada")).text
             assert 'ganger_recorder_objects{cluster="default",resource="pods"} 1.0' in metrics
             assert "tenant" not in metrics
-    asked = {_grant_for(path, query) for path, query in cluster.requests if path not in ("/api", "/apis")}
+    asked = {
+        _grant_for(path, query)
+        for path, query in cluster.requests
+        if path not in ("/api", "/apis", "/version")
+    }
     assert {("watch", kind.group, kind.plural) for kind in KINDS} <= asked <= grants("ganger-recorder")
