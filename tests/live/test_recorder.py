@@ -112,7 +112,7 @@ def test_a_restart_lists_nothing_and_tells_nothing_again(recording: Recording) -
     assert sorted(recording.types()[:-2]) == ["ClusterObserved", "KindListed", "NamespaceAdded", "NodeAdded"]
     assert (figures.kinds["pods"].lists, figures.kinds["pods"].objects) == (0, 2)
     asked = {path.rpartition("/")[2] for path, _ in recording.server.requests}
-    assert asked - {plural for _, plural in RESOURCES} == {"api", "apis"}
+    assert asked - {plural for _, plural in RESOURCES} == {"api", "apis", "version"}
 
 
 def test_a_recorder_with_other_rules_lists_again_once(
