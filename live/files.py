@@ -229,7 +229,7 @@ def _in_time(lines: Iterable[_Line], tally: Tally) -> Iterator[Moment]:
     at = 0
     for change, body, seen_at, place in lines:
         api_group, kind, key = _identity(body, place)
-        at = max([at, *_times_in(body, seen_at)])
+        at = max(at, _newest(_times_in(body, seen_at)))
         if tally.count(api_group, kind, key):
             yield Moment(at, Observation(change, api_group, kind, body), place)
 
@@ -238,18 +238,18 @@ def _listed(saved: Saved, name: str, tally: Tally, namespace: str) -> Source:
     """Objects as they are at one moment, which is the newest time that stands in one of them."""
     found: list[tuple[Observation, str, str, int]] = []
     skipped: Counter[str] = Counter()
-    at = 0
-    for listed in chain.from_iterable(map(_named_objects, saved.files)):
-        api_group, kind, key = _identity(listed.heading, listed.place)
-        at = max([at, *_times_in(listed.heading)])
-        if is_read(api_group, kind):
+    times: set[str] = set()
+    for listed, (api_group, kind, key) in chain.from_iterable(map(_named_objects, saved.files)):
+        times.update(_times_in(listed.heading))
+        if key.startswith("/") and is_read(api_group, kind):
             listed = in_namespace(listed, namespace)
             _, _, key = _identity(listed.heading, listed.place)
+        if tally.count(api_group, kind, key):
             seen = Observation("ADDED", api_group, kind, listed.text)
             found.append((seen, listed.place, key, _version_of(listed.heading)))
         else:
             skipped[kind] += 1
-        tally.count(api_group, kind, key)
+    at = _newest(times)
     tally.notes += saved.notes
     others = ", ".join(f"{count} {kind}" for kind, count in sorted(skipped.items()))
     remarks = "; ".join(filter(None, [others and f"skipped: {others}", *saved.lacks[:1]]))
@@ -257,8 +257,8 @@ def _listed(saved: Saved, name: str, tally: Tally, namespace: str) -> Source:
     return Source("objects", (Moment(at, *each) for each in found), saved.lacks, if_empty=if_empty)
 
 
-def _named_objects(file: SavedFile) -> Iterator[ListedObject]:
-    """The objects of `file`. In a folder or an archive, other data is passed over.
+def _named_objects(file: SavedFile) -> Iterator[tuple[ListedObject, tuple[str, str, str]]]:
+    """The objects of `file`, each with its identity. In a folder or an archive, other data is passed over.
 
     Raises BadSource if a file is known to be something else, or to be cut off.
     """
@@ -267,12 +267,12 @@ def _named_objects(file: SavedFile) -> Iterator[ListedObject]:
     try:
         for listed in chain.from_iterable(map(listed_objects, file.objects())):
             try:
-                _identity(listed.heading, listed.place)
+                identity = _identity(listed.heading, listed.place)
             except (BadRequest, BadSource):
                 if not file.path or _is_needed(listed.heading):
                     raise
             else:
-                yield listed
+                yield listed, identity
     except (BadRequest, BadSource) as error:
         part = file.parts[-1]
         if not part.is_json and (problem := problem_with(file.content[part.start : part.end])):
@@ -304,7 +304,7 @@ def _identity(body: dict[str, Any], place: str) -> tuple[str, str, str]:
     return api_group, kind, f"{metadata.get('namespace') or ''}/{metadata['name']}"
 
 
-def _times_in(body: Any, *more: str | None) -> Iterator[int]:
+def _times_in(body: Any, *more: str | None) -> list[str]:
     """The times that an object and its conditions show."""
     metadata, status = body.get("metadata") or {}, body.get("status") or {}
     texts = [*more, metadata.get("creationTimestamp"), body.get("eventTime"), body.get("lastTimestamp")]
@@ -312,7 +312,13 @@ def _times_in(body: Any, *more: str | None) -> Iterator[int]:
     for condition in conditions if isinstance(conditions, list) else ():
         if isinstance(condition, dict):
             texts += [condition.get("lastTransitionTime"), condition.get("lastHeartbeatTime")]
-    for text in texts:
-        if isinstance(text, str):
-            with suppress(ValueError):  # the observer says what is wrong with the object
-                yield parse_rfc3339(text)
+    return [text for text in texts if isinstance(text, str)]
+
+
+def _newest(times: Iterable[str]) -> int:
+    """The newest of `times` in microseconds; 0 if there is none."""
+    newest = 0
+    for text in times:
+        with suppress(ValueError):  # the observer says what is wrong with the object
+            newest = max(newest, parse_rfc3339(text))
+    return newest

@@ -9,7 +9,7 @@ from ganger.domain.kube.kinds import EVENT, KINDS
 MESSAGE: Final = (
     rb"Warning: |Error from server|error: |No resources found|Unable to connect to the server"
     rb"|The connection to the server |Cluster info dumped to |[IWE]\d{4} \d\d:\d\d:\d\d"
-    rb"|kubectl(?:\.exe)? : |\$ (?:kubectl|oc) |==== START logs for "
+    rb"|kubectl(?:\.exe)? : |\$ (?:kubectl|oc) |==== START logs for |```"
 )
 """A pattern for the beginning of a line that belongs to no object."""
 
@@ -31,7 +31,8 @@ _LONGEST: Final = 2000
 def message_at(content: bytes, start: int) -> tuple[str, int] | None:
     """The message that begins at `start`, and its end; None if none does.
 
-    The log of a container in `kubectl cluster-info dump` is one message without text.
+    The log of a container in `kubectl cluster-info dump` is one message without text. So are a
+    command after its prompt and a fence of Markdown, which are copied with the objects.
     """
     if _BEGIN.match(content, start) is None:
         return None
@@ -40,7 +41,7 @@ def message_at(content: bytes, start: int) -> tuple[str, int] | None:
     end = _end_of_line(content, start)
     line = content[start : min(end, start + _LONGEST)].rstrip()
     if not line.startswith(LOGS):
-        return "" if line.startswith(b"$") else line.decode(errors="replace"), end
+        return "" if line.startswith((b"$", b"`")) else line.decode(errors="replace"), end
     last = content.find(line.replace(b"START", b"END", 1), end)
     if last < 0:
         return "error: the dump ends in the log of a container", len(content)

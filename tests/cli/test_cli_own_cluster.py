@@ -47,7 +47,7 @@ def test_every_reading_command_takes_files(
     told = ganger(*words, *files)
     assert told.code == code, told
     assert text in told.out
-    assert told.err.startswith("read 2 Pods, 1 Node, 1 PodGroup; the cluster as of ")
+    assert told.err.startswith("read 2 Pods, 1 Node, 1 PodGroup; the objects have no times")
     assert sorted(path.name for path in folder.iterdir()) == ["a.yaml", "b.yaml"]
 
 

@@ -82,6 +82,7 @@ FORMS = {
     "typed list in YAML": yaml.safe_dump(NODES) + yaml.safe_dump(NO_NODES),
     "lists without items": as_json(listed(None)) + CLEAN + yaml.safe_dump(listed(None)),
     "messages around YAML": f"{WARNING}\n{yaml.safe_dump(listed(ITEMS))}No resources found\n",
+    "copied from a ticket": f"```yaml\n$ kubectl get all -o yaml\n{yaml.safe_dump(listed(ITEMS))}```\n",
     "objects in a log": CLEAN + LOG.format("START") + as_json(node("n9")) + "{ cut" + LOG.format("END"),
 }
 
