@@ -6,7 +6,6 @@ keeps nothing: what is beyond a limit is refused at little cost, wherever in the
 
 import re
 from collections.abc import Iterator
-from io import BytesIO
 from itertools import accumulate, islice
 from typing import Any, Final
 
@@ -143,7 +142,8 @@ def not_yaml(content: bytes, source: str, index: int, error: yaml.MarkedYAMLErro
     """The error for a fault in `content`, with a hint if its line has what editors and web pages add."""
     mark, problem = error.problem_mark or error.context_mark, error.problem or str(error)
     if mark is not None and isinstance(error, yaml.scanner.ScannerError):
-        near = b"".join(islice(BytesIO(content), max(mark.line - 1, 0), mark.line + 1))
+        lines = re.finditer(rb"[^\n]*\n?", content)
+        near = b"".join(line[0] for line in islice(lines, max(mark.line - 1, 0), mark.line + 1))
         problem += next((f": {hint}" for sign, hint in _HINTS if re.search(sign, near, re.MULTILINE)), "")
     return malformed(source, index, mark, problem)
 
