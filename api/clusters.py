@@ -22,7 +22,7 @@ from ganger.queries.kept_help import KeptHelp
 from ganger.replay.tried_help import HelpTrials
 from ganger.store.engine import Store
 from ganger.store.errors import StoreUnavailable
-from ganger.store.health import Health, check_writable
+from ganger.store.health import Health, check_readable, check_writable
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
 from ganger.worker.clocks import Clock, steady_us, wall_us
@@ -122,7 +122,10 @@ class Clusters:
         self.health.close()
 
     def _check_store(self) -> None:
-        """Raise StoreError if this server could not write."""
+        """Raise StoreError if this server could not write, or, if it only reads, could not read."""
+        if self.store.read_only:
+            check_readable(self.store)
+            return
         check_writable(self.store)
         self.store.clock_skew.check(wall_us, steady_us)
 

@@ -72,7 +72,7 @@ def serve(
     """
     _allow_connections()
     options, listener, policy = endpoint
-    with closing(open_store(store_url, create=not options.read_only)) as store:
+    with closing(open_store(store_url, create=not options.read_only, read_only=options.read_only)) as store:
         clusters = Clusters(store, cluster_name, clock=SystemClock, work=worker and not options.read_only)
         with _stoppable(), closing(clusters):
             if recorder is not None:

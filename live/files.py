@@ -25,7 +25,7 @@ from ganger.live.saved.messages import LOGS
 from ganger.live.saved.reader import Saved, SavedFile, is_container, read_saved
 from ganger.live.saved.unreadable import SAVE_AGAIN, problem_with
 from ganger.store.errors import BadArchive
-from ganger.store.files.compression import as_utf8_stream, open_archive, read_lines
+from ganger.store.files.compression import as_utf8_stream, open_archive, read_edited_lines
 
 MOST_BLANK_LINES: Final = 1000
 """Lines at the beginning of a stream that may be blank."""
@@ -141,14 +141,14 @@ def _stream(path: Path, name: str, tally: Tally, opened: ExitStack) -> Source | 
     """The watch or the audit log in a file with an entry a line; None for other files."""
     fields = _Fields()
     with _text_of(path) as file, suppress(BadArchive):  # a first line without end is no stream
-        first = islice(read_lines(file), MOST_BLANK_LINES)
+        first = islice(read_edited_lines(file), MOST_BLANK_LINES)
         fields = _fields_of(next(filter(bytes.strip, first), b""))
     if fields.event and fields.resource:
         return Source("watch", _in_time(_recorded(opened.enter_context(_text_of(path)), name), tally))
     if fields.type and fields.object:
         return Source("watch", _in_time(_watched(opened.enter_context(_text_of(path)), name), tally))
     if _has_audited_lines(path):
-        lines = read_lines(opened.enter_context(_text_of(path)))
+        lines = read_edited_lines(opened.enter_context(_text_of(path)))
         return _audited(opened.enter_context(opened_audit_log(lines, name)), name, tally)
     return None
 
@@ -162,7 +162,7 @@ def _text_of(path: Path) -> Iterator[BinaryIO]:
 def _has_audited_lines(path: Path) -> bool:
     """Whether one of the first lines of a file is of an audit log. Others may stand before it."""
     with _text_of(path) as file, suppress(BadArchive):
-        lines = islice(read_lines(file, most=MOST_OF_OBJECT), MOST_BLANK_LINES)
+        lines = islice(read_edited_lines(file, most=MOST_OF_OBJECT), MOST_BLANK_LINES)
         return is_audit_log(takewhile(lambda line: not line.startswith(LOGS), lines))
     return False
 
@@ -213,7 +213,7 @@ def _recorded(file: BinaryIO, name: str) -> Iterator[_Line]:
 
 def _decoded(file: BinaryIO, name: str, form: Any) -> Iterator[tuple[Any, str]]:
     decode: Callable[[bytes], Any] = msgspec.json.Decoder(form).decode
-    for number, line in enumerate(read_lines(file), 1):
+    for number, line in enumerate(read_edited_lines(file), 1):
         if line.strip():
             place = f"{name}, line {number}"
             try:

@@ -19,7 +19,7 @@ from ganger.store.clock_skew import ClockSkew
 from ganger.store.databases.backend import Backend, Rows
 from ganger.store.databases.older_schema import read_as_upgraded
 from ganger.store.databases.sqlite import SQLite, prepare_file
-from ganger.store.errors import SchemaOutdated, StoreMissing, StoreReadOnly, StoreUnavailable
+from ganger.store.errors import SchemaOutdated, StoreError, StoreMissing, StoreReadOnly, StoreUnavailable
 from ganger.store.location import parse_location, sqlite_path
 
 log = logging.getLogger("ganger.store")
@@ -37,6 +37,8 @@ class Store:
         self.read_only = read_only
         self.backend = _backend(self.url, create=create, durable=durable, read_only=read_only)
         self.where = (self.url.database or "") if self.url.get_backend_name() == "sqlite" else shown(location)
+        self.older_revision: str | None = None
+        """The schema of the tables, if they are older and are read as if they were upgraded."""
         self._frozen: Connection | None = None
         self.change_feed = ChangeFeed(self.backend.listen, self._positions)
         self.clock_skew = ClockSkew(
@@ -53,6 +55,8 @@ class Store:
         """A transaction that reads one state of the store. Raises StoreError."""
         transaction = self.backend.reader.begin() if self._frozen is None else nullcontext(self._frozen)
         with self.explaining(), transaction as connection:
+            if self.older_revision and self.older_revision != schema_revision.stored_revision(connection):
+                raise StoreError(f"the store {self.where} was upgraded while it was read: start ganger again")
             yield connection
 
     @contextmanager
@@ -180,6 +184,7 @@ def _check_schema(store: Store, *, create: bool) -> None:
         schema_revision.require_known(found, store.where)
         with store.reading() as connection:
             read_as_upgraded(store.backend.reader, connection)
+        store.older_revision = found
         return
     if store.url.get_backend_name() != "sqlite":
         schema_revision.require_known(found, store.where)

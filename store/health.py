@@ -68,6 +68,12 @@ class Health:
         return None
 
 
+def check_readable(store: Store) -> None:
+    """Raise StoreError if `store` cannot be read now."""
+    with store.reading() as connection:
+        connection.execute(select(streams.c.id).where(streams.c.id == 0))
+
+
 def check_writable(store: Store) -> None:
     """Raise StoreError if `store` cannot be written now. Changes nothing."""
     with store.writing() as connection:  # this changes no row, but needs the right to write

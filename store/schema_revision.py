@@ -32,7 +32,7 @@ def current_revision(connection: Connection, where: str) -> str | None:
     """
     names = set(inspect(connection).get_table_names())
     if VERSION_TABLE in names:
-        return connection.execute(select(_versions.c.version_num)).scalar()
+        return stored_revision(connection)
     foreign = names if connection.dialect.name == "sqlite" else names & set(metadata.tables)
     if foreign:
         raise NotAStore(
@@ -40,6 +40,11 @@ def current_revision(connection: Connection, where: str) -> str | None:
             " use another database"
         )
     return None
+
+
+def stored_revision(connection: Connection) -> str | None:
+    """The revision of a store that has tables."""
+    return connection.execute(select(_versions.c.version_num)).scalar()
 
 
 def require_known(revision: str | None, where: str) -> None:

@@ -82,7 +82,18 @@ def as_utf8_stream(file: BinaryIO) -> BinaryIO:
 
 def read_lines(file: BinaryIO, *, most: int = MOST_LINE) -> Iterator[bytes]:
     """The lines of `file` with their ends. Raises BadArchive for a line of more than `most` bytes."""
-    for number, line in enumerate(iter(partial(file.readline, most + 1), b""), 1):
+    return _limited(iter(partial(file.readline, most + 1), b""), most)
+
+
+def read_edited_lines(file: BinaryIO, *, most: int = MOST_LINE) -> Iterator[bytes]:
+    """As `read_lines`, but CR and CRLF end a line, too, and become LF. Closes `file`."""
+    with io.TextIOWrapper(file, encoding="latin-1") as text:  # this encoding keeps each byte
+        lines = iter(partial(text.readline, most + 1), "")
+        yield from _limited((line.encode("latin-1") for line in lines), most)
+
+
+def _limited(lines: Iterator[bytes], most: int) -> Iterator[bytes]:
+    for number, line in enumerate(lines, 1):
         if len(line) > most:
             raise BadArchive(f"the line is longer than {most >> 20} MiB, the limit for a line", line=number)
         yield line

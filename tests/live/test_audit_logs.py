@@ -233,3 +233,18 @@ def _changes(lines: list[bytes]) -> list[tuple[int, Observation]]:
     with suppress(BadRequest):
         return _audited(lines)
     return []
+
+
+@pytest.mark.parametrize("end", [b"\r", b"\r\n"])
+@pytest.mark.parametrize("stream", ["audit", "watch"])
+def test_line_ends_do_not_matter(tmp_path: Path, stream: str, end: bytes) -> None:
+    watched = b'{"type":"ADDED","object":{"kind":"Node","metadata":{"name":"n%d"}}}\n'
+    clean = LOGS[0].read_bytes() if stream == "audit" else watched % 1 + watched % 2
+
+    def read(content: bytes) -> list[Any]:
+        (tmp_path / "saved").write_bytes(content)
+        with opened_source(tmp_path / "saved", "saved", Tally()) as source:
+            assert source.kind == stream
+            return list(source.moments)
+
+    assert read(clean.replace(b"\n", end)) == read(clean) != []

@@ -17,7 +17,11 @@ from api_world import Api
 from cli_world import SETTINGS, Ganger
 from ganger.cli.main import ganger as command_line
 from ganger.domain.log.scheduler_version import SCHEDULER
+from ganger.store.engine import open_store
+from ganger.store.errors import StoreError
+from ganger.store.health import check_readable
 from releases import surface
+from serving import serving
 
 HERE = Path(__file__).resolve().parent
 REPO = HERE.parents[1]
@@ -180,6 +184,26 @@ def assert_whole(ganger, release):
     for name, replayed in clusters(release).items():
         assert replayed["headHash"] in ganger("--cluster", name, "log", "head").out
         assert ganger("--cluster", name, "log", "verify").code == 0
+
+
+@each_release
+def test_a_read_only_server_does_not_upgrade_a_store(ganger, release):
+    unpack(release)
+    before = Path("ganger.db").read_bytes()
+    with serving(Path.cwd(), "--read-only") as server:
+        assert ganger("get", "pods", "-A", f"--server={server.url}").out == ganger("get", "pods", "-A").out
+        assert server.client.get("/readyz").status_code == 200
+        assert server.stop() == 0
+    assert Path("ganger.db").read_bytes() == before
+
+
+def test_a_reader_of_older_tables_notices_their_upgrade(ganger):
+    unpack("dd2e532")
+    with closing(open_store("ganger.db", create=False, read_only=True)) as store:
+        check_readable(store)
+        assert ganger("db", "upgrade").code == 0
+        with pytest.raises(StoreError, match="was upgraded while it was read"):
+            check_readable(store)
 
 
 @each_release
