@@ -15,7 +15,7 @@ from click.shell_completion import CompletionItem
 
 from ganger.cli.errors import FromServer
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings
-from ganger.cli.source.kubectl_flags import with_kubectl_flags, without_truth_values
+from ganger.cli.source.kubectl_flags import is_only_of_plugin, with_kubectl_flags, without_truth_values
 from ganger.domain.errors import GangerError
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.domain.nodes.plugins.installed import load_with
@@ -234,6 +234,12 @@ def _usage_message(error: click.ClickException) -> str:
     message = error.format_message()
     message = message[:1].lower() + message[1:].removesuffix(".")
     context = error.ctx if isinstance(error, click.UsageError) else None
+    if (
+        context
+        and isinstance(error, click.NoSuchOption)
+        and is_only_of_plugin(error.option_name, context.command)
+    ):
+        return f"no such option {error.option_name!r} here: give kubectl's flags to `kubectl ganger`"
     return message if context is None else f"{message} (see `{context.command_path} --help`)"
 
 

@@ -70,6 +70,12 @@ def with_kubectl_flags(command: click.Command) -> click.Command:
     return extended
 
 
+def is_only_of_plugin(option: str, command: click.Command) -> bool:
+    """Whether `command` takes `option` after `kubectl ganger`, and not after `ganger`."""
+    added = with_kubectl_flags(command).params[len(command.params) :]
+    return any(option in flag.opts for flag in added)
+
+
 def without_truth_values(words: Iterable[str]) -> list[str]:
     """`words`, in which kubectl's `--flag=true` is `--flag` and `--flag=false` is left out, for click."""
     return [

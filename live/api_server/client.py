@@ -228,6 +228,11 @@ class ApiClient:
             user = self.access.user_name
             if not user:
                 return CredentialsFailed(f"{self.who} asks for credentials, but the context names no user")
+            if user == "--token":
+                return CredentialsFailed(
+                    f"{self.who} does not accept the token of --token: "
+                    "it has expired, or is of another cluster"
+                )
             return CredentialsFailed(
                 f"{self.who} does not accept the credentials of user {user!r}: they have expired, or are of "
                 "another cluster; log in again, or get a new kubeconfig"

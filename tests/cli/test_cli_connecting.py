@@ -110,6 +110,16 @@ def test_flags_that_do_not_work(plugin: Plugin, cluster: ScriptedApiServer, line
     assert told in result.err
 
 
+@pytest.mark.parametrize("flag", ["--as", "--token"])
+def test_a_flag_of_kubectl_points_to_the_plugin(ganger, flag: str) -> None:
+    assert "`kubectl ganger`" in ganger.error("why", "a", flag, "jane")
+
+
+def test_a_refused_token_is_not_blamed_on_the_kubeconfig(plugin: Plugin, cluster: ScriptedApiServer) -> None:
+    cluster.answer("/api", "refused/unauthorized-401")
+    assert "does not accept the token of --token" in plugin("queue --token old").err
+
+
 def test_a_request_can_have_a_timeout(plugin: Plugin, cluster: ScriptedApiServer) -> None:
     cluster.answer("/api", Silence())
     assert "does not answer" in plugin("queue --request-timeout 100ms").err
