@@ -18,8 +18,8 @@ from ganger.api.log_stream import Tail
 from ganger.api.metrics import Metrics
 from ganger.api.tenants.names import NameIndex
 from ganger.domain.errors import NotFound
-from ganger.queries.kept_help import KeptHelp
-from ganger.replay.tried_help import HelpTrials
+from ganger.queries.trials.kept_help import KeptHelp
+from ganger.replay.comparing.tried_help import HelpTrials
 from ganger.store.engine import Store
 from ganger.store.errors import StoreUnavailable
 from ganger.store.health import Health, check_readable, check_writable

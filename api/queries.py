@@ -10,7 +10,7 @@ from ganger.api.auth.access import access_of
 from ganger.api.errors import bad_value
 from ganger.domain.errors import Expired
 from ganger.domain.state.state import State
-from ganger.queries.moments import FORMS, Moment, moment_of, time_of
+from ganger.queries.times.moments import FORMS, Moment, moment_of, time_of
 from ganger.worker.cluster import Cluster
 
 AT = f"as of {FORMS}; now if left out"

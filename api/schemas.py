@@ -21,10 +21,10 @@ from ganger.domain.explaining.node_map.parts import NodeMap
 from ganger.domain.explaining.queue_listing import QueueListing
 from ganger.domain.log.envelope import Envelope
 from ganger.queries.disagreements.listing import DisagreementList
-from ganger.queries.timeline import Timeline
+from ganger.queries.past.timeline import Timeline
+from ganger.replay.comparing.tried_help import TriedHelp
+from ganger.replay.comparing.whatif import WhatIf
 from ganger.replay.replay import ReplayResult
-from ganger.replay.tried_help import TriedHelp
-from ganger.replay.whatif import WhatIf
 
 _REFERENCE = "#/components/schemas/{name}"
 

@@ -22,9 +22,9 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.envelope import Draft
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.snapshot_codec import FORMAT
-from ganger.queries.history import history
-from ganger.queries.moments import Moment
-from ganger.queries.timeline import DAY, timeline
+from ganger.queries.past.history import history
+from ganger.queries.past.timeline import DAY, timeline
+from ganger.queries.times.moments import Moment
 from ganger.queries.why import why
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog

@@ -18,7 +18,7 @@ from ganger.api.app import create_app
 from ganger.api.clusters import Clusters, Existing
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.log.envelope import Draft
-from ganger.queries.history import events_of
+from ganger.queries.past.history import events_of
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
 from ganger.worker.clocks import SystemClock

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Literal, TextIO
 
-from ganger.queries.unsafe_characters import escaped, visible
+from ganger.queries.tables.unsafe_characters import escaped, visible
 
 if TYPE_CHECKING:
     from rich.console import Console

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from xml.etree import ElementTree
 
-from ganger.replay.scenarios import Report
+from ganger.replay.simulating.scenarios import Report
 
 
 def write_junit(path: Path, reports: Sequence[Report]) -> None:

@@ -19,7 +19,7 @@ from ganger.cli.source.kubectl_flags import is_only_of_plugin, with_kubectl_flag
 from ganger.domain.errors import GangerError
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.domain.nodes.plugins.installed import load_with
-from ganger.queries.unsafe_characters import visible
+from ganger.queries.tables.unsafe_characters import visible
 from ganger.worker.load_plugins import plugin_in_packages
 
 USE_OR_FAILURE = 2

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli.console import note
-from ganger.queries.written_times import AGE, local_time
+from ganger.queries.times.written_times import AGE, local_time
 
 if TYPE_CHECKING:
-    from ganger.queries.moments import Moment
+    from ganger.queries.times.moments import Moment
     from ganger.worker.cluster import Cluster
 
 FORMS = "a position (120), a time (02:00, yesterday 14:30, 2026-12-17, or RFC 3339) or an age (-2h)"
@@ -59,7 +59,7 @@ class Retention(click.ParamType):
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> int:
         """`value` in microseconds."""
-        from ganger.queries.moments import span_of
+        from ganger.queries.times.moments import span_of
 
         try:
             return span_of(value) or self.fail(f"{value!r} must be longer than 0", param, ctx)
@@ -76,7 +76,7 @@ def moment_of(
     """
     if text is None:
         return None
-    from ganger.queries import moments
+    from ganger.queries.times import moments
 
     try:
         return moments.moment_of(cluster, text, may_precede=may_precede)

@@ -20,7 +20,7 @@ def find_object(
 
     It can be in another namespace than `namespace`, which is the default one, unless the user has named one.
     """
-    from ganger.queries.find import key_of, made_by, named_like
+    from ganger.queries.lookup.find import key_of, made_by, named_like
 
     parts = split_name(words)
     only = parts.namespace is not None or is_given("namespace")
@@ -52,7 +52,7 @@ def find_gang(
     cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None
 ) -> tuple[Kind, str]:
     """As `find_object`. But a Workload of Kubernetes 1.35 means its gangs, and first one that waits."""
-    from ganger.queries.find import gangs_of_workload
+    from ganger.queries.lookup.find import gangs_of_workload
 
     kind, key = find_object(cluster, words, namespace, position)
     if kind is not WORKLOAD:
@@ -67,7 +67,7 @@ def find_gang(
 
 def existing(cluster: "Cluster", targets: Iterable[NamedObject]) -> list[tuple[Kind, str]]:
     """The keys of `targets`. Raises NotFound, with the namespaces that have an object of that name."""
-    from ganger.queries.find import missing
+    from ganger.queries.lookup.find import missing
 
     found = [(target.kind, target.key) for target in targets]
     for kind, key in found:

@@ -16,7 +16,7 @@ from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.live.files import Source, Tally, opened_source
 from ganger.live.following import follow
 from ganger.live.later_list import LISTS, two_lists
-from ganger.queries.moments import Moment as LogMoment
+from ganger.queries.times.moments import Moment as LogMoment
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 

@@ -18,8 +18,8 @@ from ganger.cli.open_cluster import open_for_writing
 from ganger.cli.settings import DEFAULT_CLUSTER, Settings
 from ganger.cli.text.simulation import summary_lines
 from ganger.domain.admission.documents import read_documents
-from ganger.replay.simulate import SimulationSummary, simulate
-from ganger.replay.traces import read_trace
+from ganger.replay.simulating.simulate import SimulationSummary, simulate
+from ganger.replay.simulating.traces import read_trace
 from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.loop import Worker
 

@@ -49,12 +49,12 @@ from ganger.live.foreign.adapter import Adapter
 from ganger.live.foreign.registry import ADAPTERS
 from ganger.live.memberships import also_called
 from ganger.live.verdicts import GATED
-from ganger.queries.deleted import before_deletion
+from ganger.queries.lookup.deleted import before_deletion
 from ganger.queries.missing_quota import with_missing_quota
 from ganger.queries.observed_preemptions import with_preemption, with_preemption_of_pod
-from ganger.queries.second_opinion import Opinion, SecondOpinion, entity_of, group_of
-from ganger.queries.unknown_room import shortage_in_all, why_unknown
-from ganger.queries.wait import wait_in, with_wait
+from ganger.queries.trials.second_opinion import Opinion, SecondOpinion, entity_of, group_of
+from ganger.queries.trials.unknown_room import shortage_in_all, why_unknown
+from ganger.queries.waiting.wait import wait_in, with_wait
 from ganger.queries.why import HelpSearch, PastCluster, search_with
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of

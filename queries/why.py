@@ -15,8 +15,8 @@ from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt, tells
 from ganger.domain.explaining.detail.levels import as_logged, decided_again, eviction_in_detail
 from ganger.domain.explaining.explain import attempt_at, explain, explain_deleted, explain_system_class
 from ganger.domain.explaining.explanation import AppliedRules, Explanation, LogMoment
-from ganger.domain.explaining.findings import RecordedAttempt
 from ganger.domain.explaining.question import Binding, Evicted
+from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.kube.kinds import Kind, not_found
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import number_of, pods_named
@@ -25,9 +25,9 @@ from ganger.domain.log.events import PodEvicted
 from ganger.domain.log.scheduler_version import RULES, rules_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.queries.find import found_in, namespaces_with
-from ganger.queries.history import BOUND, NODE_DECIDED, attempt_in, newest_of
-from ganger.queries.wait import WaitInState, wait_in, with_wait
+from ganger.queries.lookup.find import found_in, namespaces_with
+from ganger.queries.past.history import BOUND, NODE_DECIDED, attempt_in, newest_of
+from ganger.queries.waiting.wait import WaitInState, wait_in, with_wait
 from ganger.store.chain import StoredEvent
 from ganger.store.tables import ATTEMPT
 from ganger.worker.cluster import Cluster
@@ -57,8 +57,8 @@ def why(
     """
     cluster.read_beginning()
     if cluster.state.observed is not None:
-        from ganger.queries.gaps import naming_gaps, not_watched_at
         from ganger.queries.observed_why import why_observed
+        from ganger.queries.past.gaps import naming_gaps, not_watched_at
 
         state = _copy_of_present(cluster) if position is None else cluster.state_at(position)
         at = now if now is not None else cluster.clock.now() if position is None else state.at
@@ -100,7 +100,7 @@ def _copy_of_present(cluster: Cluster) -> State:
 
 def search_with(cluster: Cluster, budget: SearchBudget | HelpSearch) -> HelpSearch:
     """The search for what would help in `cluster` that keeps to `budget`."""
-    from ganger.queries.trial_fork import help_for
+    from ganger.queries.trials.trial import help_for
 
     if isinstance(budget, SearchBudget):
         return lambda state, kind, key, now: help_for(cluster, state, kind, key, now=now, budget=budget)

@@ -4,8 +4,8 @@ import msgspec
 
 from ganger.domain.explaining.explain import attempt_at, explain
 from ganger.domain.explaining.explanation import Explanation
-from ganger.domain.explaining.findings import RecordedAttempt
 from ganger.domain.explaining.question import Binding
+from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical

@@ -2,7 +2,7 @@
 
 from ganger.domain.counterfactuals.changes import TriedChange
 from ganger.domain.counterfactuals.goal import goal_for
-from ganger.queries.trial_fork import LONGEST, make
+from ganger.queries.trials.trial import LONGEST, make
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

@@ -6,7 +6,7 @@ from build import START, Manifest
 from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.queries.history import Entry, history
+from ganger.queries.past.history import Entry, history
 from ganger.queries.why import why
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from ganger.replay.redact import redact_log
+from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
-from ganger.replay.scenarios import read_scenario, run_scenario
+from ganger.replay.simulating.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
 from rounds import sample

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.replay.scenarios import Scenario, find_scenarios, run_scenario
+from ganger.replay.simulating.scenarios import Scenario, find_scenarios, run_scenario
 from ganger.store.engine import Store, open_store
 
 TESTS = Path(__file__).resolve().parent

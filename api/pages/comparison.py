@@ -13,10 +13,10 @@ from ganger.domain.explaining.explanation import title
 from ganger.domain.kube.readable_amounts import readable
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import named, so_many
-from ganger.queries.dumping import dump
-from ganger.queries.timeline import ResourceInTime
-from ganger.replay.courses import JobCourse, StartInFork
-from ganger.replay.tried_help import AffectedJob, TriedHelp
+from ganger.queries.past.timeline import ResourceInTime
+from ganger.queries.tables.dumping import dump
+from ganger.replay.comparing.tried_help import AffectedJob, TriedHelp
+from ganger.replay.forking.courses import JobCourse, StartInFork
 
 MOST_SHOWN: Final = 10
 """Of the jobs that gain, of those that lose, and of the manifests."""

@@ -13,9 +13,9 @@ from ganger.api.pages.links import ROOT, Links
 from ganger.api.queries import state_in
 from ganger.api.tenants.answers import sight_of
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.queries.find import similar_objects
-from ganger.queries.moments import is_moment
-from ganger.queries.search import search
+from ganger.queries.lookup.find import similar_objects
+from ganger.queries.lookup.search import search
+from ganger.queries.times.moments import is_moment
 from ganger.store.catalog import stream_summaries
 from ganger.store.log import stream_names
 from ganger.worker.cluster import Cluster

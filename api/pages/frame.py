@@ -21,9 +21,9 @@ from ganger.api.tenants.answers import page_values
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.state.state import State
-from ganger.queries.gaps import not_watched_at
-from ganger.queries.moments import FORMS, Moment, is_moment, written_in_utc
-from ganger.queries.timeline import DAY
+from ganger.queries.past.gaps import not_watched_at
+from ganger.queries.past.timeline import DAY
+from ganger.queries.times.moments import FORMS, Moment, is_moment, written_in_utc
 from ganger.worker.cluster import Cluster
 from ganger.worker.error_status import status_code
 

@@ -10,9 +10,9 @@ from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.queries.holding import SCHEDULED, NodesHeld, next_start
-from ganger.queries.moments import Moment
-from ganger.queries.timeline import LEAST_POINTS, timeline
+from ganger.queries.past.holding import SCHEDULED, NodesHeld, next_start
+from ganger.queries.past.timeline import LEAST_POINTS, timeline
+from ganger.queries.times.moments import Moment
 from ganger.worker.cluster import Cluster
 
 ROWS: Final = 12

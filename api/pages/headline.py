@@ -13,7 +13,7 @@ from ganger.domain.kube.times import parse_rfc3339, rfc3339
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.totals import Totals
-from ganger.queries.job_progress import JobProgress
+from ganger.queries.past.job_progress import JobProgress
 
 Tone = Literal["good", "bad", "held", "plain"]
 

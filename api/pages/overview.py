@@ -10,8 +10,8 @@ from ganger.domain.errors import NotFound
 from ganger.domain.explaining.queue_listing import QueuedEntity
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
-from ganger.queries.history import Entry, entries
-from ganger.queries.job_progress import longest_waits
+from ganger.queries.past.history import Entry, entries
+from ganger.queries.past.job_progress import longest_waits
 from ganger.queries.why import why
 from ganger.worker.cluster import Cluster
 

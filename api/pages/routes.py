@@ -40,10 +40,10 @@ from ganger.domain.kube import wording
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, not_found
 from ganger.domain.state.totals import totals_of
 from ganger.live.advising.logged_advice import newest_decisions
-from ganger.queries.history import Entry, decision_of, entries, events_of
-from ganger.queries.job_progress import JobProgress, last_phases, progress_of
-from ganger.queries.kept_help import HelpQuestion
-from ganger.queries.queue import queue_of
+from ganger.queries.past.history import Entry, decision_of, entries, events_of
+from ganger.queries.past.job_progress import JobProgress, last_phases, progress_of
+from ganger.queries.trials.kept_help import HelpQuestion
+from ganger.queries.waiting.queue import queue_of
 from ganger.queries.why import why
 from ganger.store.log import stream_names
 from ganger.worker.cluster import Cluster

@@ -14,8 +14,8 @@ from ganger.api.queries import time
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro, without_zeros
-from ganger.queries.time_window import TimeWindow, gang_in_time, until_now, window_of_log
-from ganger.queries.timeline import moments_at
+from ganger.queries.past.timeline import moments_at
+from ganger.queries.times.time_window import TimeWindow, gang_in_time, until_now, window_of_log
 from ganger.worker.cluster import Cluster
 
 

@@ -14,8 +14,8 @@ from ganger.domain.explaining.explanation import title
 from ganger.domain.explaining.waiting.sentences import tried_when, waiting_line
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN
-from ganger.queries.history import Entry
-from ganger.queries.unsafe_characters import visible
+from ganger.queries.past.history import Entry
+from ganger.queries.tables.unsafe_characters import visible
 
 STATIC: Final = Path(__file__).with_name("static")
 SCRIPTS: Final = sorted(path.name for path in STATIC.glob("*.js"))

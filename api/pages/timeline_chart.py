@@ -10,10 +10,10 @@ from ganger.api.pages.words import short_time, unit
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import so_many
-from ganger.queries.holding import AttemptInTime
-from ganger.queries.moments import Moment
-from ganger.queries.time_window import TimeWindow
-from ganger.queries.timeline import ResourceInTime, TimelineMoment, round_step
+from ganger.queries.past.holding import AttemptInTime
+from ganger.queries.past.timeline import ResourceInTime, TimelineMoment, round_step
+from ganger.queries.times.moments import Moment
+from ganger.queries.times.time_window import TimeWindow
 
 HEIGHT: Final = 100
 """The height of the chart in its own units, which are percent. A column is one unit wide."""

@@ -13,7 +13,7 @@ from ganger.api.pages.links import Links, path_of
 from ganger.api.pages.templating import LATER, with_later_parts
 from ganger.api.queries import state_in
 from ganger.api.subjects import kind_in_path
-from ganger.queries.kept_help import HelpQuestion, change_names
+from ganger.queries.trials.kept_help import HelpQuestion, change_names
 from ganger.queries.why import why
 
 router = page_router()

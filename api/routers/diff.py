@@ -11,8 +11,8 @@ from ganger.api.queries import moment
 from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
 from ganger.domain.explaining.difference import StateDifference
-from ganger.queries.diff import compare
-from ganger.queries.moments import FORMS
+from ganger.queries.past.diff import compare
+from ganger.queries.times.moments import FORMS
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 

@@ -14,8 +14,8 @@ from ganger.api.replies import bytes_reply, items_body
 from ganger.api.schemas import LogPage, answers
 from ganger.api.subjects import kind_in_path
 from ganger.domain.kube.kinds import Kind, not_found
-from ganger.queries.history import events_of
-from ganger.queries.moments import FORMS
+from ganger.queries.past.history import events_of
+from ganger.queries.times.moments import FORMS
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 

@@ -11,7 +11,7 @@ from ganger.api.queries import At, state_in
 from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
 from ganger.domain.explaining.queue_listing import QueueListing
-from ganger.queries.queue import queue_of
+from ganger.queries.waiting.queue import queue_of
 
 Wide = Annotated[
     bool, Query(description="also which jobs hold what each entity lacks, and which overtook it")

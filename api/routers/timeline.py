@@ -12,8 +12,8 @@ from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
 from ganger.api.subjects import subject_of
 from ganger.domain.kube.kinds import kind_named
-from ganger.queries.moments import FORMS
-from ganger.queries.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS, Timeline, timeline
+from ganger.queries.past.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS, Timeline, timeline
+from ganger.queries.times.moments import FORMS
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 

@@ -17,8 +17,8 @@ from ganger.api.queries import AT, moment
 from ganger.api.replies import json_reply
 from ganger.api.schemas import RequestBody, answers, body_of
 from ganger.domain.kube.kinds import kind_named
-from ganger.queries.moments import span_of
-from ganger.replay.whatif import DEADLINE_S, WhatIf, as_wanted, whatif
+from ganger.queries.times.moments import span_of
+from ganger.replay.comparing.whatif import DEADLINE_S, WhatIf, as_wanted, whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 

@@ -16,9 +16,9 @@ from ganger.api.subjects import kind_in_path
 from ganger.domain.counterfactuals.search_budget import DEADLINE_S
 from ganger.domain.explaining.explanation import LEVELS, Brief, Explanation, at_level
 from ganger.domain.kube.kinds import Kind
-from ganger.queries.kept_help import HelpQuestion
+from ganger.queries.trials.kept_help import HelpQuestion
 from ganger.queries.why import until, why
-from ganger.replay.tried_help import TriedHelp
+from ganger.replay.comparing.tried_help import TriedHelp
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 

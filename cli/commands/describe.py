@@ -10,8 +10,8 @@ from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_objects
 from ganger.cli.source.objects import Objects, Shown
 from ganger.domain.kube.kinds import POD, Kind
-from ganger.queries.status_words import group_of
-from ganger.queries.unsafe_characters import visible
+from ganger.queries.tables.status_words import group_of
+from ganger.queries.tables.unsafe_characters import visible
 
 LAST_ENTRIES = 10
 

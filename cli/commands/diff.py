@@ -73,7 +73,7 @@ def _between_lists(
     if running is None or isinstance(until, str):
         raise click.UsageError("give what to compare the file with: --to FILE or --context NAME")
     from ganger.cli.observing import open_compared
-    from ganger.queries.diff import compare
+    from ganger.queries.past.diff import compare
 
     with open_compared(ObservedCluster((since,)), running) as (cluster, first, second):
         return compare(cluster, first, second)
@@ -85,7 +85,7 @@ def _difference(settings: Settings, since: str, until: str | None, *, server: st
 
         return Client(server, settings.cluster).diff(since, until)
     from ganger.cli.open_cluster import open_for_reading
-    from ganger.queries.diff import compare
+    from ganger.queries.past.diff import compare
 
     with open_for_reading(settings) as cluster:
         first = moment_of(cluster, since, "--from")

@@ -14,8 +14,8 @@ from ganger.cli.moments import MomentText, moment_of
 from ganger.cli.named_objects import find_object
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.targets import parse_target
-from ganger.queries.history import Entry
-from ganger.queries.unsafe_characters import escaped
+from ganger.queries.past.history import Entry
+from ganger.queries.tables.unsafe_characters import escaped
 
 
 @click.command()
@@ -71,8 +71,8 @@ class _Selection(NamedTuple):
 @contextmanager
 def _from_store(settings: Settings, selection: _Selection) -> Iterator[Iterable[Entry]]:
     from ganger.cli.open_cluster import open_for_reading
-    from ganger.queries.find import missing
-    from ganger.queries.history import history
+    from ganger.queries.lookup.find import missing
+    from ganger.queries.past.history import history
 
     with open_for_reading(settings) as cluster:
         since = moment_of(cluster, selection.since, "--since", may_precede=True)

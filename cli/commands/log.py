@@ -143,7 +143,7 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     from ganger.cli.open_cluster import open_log
     from ganger.domain.kube.times import rfc3339
     from ganger.domain.kube.wording import so_many
-    from ganger.replay import retention
+    from ganger.replay.exporting import retention
     from ganger.worker.clocks import SystemClock
     from ganger.worker.cluster import Cluster
 
@@ -185,8 +185,8 @@ def _check_empty(settings: Settings) -> None:
 def _import_log(settings: Settings, path: Path) -> Head:
     """Import an exported log, after all its events were validated."""
     from ganger.cli.open_cluster import opened, save_snapshots
+    from ganger.replay.exporting.validate_log import validate
     from ganger.replay.replay import ArchivedLog
-    from ganger.replay.validate_log import validate
     from ganger.store.files.compression import open_archive, read_lines
     from ganger.store.files.importing import import_log
 
@@ -257,7 +257,7 @@ def _export_all(settings: Settings, file: Path | None) -> Head:
 
 def _window(cluster: "Cluster", since: str | None, until: str | None) -> tuple[int, int | None]:
     """The position after which to begin, and the last position; 0 and None: no limit. Batches stay whole."""
-    from ganger.replay.log_window import end_of_batch, start_of_batch
+    from ganger.replay.exporting.log_window import end_of_batch, start_of_batch
 
     since_when = moment_of(cluster, since, "--since", may_precede=True)
     until_when = moment_of(cluster, until, "--until")
@@ -279,8 +279,8 @@ def _export_window(
     """Write the events after `begin` up to `end`, with the pseudonyms of `codebook` if there is one."""
     from tempfile import TemporaryFile
 
-    from ganger.replay.log_window import beginning_at, carried_positions
-    from ganger.replay.redact import redact_log
+    from ganger.replay.exporting.log_window import beginning_at, carried_positions
+    from ganger.replay.exporting.redact import redact_log
     from ganger.store.files.archive import export_log
 
     if codebook is None:

@@ -67,7 +67,7 @@ def _line(settings: Settings, *, server: str | None, at: str | None, wide: bool)
 
         return Client(server, settings.cluster).queue(at=at, wide=wide)
     from ganger.cli.open_cluster import open_for_reading
-    from ganger.queries.queue import queue_of
+    from ganger.queries.waiting.queue import queue_of
 
     with open_for_reading(settings) as cluster:
         moment = moment_of(cluster, at)

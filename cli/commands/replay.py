@@ -35,7 +35,7 @@ def command(settings: Settings, log: Path | None, against_current: bool, output:
     with progress("replaying") as bar:
         if log is not None:
             from ganger.cli.archives import kept
-            from ganger.replay.validate_log import validate
+            from ganger.replay.exporting.validate_log import validate
 
             with kept(log) as file:
                 validate(ArchivedLog(file))

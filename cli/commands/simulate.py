@@ -29,8 +29,8 @@ def command(settings: Settings, trace: Path, nodes: int | None, speedup: int) ->
     """
     from ganger.cli.open_cluster import open_for_writing
     from ganger.cli.text.simulation import summary_lines
-    from ganger.replay.simulate import simulate
-    from ganger.replay.traces import read_trace
+    from ganger.replay.simulating.simulate import simulate
+    from ganger.replay.simulating.traces import read_trace
     from ganger.worker.clocks import VirtualClock
 
     read = read_trace(trace)

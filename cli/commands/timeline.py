@@ -12,7 +12,7 @@ from ganger.cli.console import print_json, print_text
 from ganger.cli.moments import MomentText, moment_of
 from ganger.cli.settings import ObservedCluster, Settings, pass_settings
 from ganger.cli.targets import parse_target
-from ganger.queries.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS, Timeline
+from ganger.queries.past.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS, Timeline
 
 
 @click.command()
@@ -98,7 +98,7 @@ def _timeline(
         return Client(server, settings.cluster).timeline(since, until, points=points, about=about)
     from ganger.cli.named_objects import find_object
     from ganger.cli.open_cluster import open_for_reading
-    from ganger.queries.timeline import timeline
+    from ganger.queries.past.timeline import timeline
 
     with open_for_reading(settings) as cluster:
         first = moment_of(cluster, since, "--from", may_precede=True)

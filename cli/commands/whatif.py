@@ -13,8 +13,8 @@ from ganger.cli.moments import moment_of
 from ganger.cli.named_objects import existing
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.targets import NamedObject, parse_named
-from ganger.queries.moments import span_of
-from ganger.replay.whatif import DEADLINE_S, WhatIf, as_wanted, whatif
+from ganger.queries.times.moments import span_of
+from ganger.replay.comparing.whatif import DEADLINE_S, WhatIf, as_wanted, whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 

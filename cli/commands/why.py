@@ -88,7 +88,7 @@ def _explanation(
         client = Client(server, settings.cluster)
         return client.why(kind, place, name, at=at, level=max(level, 1), deadline=deadline)
     from ganger.cli.open_cluster import open_for_reading
-    from ganger.queries.gaps import naming_gaps
+    from ganger.queries.past.gaps import naming_gaps
     from ganger.queries.why import until, why
 
     with open_for_reading(settings) as cluster:

@@ -30,9 +30,9 @@ from ganger.domain.log.upcasters import CURRENT
 from ganger.live.api_server.proxies import proxy_for
 from ganger.live.http_client.transport import NoAnswer, NoWay, Transport, body_of
 from ganger.live.http_client.urls import parse_url
-from ganger.queries.history import Entry, entries
-from ganger.queries.timeline import Timeline
-from ganger.replay.whatif import WhatIf
+from ganger.queries.past.history import Entry, entries
+from ganger.queries.past.timeline import Timeline
+from ganger.replay.comparing.whatif import WhatIf
 from ganger.store.chain import StoredEvent
 
 TIMEOUT_S = 60

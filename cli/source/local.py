@@ -7,13 +7,13 @@ from ganger.cli.source.objects import Shown
 from ganger.cli.targets import NamedObject, names_one, parse_named
 from ganger.domain.explaining.kube_events import KubeEvent
 from ganger.domain.kube.kinds import EVENT, POD, Kind, not_found
-from ganger.queries.find import missing
-from ganger.queries.history import Entry, history
-from ganger.queries.kube_events import as_core, events_about, recent_events
-from ganger.queries.moments import Moment
-from ganger.queries.printer_columns import Table, table_of
-from ganger.queries.status_words import key_of
-from ganger.queries.table_facts import Facts, facts_in
+from ganger.queries.lookup.find import missing
+from ganger.queries.past.history import Entry, history
+from ganger.queries.past.kube_events import as_core, events_about, recent_events
+from ganger.queries.tables.printer_columns import Table, table_of
+from ganger.queries.tables.status_words import key_of
+from ganger.queries.tables.table_facts import Facts, facts_in
+from ganger.queries.times.moments import Moment
 from ganger.worker.cluster import Cluster
 
 

@@ -9,9 +9,9 @@ from ganger.cli.targets import NamedObject
 from ganger.domain.kube.kinds import Kind
 
 if TYPE_CHECKING:
-    from ganger.queries.history import Entry
-    from ganger.queries.printer_columns import Table
-    from ganger.queries.table_facts import Facts
+    from ganger.queries.past.history import Entry
+    from ganger.queries.tables.printer_columns import Table
+    from ganger.queries.tables.table_facts import Facts
 
 Shown = dict[str, Any]
 """An object as Kubernetes shows it."""

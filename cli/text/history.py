@@ -7,7 +7,7 @@ from rich.text import Text
 from ganger.cli.console import STYLES
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines
 from ganger.domain.kube.times import in_seconds
-from ganger.queries.history import Entry
+from ganger.queries.past.history import Entry
 
 
 def render_history(entries: Iterable[Entry], *, wide: bool = False) -> Text:

@@ -10,8 +10,8 @@ from ganger.domain.kube.ages import duration
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.kube.times import SECOND, parse_rfc3339, without_zeros
 from ganger.domain.kube.wording import so_many
-from ganger.queries.holding import SCHEDULED, AttemptInTime, NodesHeld
-from ganger.queries.timeline import ResourceInTime, Timeline
+from ganger.queries.past.holding import SCHEDULED, AttemptInTime, NodesHeld
+from ganger.queries.past.timeline import ResourceInTime, Timeline
 
 COLUMNS: Final = 65
 """The most moments that a chart shows, one a column."""

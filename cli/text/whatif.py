@@ -13,11 +13,11 @@ from ganger.domain.kube.times import SECOND, in_seconds, parse_rfc3339
 from ganger.domain.kube.wording import number_of
 from ganger.domain.state.objects import COMPOSITE
 from ganger.live.advising.unread_kinds import how_to_read
-from ganger.replay.gangs_below_minimum import BelowMinimum
-from ganger.replay.held_gangs import HeldOutcome
-from ganger.replay.outcomes import CANNOT_TELL, EntityOutcome
-from ganger.replay.taint_evictions import TaintEviction
-from ganger.replay.whatif import ComparedWithLog, OutcomeDifference, WhatIf
+from ganger.replay.comparing.gangs_below_minimum import BelowMinimum
+from ganger.replay.comparing.held_gangs import HeldOutcome
+from ganger.replay.comparing.taint_evictions import TaintEviction
+from ganger.replay.comparing.whatif import ComparedWithLog, OutcomeDifference, WhatIf
+from ganger.replay.forking.outcomes import CANNOT_TELL, EntityOutcome
 
 
 def render_whatif(found: WhatIf) -> Text:

@@ -5,12 +5,12 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from ganger.domain.explaining.explanation import Cause, CauseKind
-from ganger.domain.explaining.findings import names
 from ganger.domain.explaining.findings_by_group import FindingsByGroup, lacks_places_for_more
 from ganger.domain.explaining.misfits.nearly_suitable import clauses, suitability
 from ganger.domain.explaining.misfits.why_none_fits import WhyNoneFits, misfit_of, objects_of, resource_of
 from ganger.domain.explaining.next_try import missing_below
 from ganger.domain.explaining.question import Question
+from ganger.domain.explaining.recorded_attempt import names
 from ganger.domain.explaining.topology_domains import best_domain, domains_line, kind_of_domain
 from ganger.domain.explaining.uncounted_members import uncounted
 from ganger.domain.kube.readable_amounts import readable

@@ -9,11 +9,11 @@ from collections.abc import Mapping
 from typing import Any
 
 from ganger.domain.explaining.explanation import Explanation, LogMoment, ObjectRef, VerdictKind, title
-from ganger.domain.explaining.findings import RecordedAttempt, attempt_part
 from ganger.domain.explaining.groups import explain_group
 from ganger.domain.explaining.other_kinds import explain_kept, explain_node
 from ganger.domain.explaining.pods import explain_pod
 from ganger.domain.explaining.question import Binding, Evicted, Question, ref_of
+from ganger.domain.explaining.recorded_attempt import RecordedAttempt, attempt_part
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.state.state import State
 

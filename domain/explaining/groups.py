@@ -7,7 +7,6 @@ from msgspec.structs import replace
 
 from ganger.domain.explaining.eviction import eviction_part
 from ganger.domain.explaining.explanation import Explanation, OnNode
-from ganger.domain.explaining.findings import attempt_part, finding_of, names, shapes_part
 from ganger.domain.explaining.misfits.member_outcomes import given_up
 from ganger.domain.explaining.next_try import next_step_of
 from ganger.domain.explaining.question import (
@@ -19,6 +18,7 @@ from ganger.domain.explaining.question import (
     ref_of,
     refused,
 )
+from ganger.domain.explaining.recorded_attempt import attempt_part, finding_of, names, shapes_part
 from ganger.domain.explaining.trees import in_tree
 from ganger.domain.explaining.waiting.assumed_pods import assumed_below, binding_note, members_on_nodes
 from ganger.domain.kube.times import rfc3339, rfc3339_micro

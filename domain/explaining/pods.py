@@ -5,14 +5,14 @@ from msgspec.structs import replace
 from ganger.domain.explaining.causes import cause_of_misfit
 from ganger.domain.explaining.eviction import eviction_part
 from ganger.domain.explaining.explanation import Explanation, OnNode, VerdictKind
-from ganger.domain.explaining.findings import (
+from ganger.domain.explaining.misfits.member_outcomes import shape_outcomes
+from ganger.domain.explaining.next_try import next_step_of
+from ganger.domain.explaining.question import Question, in_queue, quorum_part, ref_of, refused
+from ganger.domain.explaining.recorded_attempt import (
     attempt_part,
     names,
     shapes_part,
 )
-from ganger.domain.explaining.misfits.member_outcomes import shape_outcomes
-from ganger.domain.explaining.next_try import next_step_of
-from ganger.domain.explaining.question import Question, in_queue, quorum_part, ref_of, refused
 from ganger.domain.explaining.trees import in_tree
 from ganger.domain.explaining.waiting.assumed_pods import binding_note
 from ganger.domain.kube.messages import GATED_MESSAGE, successfully_assigned

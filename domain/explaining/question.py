@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from ganger.domain.explaining.devices.unusable_claims import cause_of_claim_gate
 from ganger.domain.explaining.explanation import Explanation, Gate, LogMoment, ObjectRef, Quorum, VerdictKind
-from ganger.domain.explaining.findings import RecordedAttempt, attempt_part, finding_of, preemption_part
 from ganger.domain.explaining.next_try import (
     awaited_victims,
     line_of,
@@ -18,6 +17,12 @@ from ganger.domain.explaining.next_try import (
     woken_by,
 )
 from ganger.domain.explaining.proofs.feasibility import feasibility
+from ganger.domain.explaining.recorded_attempt import (
+    RecordedAttempt,
+    attempt_part,
+    finding_of,
+    preemption_part,
+)
 from ganger.domain.explaining.waiting.assumed_pods import assumed_below
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import PodEvicted

@@ -22,8 +22,8 @@ from ganger.live.advising.unjudged_reasons import unjudged_reasons_for
 from ganger.live.advising.unread_objects import is_list
 from ganger.queries.disagreements.plain_manifests import Manifest
 from ganger.queries.disagreements.smallest_example import smallest_example
-from ganger.queries.moments import Moment
-from ganger.queries.second_opinion import SecondOpinion
+from ganger.queries.times.moments import Moment
+from ganger.queries.trials.second_opinion import SecondOpinion
 from ganger.worker.cluster import Cluster, first_state
 from ganger.worker.object_views import record_of
 

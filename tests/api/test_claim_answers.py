@@ -10,7 +10,7 @@ from build import group
 from claim_users import GPU_NODE, delayed_class, disk_claim, disk_user
 from cli_world import Ganger
 from ganger.domain.state.objects import Pod
-from ganger.replay.scenarios import read_scenario, run_scenario
+from ganger.replay.simulating.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store
 from rounds import sample
 

@@ -10,7 +10,7 @@ from api_world import BOOK, NODES, Api
 from build import group, node, pod
 from ganger.api.clusters import Clusters
 from ganger.api.log_stream import Tail, follow
-from ganger.replay.log_window import beginning_at
+from ganger.replay.exporting.log_window import beginning_at
 from ganger.store.engine import Store, open_store
 from ganger.store.files.archive import export_log
 from ganger.store.files.importing import import_log

@@ -8,7 +8,7 @@ from advising import Advising, refused
 from build import node, pod
 from ganger.api.tenants.limited_words import WORDS_AN_EVENT, WORDS_AT_ONCE, LimitedWords
 from ganger.api.tenants.names import NameIndex
-from ganger.replay.retention import prune
+from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
 
 

@@ -6,8 +6,8 @@ import pytest
 from api_world import CORE, GROUPS, NODES, PODS, Api
 from build import composite, group, node, pod
 from ganger.api.kubernetes.resource import all_resources
-from ganger.queries.printer_columns import table_of
-from ganger.queries.table_facts import Facts
+from ganger.queries.tables.printer_columns import table_of
+from ganger.queries.tables.table_facts import Facts
 
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 ACCEPT = f"{TABLE},application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json"

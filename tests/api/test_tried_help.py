@@ -12,10 +12,10 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.live.files import Tally, opened_source
 from ganger.live.following import follow
-from ganger.queries import kept_help
-from ganger.queries.kept_help import MOST_KEPT, KeptAnswers
-from ganger.queries.trial_fork import help_for
-from ganger.replay import tried_help
+from ganger.queries.trials import kept_help
+from ganger.queries.trials.kept_help import MOST_KEPT, KeptAnswers
+from ganger.queries.trials.trial import help_for
+from ganger.replay.comparing import tried_help
 from ganger.worker.loop import Worker
 from html_pages import Page
 

@@ -8,7 +8,7 @@ import yaml
 from build import node, pod
 from ganger.cli.console import note
 from ganger.domain.admission.documents import read_documents
-from ganger.queries.dumping import dump
+from ganger.queries.tables.dumping import dump
 
 UNSAFE = "\u202e\u2067\u200f\u2028\x9b\x85\x7f\x1b\r"
 MESSAGE = f"no room\n\nforged line {UNSAFE}"

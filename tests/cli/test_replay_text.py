@@ -3,7 +3,7 @@
 from cli_world import Golden
 from ganger.cli.text.replay import result_lines
 from ganger.domain.log.events import GroupAttempted
-from ganger.replay.decide_again import LoggedAttempt
+from ganger.replay.repeating.decide_again import LoggedAttempt
 from ganger.replay.replay import BadSnapshot, ReplayResult, diverged
 
 ATTEMPT = LoggedAttempt(

@@ -7,7 +7,7 @@ import pytest
 
 from build import MemoryLog, composite, group, node, pod
 from ganger.domain.explaining.explain import explain
-from ganger.domain.explaining.findings import RecordedAttempt
+from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.kube import messages
 from ganger.domain.scheduling.cycle import decide
 

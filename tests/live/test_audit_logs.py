@@ -28,8 +28,8 @@ from ganger.live.audit_logs import opened_audit_log
 from ganger.live.files import Tally, opened_source
 from ganger.live.following import follow
 from ganger.live.observer import Observation, Observer
-from ganger.queries.history import history
-from ganger.queries.moments import moment_of
+from ganger.queries.past.history import history
+from ganger.queries.times.moments import moment_of
 from ganger.queries.why import why
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock

@@ -9,11 +9,11 @@ from ganger.cli.text.whatif import render_whatif
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import rfc3339
-from ganger.queries.find import made_by, named_like
-from ganger.queries.moments import Moment
+from ganger.queries.lookup.find import made_by, named_like
+from ganger.queries.times.moments import Moment
 from ganger.queries.why import why
-from ganger.replay.retention import prune
-from ganger.replay.whatif import whatif
+from ganger.replay.comparing.whatif import whatif
+from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
 
 

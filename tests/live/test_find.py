@@ -7,7 +7,7 @@ import pytest
 
 from build import group, node, pod
 from ganger.domain.errors import NotFound
-from ganger.queries.find import made_by, named_like
+from ganger.queries.lookup.find import made_by, named_like
 from observed import added, observed, recorded
 
 Manifest = dict[str, Any]

@@ -8,9 +8,9 @@ from build import node
 from ganger.domain.explaining.explanation import CauseKind
 from ganger.domain.kube.kinds import NODE, POD_GROUP
 from ganger.live.foreign.missing_quota import missing_quota
-from ganger.queries.queue import queue_of
+from ganger.queries.waiting.queue import queue_of
 from ganger.queries.why import why
-from ganger.replay.whatif import whatif
+from ganger.replay.comparing.whatif import whatif
 from observed import RECORDINGS, observed, read_changes, recorded
 
 HELD = [

@@ -14,8 +14,8 @@ from ganger.domain.log.events import NotUnderstood, Payload
 from ganger.domain.volumes.objects import VOLUME_KIND_NAMES
 from ganger.live.observer import Observer
 from ganger.queries.disagreements.claim_manifests import volume_manifests
-from ganger.queries.printer_columns import table_of
-from ganger.queries.table_facts import Facts
+from ganger.queries.tables.printer_columns import table_of
+from ganger.queries.tables.table_facts import Facts
 from ganger.testing.memory_cluster import MemoryCluster
 from observed import added, observed
 from record_writing import seen

@@ -16,11 +16,11 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.log.events import NotWatched
 from ganger.live.advising.logged_advice import ADVISED
 from ganger.live.recording.logged_gaps import gaps_by_kind
-from ganger.queries.moments import Moment
+from ganger.queries.times.moments import Moment
 from ganger.queries.why import why
+from ganger.replay.comparing.whatif import whatif
+from ganger.replay.exporting.retention import prune
 from ganger.replay.replay import StoredLog, replay
-from ganger.replay.retention import prune
-from ganger.replay.whatif import whatif
 from ganger.store.engine import Store, open_store
 from ganger.store.files.backup import restore_backup, write_backup
 from ganger.store.log import EventLog

@@ -16,9 +16,9 @@ from ganger.domain.explaining.explanation import VerdictKind
 from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.volumes.choice import with_selected_node
 from ganger.queries.disagreements.listing import disagreements
-from ganger.queries.queue import queue_of
+from ganger.queries.waiting.queue import queue_of
 from ganger.queries.why import why
-from ganger.replay.whatif import whatif
+from ganger.replay.comparing.whatif import whatif
 from ganger.store.files.compression import open_archive
 from ganger.testing.manifests import pod
 from ganger.testing.memory_cluster import MemoryCluster

@@ -23,7 +23,7 @@ from ganger.live.journal import Journal
 from ganger.live.observed_manifests import key_in
 from ganger.live.observer import Observation, Observer
 from ganger.live.recording.writer import RecordWriter
-from ganger.replay.retention import prune
+from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
 from ganger.store.errors import StoreFull
 from ganger.store.log import EventLog

@@ -34,10 +34,10 @@ from ganger.live.recording.arrivals import Scope
 from ganger.live.recording.recorder import OtherNamespaces, Recorder
 from ganger.live.recording.resources import RESOURCES
 from ganger.live.recording.writer import RecordWriter
-from ganger.queries.gaps import gaps_between
-from ganger.queries.history import history
+from ganger.queries.past.gaps import gaps_between
+from ganger.queries.past.history import history
 from ganger.queries.why import why
-from ganger.replay.whatif import whatif
+from ganger.replay.comparing.whatif import whatif
 from ganger.store.engine import Store
 from ganger.store.errors import ConnectionLost, StoreFull
 from ganger.store.snapshots import Snapshots

@@ -11,10 +11,10 @@ from ganger.domain.log.events import KindListed, PodUpdated
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.redaction.rebuilt_state import can_be_rebuilt
 from ganger.domain.state.snapshot_codec import encode_state
-from ganger.replay.log_window import carried_positions, start_of_batch
-from ganger.replay.redact import redact_log
+from ganger.replay.exporting.log_window import carried_positions, start_of_batch
+from ganger.replay.exporting.redact import redact_log
+from ganger.replay.exporting.retention import prune
 from ganger.replay.replay import StoredLog, replay
-from ganger.replay.retention import prune
 from ganger.store.engine import Store
 from ganger.store.files.importing import import_log
 from ganger.worker.cluster import Cluster

@@ -17,10 +17,10 @@ from advising import Advising
 from build import Manifest, node, pod
 from ganger.cli.text.whatif import render_whatif
 from ganger.domain.kube.kinds import POD_GROUP
-from ganger.queries.queue import queue_of
-from ganger.queries.unknown_room import shortage_in_all
+from ganger.queries.trials.unknown_room import shortage_in_all
+from ganger.queries.waiting.queue import queue_of
 from ganger.queries.why import why
-from ganger.replay.whatif import whatif
+from ganger.replay.comparing.whatif import whatif
 from ganger.store.engine import Store, open_store
 from ganger.testing.manifests import priority_class
 from odd_input import paths

@@ -10,7 +10,7 @@ from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.explaining.queue_listing import list_queue
 from ganger.domain.kube.kinds import POD, POD_GROUP
-from ganger.queries.timeline import timeline
+from ganger.queries.past.timeline import timeline
 from ganger.queries.why import why
 from observed import Change, added, observed
 

@@ -9,11 +9,11 @@ from build import START, Manifest, composite, group, node, pod
 from ganger.cli.text.whatif import render_whatif
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.queries.kept_help import HelpQuestion, KeptHelp
-from ganger.queries.moments import Moment
-from ganger.replay.forks import advance_together, forks_of
-from ganger.replay.tried_help import HelpTrials
-from ganger.replay.whatif import Change, whatif
+from ganger.queries.times.moments import Moment
+from ganger.queries.trials.kept_help import HelpQuestion, KeptHelp
+from ganger.replay.comparing.tried_help import HelpTrials
+from ganger.replay.comparing.whatif import Change, whatif
+from ganger.replay.forking.forks import advance_together, forks_of
 from ganger.store.engine import Store
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster

@@ -16,8 +16,8 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshot_codec import decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.queries.why import why
+from ganger.replay.exporting.retention import prune
 from ganger.replay.replay import StoredLog, replay
-from ganger.replay.retention import prune
 from ganger.store.engine import Store
 from ganger.testing.actions import Apply, perform
 from ganger.testing.machine import ClusterMachine

@@ -13,11 +13,11 @@ from hypothesis import strategies as st
 from build import Manifest
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.snapshot_codec import encode_state
-from ganger.queries.moments import moment_of
-from ganger.replay.forks import advance_together, forks_of
-from ganger.replay.log_window import end_of_batch
+from ganger.queries.times.moments import moment_of
+from ganger.replay.comparing.whatif import whatif
+from ganger.replay.exporting.log_window import end_of_batch
+from ganger.replay.forking.forks import advance_together, forks_of
 from ganger.replay.replay import StoredLog, replay
-from ganger.replay.whatif import whatif
 from ganger.store.engine import open_store
 from ganger.testing.actions import Action, Wait, perform
 from ganger.testing.strategies import CLASSES, actions, node_manifests, waits

@@ -17,10 +17,10 @@ from ganger.domain.log.events import GroupAttempted, PodBound
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.redaction.pseudonyms import Collector, Pseudonyms, with_codes
 from ganger.domain.state.snapshot_codec import encode_state
-from ganger.replay.log_window import beginning_at, carried_positions, start_of_batch
-from ganger.replay.redact import redact_log
+from ganger.replay.exporting.log_window import beginning_at, carried_positions, start_of_batch
+from ganger.replay.exporting.redact import redact_log
+from ganger.replay.exporting.validate_log import validate
 from ganger.replay.replay import ArchivedLog, StoredLog, replay
-from ganger.replay.validate_log import validate
 from ganger.store.chain import Head
 from ganger.store.files.archive import event_row, export_log, header_line, read_archive
 from ganger.store.files.importing import import_log

@@ -11,7 +11,7 @@ from beside import Beside
 from books import times_told
 from build import START
 from ganger.domain.log import events as ev
-from ganger.queries.kube_events import TTL_US, events_about, recent_events
+from ganger.queries.past.kube_events import TTL_US, events_about, recent_events
 from ganger.store.engine import Store
 from ganger.testing.machine import ClusterMachine
 from strategies import actions

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from build import START, Manifest, MemoryLog, composite, node, pod
 from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt, lean_could_help
 from ganger.domain.explaining.detail.node_verdicts import look
-from ganger.domain.explaining.findings import RecordedAttempt
+from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.log.events import GroupFinding, PodBound, SchedulerConfigured
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling import cycle

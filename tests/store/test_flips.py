@@ -9,7 +9,7 @@ from sqlalchemy import Table, select, update
 
 from build import START, group, node, pod
 from ganger.domain.errors import CorruptLog
-from ganger.replay.log_window import beginning_at
+from ganger.replay.exporting.log_window import beginning_at
 from ganger.store import tables
 from ganger.store.engine import Store
 from ganger.store.errors import BadArchive, StoreError

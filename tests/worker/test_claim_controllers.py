@@ -9,8 +9,8 @@ from claim_users import FROM_TEMPLATE, GPU_NODE, TEMPLATE, gpu_user
 from devices import claim, holding, request, resource
 from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM
 from ganger.domain.state.stored_manifests import RUN_SECONDS
-from ganger.queries.moments import Moment
-from ganger.replay.whatif import whatif
+from ganger.queries.times.moments import Moment
+from ganger.replay.comparing.whatif import whatif
 from ganger.store.engine import Store
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.worker.clocks import START, VirtualClock

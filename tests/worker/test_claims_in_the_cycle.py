@@ -13,7 +13,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.commit_check import still_holds
 from ganger.domain.scheduling.cycle import decide
-from ganger.replay.whatif import whatif
+from ganger.replay.comparing.whatif import whatif
 from ganger.store.engine import Store
 from ganger.testing.machine import ClusterMachine
 from ganger.testing.manifests import Manifest, configuration, group, leaf, node, pod

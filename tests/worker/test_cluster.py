@@ -25,7 +25,7 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshot_codec import FORMAT, encode_state
 from ganger.domain.state.state import State
-from ganger.replay.whatif import whatif
+from ganger.replay.comparing.whatif import whatif
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import IdempotencyMismatch
 from ganger.store.snapshots import Snapshots

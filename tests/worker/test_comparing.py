@@ -7,8 +7,8 @@ import pytest
 from build import START, composite, group, node, pod
 from ganger.domain.explaining.difference import StateDifference
 from ganger.domain.kube.times import SECOND
-from ganger.queries.diff import compare
-from ganger.queries.moments import Moment
+from ganger.queries.past.diff import compare
+from ganger.queries.times.moments import Moment
 from ganger.store.engine import Store
 from live_cluster import Live
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from ganger.replay.scenarios import read_scenario, run_scenario
+from ganger.replay.simulating.scenarios import read_scenario, run_scenario
 from ganger.store.engine import open_store
 from tests.build import group, node, pod
 from tests.devices import DRIVER, Manifest, claim, device, gpus, holding, pool, request, resource

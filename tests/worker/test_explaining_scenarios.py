@@ -9,9 +9,9 @@ from ganger.cli.text.history import render_history
 from ganger.cli.text.why import render_why
 from ganger.domain.explaining.explanation import Explanation, NodeOverview, VerdictKind
 from ganger.domain.kube.kinds import KINDS, Kind
-from ganger.queries.history import history
+from ganger.queries.past.history import history
 from ganger.queries.why import why
-from ganger.replay.scenarios import read_scenario, run_scenario
+from ganger.replay.simulating.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster

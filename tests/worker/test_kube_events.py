@@ -8,7 +8,7 @@ from build import START, Manifest, group, node, pod
 from ganger.domain.explaining.kube_events import HOUR, KubeEvent
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log import events as ev
-from ganger.queries.kube_events import as_core, as_events_k8s_io, events_about, recent_events
+from ganger.queries.past.kube_events import as_core, as_events_k8s_io, events_about, recent_events
 from ganger.store.engine import Store
 from live_cluster import Live
 from strategies import priority_class

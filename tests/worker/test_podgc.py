@@ -6,7 +6,7 @@ import pytest
 
 from build import Manifest, group, node, pod
 from ganger.domain.state.snapshot_codec import encode_state
-from ganger.replay.log_window import beginning_at
+from ganger.replay.exporting.log_window import beginning_at
 from ganger.store.engine import Store
 from ganger.store.files.archive import export_log
 from ganger.store.files.importing import import_log

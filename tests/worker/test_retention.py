@@ -13,7 +13,7 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.state.snapshot_codec import encode_state
 from ganger.live.advising.scheduler_verdicts import admission_of, refusal_of
-from ganger.replay.retention import prune
+from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
 from ganger.store.verify import verify
 from ganger.worker.cluster import Cluster

@@ -9,7 +9,7 @@ import yaml
 from build import composite, group, node, pod
 from claim_users import GPU_NODE, TEMPLATE, delayed_class, disk_claim, disk_user, gpu_user
 from devices import claim
-from ganger.replay.scenarios import BadScenario, find_scenarios, read_scenario, run_scenario
+from ganger.replay.simulating.scenarios import BadScenario, find_scenarios, read_scenario, run_scenario
 from ganger.store.engine import Store
 from ganger.testing.manifests import priority_class
 from trees import leaf

@@ -7,7 +7,7 @@ import pytest
 
 from books import MemoryCluster
 from ganger.domain.errors import GangerError
-from ganger.replay.traces import BadTrace, Job, read_trace
+from ganger.replay.simulating.traces import BadTrace, Job, read_trace
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "traces" / "acme-kalos-2023"
 NODES = "name,cpu_milli,memory_mib,gpu,gpu_model,origin"

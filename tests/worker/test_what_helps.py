@@ -11,10 +11,10 @@ from build import Manifest, composite, group, node, pod
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.counterfactuals.would_help import HelpfulChanges
 from ganger.domain.kube.kinds import kind_named
-from ganger.queries.kept_help import HelpQuestion, KeptHelp, change_names
-from ganger.queries.moments import Moment
-from ganger.queries.trial_fork import help_for
-from ganger.replay.tried_help import HelpTrials
+from ganger.queries.times.moments import Moment
+from ganger.queries.trials.kept_help import HelpQuestion, KeptHelp, change_names
+from ganger.queries.trials.trial import help_for
+from ganger.replay.comparing.tried_help import HelpTrials
 from ganger.store.engine import Store, open_store
 from helping import starts
 from live_cluster import Live

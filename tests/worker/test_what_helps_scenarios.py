@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.queries.trial_fork import help_for
-from ganger.replay.scenarios import Scenario, read_scenario, run_scenario
+from ganger.queries.trials.trial import help_for
+from ganger.replay.simulating.scenarios import Scenario, read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

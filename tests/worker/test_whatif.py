@@ -11,12 +11,12 @@ from ganger.domain.errors import CorruptLog, Expired, Invalid, NotFound
 from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log.events import PodBound
-from ganger.queries.history import history
-from ganger.queries.moments import Moment, moment_of
+from ganger.queries.past.history import history
+from ganger.queries.times.moments import Moment, moment_of
 from ganger.queries.why import why
-from ganger.replay.outcomes import EntityOutcome, Victim
+from ganger.replay.comparing.whatif import WhatIf, whatif
+from ganger.replay.forking.outcomes import EntityOutcome, Victim
 from ganger.replay.replay import StoredLog, replay
-from ganger.replay.whatif import WhatIf, whatif
 from ganger.store.engine import Store
 from ganger.store.errors import StreamNotEmpty
 from ganger.store.tables import origins

@@ -10,7 +10,7 @@ from ganger.cli.console import align, note, print_json
 from ganger.cli.moments import MomentText, moment_of
 from ganger.cli.settings import Settings, pass_settings
 from ganger.domain.kube.wording import so_many
-from ganger.queries.unsafe_characters import visible
+from ganger.queries.tables.unsafe_characters import visible
 
 if TYPE_CHECKING:
     from ganger.queries.disagreements.listing import DisagreementList, SchedulerDisagreement
@@ -85,7 +85,7 @@ def _lines(found: "SchedulerDisagreement") -> list[str]:
 
 
 def _as_list(found: "SchedulerDisagreement") -> str:
-    from ganger.queries.dumping import dump
+    from ganger.queries.tables.dumping import dump
 
     comment = "".join(f"# {line}\n" for line in _lines(found))
     return comment + dump({"apiVersion": "v1", "kind": "List", "items": list(found.manifests)}, "yaml")

@@ -93,7 +93,7 @@ def command(
         from ganger.live.api_server.client import ApiClient
         from ganger.live.api_server.opening import find_access
         from ganger.live.recording.recorder import Recorder
-        from ganger.replay.retention import retaining
+        from ganger.replay.exporting.retention import retaining
 
         with (
             prepared_server(settings, serving) if serves else nullcontext() as serve,

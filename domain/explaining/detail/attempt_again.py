@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from ganger.domain.explaining.detail.turns import TriedPod, turns_placed, turns_refused
 from ganger.domain.explaining.explanation import Explanation, TreeNode, VerdictKind
-from ganger.domain.explaining.findings import RecordedAttempt
 from ganger.domain.explaining.proofs.demand import branch_for, members_of
+from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.log.events import GroupAttempted, Payload, ShapeFinding
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place

@@ -18,8 +18,8 @@ from ganger.domain.explaining.detail.node_verdicts import look
 from ganger.domain.explaining.detail.preemption_candidates import in_detail
 from ganger.domain.explaining.detail.turns import TriedPod
 from ganger.domain.explaining.explanation import Explanation, NodeOverview, Preemption, VerdictKind, title
-from ganger.domain.explaining.findings import preemption_part, shapes_part
 from ganger.domain.explaining.findings_by_group import found_in
+from ganger.domain.explaining.recorded_attempt import preemption_part, shapes_part
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log.scheduler_version import has_earlier_rules
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt
 from ganger.domain.explaining.explanation import EvictedUnit, Preemption, PreemptionCandidate
-from ganger.domain.explaining.findings import names
+from ganger.domain.explaining.recorded_attempt import names
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.log.preemption_answers import PreemptionAnswer
 from ganger.domain.scheduling.preemption import NodeWithVictims as Node

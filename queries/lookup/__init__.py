@@ -1,0 +1,1 @@
+"""Finds the objects that people mean by a name, also deleted ones."""

@@ -1,0 +1,101 @@
+"""Deleted Pods and groups: what the log has of them, and when their deletion began."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import islice, takewhile
+from typing import Any, Final, NamedTuple
+
+from msgspec import UNSET
+
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import PodAdded, PodBound, PodPlaced, PodUpdated
+from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import read_pod
+from ganger.queries.past.history import ends_pod
+from ganger.store.catalog import keys_with
+from ganger.store.chain import StoredEvent
+from ganger.store.log import EventLog
+from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import records_of
+
+NEWEST: Final = 500
+"""Most deleted objects of one kind whose events are read for a name."""
+
+_TOGETHER_US: Final = 60 * SECOND
+"""Members which end within this time end together."""
+
+_KINDS: Final = (COMPOSITE_POD_GROUP, POD_GROUP, POD)
+_BINDINGS: Final = (PodBound.__name__, PodPlaced.__name__)
+
+
+class DeletedObject(NamedTuple):
+    """A Pod or a group which is gone. `group` is the key of a Pod's group, if the log has that."""
+
+    kind: Kind
+    key: str
+    metadata: Mapping[str, Any]
+    group: str | None
+    started: bool
+
+
+def deleted_like(
+    cluster: Cluster, state: State, part: str, namespace: str | None, kinds: Sequence[Kind] = _KINDS
+) -> Iterator[DeletedObject]:
+    """What was deleted before `state` and has `part` in its name: groups first, each kind newest first."""
+    for kind in kinds:
+        present = records_of(state, kind.name)
+        keys = keys_with(
+            cluster.log.store, cluster.log.stream, kind.name, part, page=NEWEST, newest_first=True
+        )
+        found = (
+            _deleted(cluster, kind, key, state.position)
+            for key in keys
+            if key not in present
+            and part in key.partition("/")[2]
+            and namespace in (None, key.partition("/")[0])
+        )
+        yield from islice(filter(None, found), NEWEST)
+
+
+def _deleted(cluster: Cluster, kind: Kind, key: str, until: int) -> DeletedObject | None:
+    """None if the object was not created up to position `until`."""
+    started = False
+    for stored in cluster.log.history(f"{kind.name}/{key}", until=until, newest_first=True):
+        started = started or stored.type in _BINDINGS
+        if stored.type != f"{kind.name}Added":
+            continue
+        metadata = cluster.manifests_at({stored.position})[stored.position]["metadata"]
+        added = CURRENT.event(stored.type, stored.line).payload
+        if not isinstance(added, PodAdded):
+            return DeletedObject(kind, key, metadata, None, started)
+        known = added.group and _was_created(cluster.log, added.group, until)
+        return DeletedObject(kind, key, metadata, added.group if known else None, started or bool(added.node))
+    return None
+
+
+def _was_created(log: EventLog, group: str, until: int) -> bool:
+    events = log.history(f"{POD_GROUP.name}/{group}", until=until)
+    return any(stored.type == f"{POD_GROUP.name}Added" for stored in events)
+
+
+def before_deletion(log: EventLog, kind: Kind, key: str, last: int) -> int:
+    """The position before the deletion of an object began. `last` is the last position which has it.
+
+    An API server marks a Pod before it removes it. A group loses its members first.
+    """
+    events = log.history(f"{kind.name}/{key}", after=log.begins_after(), until=last, newest_first=True)
+    begins = (f"{kind.name}Added", PodAdded.__name__, *_BINDINGS)
+    ends = list(filter(_ends_or_marks_pod, takewhile(lambda stored: stored.type not in begins, events)))
+    together = (each for each in ends if kind is POD or ends[0].at - each.at <= _TOGETHER_US)
+    return min((each.position - 1 for each in together), default=last)
+
+
+def _ends_or_marks_pod(stored: StoredEvent) -> bool:
+    payload = CURRENT.event(stored.type, stored.line).payload
+    return ends_pod(payload) or (isinstance(payload, PodUpdated) and has_deletion_timestamp(payload))
+
+
+def has_deletion_timestamp(payload: PodAdded | PodUpdated) -> bool:
+    """Whether this event has the manifest of a Pod which is being deleted."""
+    return payload.object is not UNSET and read_pod(payload.object).metadata.deletion_timestamp is not None

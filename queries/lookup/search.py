@@ -1,0 +1,103 @@
+"""Lists the objects which a text may mean, also deleted ones. `find` chooses one among those which exist."""
+
+from collections.abc import Callable, Iterator
+from itertools import islice
+from typing import Final, Literal, NamedTuple
+
+from ganger.domain.errors import NotFound
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, KINDS, NODE, POD, POD_GROUP, Kind, kind_named
+from ganger.domain.log.events import PodAdded
+from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.state.state import State
+from ganger.queries.lookup.find import FoundObject, groups_above, is_workload, owned_like
+from ganger.store.catalog import keys_with
+from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import records_of
+
+CANDIDATES: Final = 2000
+"""Most objects of one kind that a search takes from the log."""
+
+_FIRST: Final = (COMPOSITE_POD_GROUP, POD_GROUP, POD, NODE)
+_KINDS: Final = (*_FIRST, *(kind for kind in KINDS if kind not in _FIRST))
+
+
+class SearchResult(NamedTuple):
+    """An object which was found. `owner` is the workload with the text in its name, or empty."""
+
+    subject: str
+    presence: Literal["exists", "deleted or missing", "created later"]
+    owner: str
+
+
+def search(
+    cluster: Cluster, state: State, text: str, *, limit: int, sees: Callable[[str], bool]
+) -> list[SearchResult]:
+    """At most `limit` objects for `[kind/][namespace/]part`, groups first, without the members of those.
+
+    If some have exactly this name, only they count. The same holds next for the names of workloads.
+    Only the subjects that the user `sees` are searched.
+    """
+    found = _matches(cluster, state, text.lower(), sees)
+    subjects = {each.subject for each in found}
+    outermost = (each for each in found if not subjects & _groups_of(cluster, state, each))
+    listed = list(islice(outermost, limit)) or found[:limit]  # groups in a ring are members of each other
+    return [_result(cluster, state, each) for each in listed]
+
+
+def _matches(cluster: Cluster, state: State, text: str, sees: Callable[[str], bool]) -> list[FoundObject]:
+    kind, part = _kind_and_part(text)
+    named = [each for one in ([kind] if kind else _KINDS) for each in _named(cluster, state, one, part, sees)]
+    exact = [each for each in named if _is_called(each.key, part)]
+    if exact or kind:
+        return exact or named
+    owned = [each for each in owned_like(cluster, state, part) if sees(each.subject)]
+    found = [each for each in owned if _is_called(each.asked, part)] or [*named, *owned]
+    once = {each.subject: each for each in found}
+    return sorted(once.values(), key=lambda each: _KINDS.index(each.kind))
+
+
+def _kind_and_part(text: str) -> tuple[Kind | None, str]:
+    """The kind before a slash, and the rest. A workload can make objects of any kind."""
+    word, slash, rest = text.partition("/")
+    if not slash:
+        return None, text
+    try:
+        return kind_named(word), rest
+    except NotFound:
+        return None, rest if is_workload(word) else text
+
+
+def _named(
+    cluster: Cluster, state: State, kind: Kind, part: str, sees: Callable[[str], bool]
+) -> Iterator[FoundObject]:
+    """The shortest names come first. The State of a window of a log has objects which no event names."""
+
+    def matches(key: str) -> bool:
+        return part in (key if "/" in part else key.rpartition("/")[2]) and sees(f"{kind.name}/{key}")
+
+    logged = keys_with(cluster.log.store, cluster.log.stream, kind.name, part, page=CANDIDATES)
+    keys = {*islice(filter(matches, logged), CANDIDATES), *filter(matches, records_of(state, kind.name))}
+    for key in sorted(keys, key=lambda key: (len(key), key)):
+        yield FoundObject(kind, key, "")
+
+
+def _is_called(key: str, name: str) -> bool:
+    return f"/{key}".endswith(f"/{name}")
+
+
+def _groups_of(cluster: Cluster, state: State, found: FoundObject) -> set[str]:
+    if found.kind not in _FIRST:
+        return set()
+    if found.kind is not POD or found.key in state.pods:
+        return groups_above(state, found)
+    first = next(cluster.log.history(found.subject, limit=1))
+    added = CURRENT.event(first.type, first.line).payload
+    return {f"{POD_GROUP.name}/{added.group}"} if isinstance(added, PodAdded) and added.group else set()
+
+
+def _result(cluster: Cluster, state: State, found: FoundObject) -> SearchResult:
+    subject = found.subject
+    if found.key in records_of(state, found.kind.name):
+        return SearchResult(subject, "exists", found.asked)
+    was_named = any(cluster.log.history(subject, until=state.position, limit=1))
+    return SearchResult(subject, "deleted or missing" if was_named else "created later", found.asked)

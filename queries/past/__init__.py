@@ -1,0 +1,1 @@
+"""What has happened in a cluster: histories, differences, Events, timelines."""

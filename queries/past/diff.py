@@ -1,0 +1,17 @@
+"""The differences between two moments of a cluster."""
+
+from ganger.domain.explaining.difference import StateDifference, difference
+from ganger.queries.times.moments import Moment
+from ganger.worker.cluster import Cluster
+
+
+def compare(cluster: Cluster, since: Moment, until: Moment | None = None) -> StateDifference:
+    """The differences between `since` and `until` (None: now). Raises Expired for the future."""
+    before = cluster.state_at(since.position)
+    if until is not None:
+        after, now = cluster.state_at(until.position), until.now
+        return difference(before, after, then=since.now, now=now)
+    with cluster.lock:
+        cluster.refresh()
+        now = cluster.clock.now()
+        return difference(before, cluster.state, then=since.now, now=now)

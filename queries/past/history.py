@@ -1,0 +1,294 @@
+"""The history of an object: all events and attempts that concern it, in order, even if it is deleted.
+
+The cost depends on the number of the object's events, not on the length of the log.
+"""
+
+import heapq
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import groupby, islice
+from typing import NamedTuple
+
+import msgspec
+from msgspec import UNSET
+
+from ganger.domain.errors import CorruptLog
+from ganger.domain.explaining.changed_fields import changed_fields
+from ganger.domain.explaining.event_summaries import summary_of
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
+from ganger.domain.kube.times import SECOND, rfc3339_micro
+from ganger.domain.log.envelope import decode_line
+from ganger.domain.log.events import (
+    Advised,
+    BindingCompleted,
+    BindingFailed,
+    Event,
+    GroupAttempted,
+    Payload,
+    PodAdded,
+    PodAssumed,
+    PodBound,
+    PodDeleted,
+    PodPlaced,
+    PodUpdated,
+    VerdictObserved,
+)
+from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.state.objects import TERMINAL_PHASES
+from ganger.domain.state.stored_manifests import read_pod, read_status
+from ganger.live.advising.logged_advice import ADVISED, advice_in
+from ganger.queries.past.gaps import gaps_between
+from ganger.store.chain import StoredEvent
+from ganger.store.log import EventLog
+from ganger.store.tables import ATTEMPT
+from ganger.worker.cluster import Cluster
+
+_CATCHING_UP_US = 2 * SECOND
+"""An object that comes so soon after a gap may have been created in it."""
+
+NODE_DECIDED = (PodBound.__name__, PodAssumed.__name__)
+"""The events by which a Pod gets its node, in the batch of an attempt."""
+
+BOUND = (PodBound.__name__, BindingCompleted.__name__, PodPlaced.__name__)
+
+
+class Entry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """An event in the history of an object; `summary` describes it in one line.
+
+    `at` is RFC 3339. The other fields are as in the log.
+    """
+
+    position: int
+    at: str
+    type: str
+    summary: str
+    actor: str
+    cause: int | None
+    batch: int
+    subjects: tuple[str, ...]
+    payload: msgspec.Raw
+
+
+def history(
+    cluster: Cluster,
+    kind: Kind,
+    key: str,
+    *,
+    after: int = 0,
+    limit: int | None = None,
+    since: int | None = None,
+    until: int | None = None,
+) -> Iterator[Entry]:
+    """The events about the object after position `after`, at most `limit` entries.
+
+    `since` and `until` are times in microseconds, both included. An object that never existed has no entries.
+    Attempts of its group concern a Pod while it waits as a member. A gap of a record concerns all objects
+    that existed in it, or came with its end.
+    """
+    subject = f"{kind.name}/{key}"
+    cluster.read_beginning()
+    gaps = () if cluster.state.observed is None else _gap_entries(cluster, subject, since, until)
+    later_gaps = [entry for entry in gaps if entry.position > after]
+    if since is not None:
+        after = max(after, cluster.log.position_at(since - 1))
+    last = None if until is None else cluster.log.position_at(until)
+    events = events_of(cluster.log, kind, key, after=after, until=last, limit=limit)
+    own = entries(events, subject, cluster.event)
+    yield from islice(heapq.merge(own, later_gaps, key=lambda entry: entry.position), limit)
+
+
+def _gap_entries(cluster: Cluster, subject: str, since: int | None, until: int | None) -> Iterator[Entry]:
+    """The gaps in the life of `subject` between two times. Each is at the first event about it."""
+    first = next(cluster.log.history(subject, limit=1), None)
+    if first is None:
+        return
+    last = next(cluster.log.history(subject, limit=1, newest_first=True))
+    if last.type == f"{subject.partition('/')[0]}Deleted":
+        until = min(last.at, until or last.at)
+    since = max(first.at - _CATCHING_UP_US, since or 0)
+    for stored, gaps in groupby(gaps_between(cluster.log, since, until), key=lambda each: each.first):
+        summary = ". ".join(summary_of(each.gap, subject) for each in gaps)
+        yield msgspec.structs.replace(_entry(stored, subject, cluster.event, {}, {}), summary=summary)
+
+
+def entries(events: Iterable[StoredEvent], subject: str, event_at: Callable[[int], Event]) -> Iterator[Entry]:
+    """`events` as entries in the history of `subject`; `event_at` reads another event of the log.
+
+    What another scheduler says again and again is one entry.
+    """
+    findings: dict[int, GroupAttempted] = {}
+    pods: dict[str, msgspec.Raw] = {}
+    said: dict[tuple[str, str], tuple[str, str]] = {}
+    for stored in events:
+        if stored.type == VerdictObserved.__name__:
+            verdict = CURRENT.event(stored.type, stored.line).payload
+            assert isinstance(verdict, VerdictObserved)
+            about, words = (verdict.subject, verdict.condition), (verdict.status, verdict.message)
+            if said.get(about) == words:
+                continue
+            said[about] = words
+        yield _entry(stored, subject, event_at, findings, pods)
+
+
+def events_of(
+    log: EventLog,
+    kind: Kind,
+    key: str,
+    *,
+    after: int = 0,
+    until: int | None = None,
+    limit: int | None = None,
+) -> Iterator[StoredEvent]:
+    """The stored events of an object's history, after `after` up to position `until`, at most `limit`."""
+    subject = f"{kind.name}/{key}"
+    if kind in (POD_GROUP, COMPOSITE_POD_GROUP):
+        return islice(_of_group(log, subject, after=after, until=until), limit)
+    if kind is not POD:
+        return log.history(subject, after=after, until=until, limit=limit)
+    own = list(log.history(subject, until=until))
+    attempts = (
+        attempt for wait in _waits(own) for attempt in _attempts_during(log, wait, after=after, until=until)
+    )
+    return islice(heapq.merge((event for event in own if event.position > after), attempts), limit)
+
+
+class _Wait(NamedTuple):
+    """A time in which a Pod waits as a member of `group`: after position `start`, before `end` (None: it
+    still waits)."""
+
+    group: str
+    start: int
+    end: int | None
+
+
+def _waits(own: Iterable[StoredEvent]) -> Iterator[_Wait]:
+    """The times in which a Pod with the events `own` waited as a member of a group."""
+    wait: _Wait | None = None
+    for stored in own:
+        payload = CURRENT.event(stored.type, stored.line).payload
+        match payload:
+            case PodAdded(group=str(group), node=None) | BindingFailed(group=str(group)):
+                wait = _Wait(group, stored.position, None)
+            case _ if wait is not None and _ends_wait(payload):
+                yield wait._replace(end=stored.position)
+                wait = None
+    if wait is not None:
+        yield wait
+
+
+def _ends_wait(payload: Payload) -> bool:
+    if isinstance(payload, PodUpdated):
+        return payload.node is not None or ends_pod(payload)
+    return isinstance(payload, PodBound | PodAssumed | PodPlaced | PodDeleted)
+
+
+def ends_pod(payload: Payload) -> bool:
+    """Whether this event deletes a Pod, or says that it has succeeded or failed."""
+    if not isinstance(payload, PodUpdated):
+        return isinstance(payload, PodDeleted)
+    return phase_in(payload) in TERMINAL_PHASES
+
+
+def phase_in(payload: PodAdded | PodUpdated) -> str | None:
+    """The phase of the Pod; None if this event does not tell it."""
+    if payload.object is not UNSET:
+        return read_pod(payload.object).status.phase
+    if payload.status is not UNSET:
+        return read_status(payload.status).phase
+    return None
+
+
+def _attempts_during(log: EventLog, wait: _Wait, *, after: int, until: int | None) -> Iterator[StoredEvent]:
+    """The attempts for a Pod that waited as `wait`, between two positions."""
+    last = min((end for end in (wait.end, until) if end is not None), default=None)
+    for stored in _of_group(log, f"PodGroup/{wait.group}", after=max(after, wait.start), until=last):
+        if stored.type in (ATTEMPT, ADVISED) and decision_of(stored).snapshot >= wait.start:
+            yield stored
+
+
+def _of_group(log: EventLog, subject: str, *, after: int, until: int | None) -> Iterator[StoredEvent]:
+    """The events of a group, and the attempts of its root with the same findings as an earlier one. Such an
+    attempt does not list the groups of the tree again."""
+    own = list(log.history(subject, until=until))
+    found: dict[str, set[int]] = {}
+    for stored in own:
+        if stored.type == ATTEMPT and (entity := attempt_of(stored).entity) != subject:
+            found.setdefault(entity, set()).add(stored.position)
+    again = [
+        [
+            stored
+            for stored in log.history(entity, after=min(positions), until=until)
+            if stored.type == ATTEMPT and attempt_of(stored).same_as in positions
+        ]
+        for entity, positions in found.items()
+    ]
+    return (event for event in heapq.merge(own, *again) if event.position > after)
+
+
+def newest_of(
+    log: EventLog, kind: str | tuple[str, ...], subject: str, *, after: int = 0, until: int
+) -> StoredEvent | None:
+    """The newest event of the type or types `kind` about `subject`, after `after` up to position `until`."""
+    kinds = (kind,) if isinstance(kind, str) else kind
+    concerning = log.history(subject, after=after, until=until, newest_first=True)
+    return next((stored for stored in concerning if stored.type in kinds), None)
+
+
+def attempt_of(stored: StoredEvent) -> GroupAttempted:
+    """The decoded attempt. Raises CorruptLog if `stored` is another event."""
+    return attempt_in(CURRENT.event(stored.type, stored.line))
+
+
+def decision_of(stored: StoredEvent) -> GroupAttempted | Advised:
+    """The decoded attempt or advice. Raises CorruptLog if `stored` is another event."""
+    return advice_in(stored) if stored.type == ADVISED else attempt_of(stored)
+
+
+def _entry(
+    stored: StoredEvent,
+    subject: str,
+    event_at: Callable[[int], Event],
+    findings: dict[int, GroupAttempted],
+    pods: dict[str, msgspec.Raw],
+) -> Entry:
+    """The entry for `stored`. `findings` caches attempts to which others refer, by position, and `pods` the
+    last manifest of each Pod."""
+    envelope = decode_line(stored.line)
+    payload = CURRENT.event(stored.type, stored.line).payload
+    found = None
+    if isinstance(payload, GroupAttempted) and payload.same_as is not None:
+        found = findings.get(payload.same_as)
+        if found is None:
+            found = findings[payload.same_as] = attempt_in(event_at(payload.same_as))
+    changed: Sequence[str] = ()
+    if isinstance(payload, PodAdded | PodUpdated) and payload.object is not UNSET:
+        if payload.key in pods:
+            changed = tuple(changed_fields(pods[payload.key], payload.object))
+        pods[payload.key] = payload.object
+    elif isinstance(payload, PodPlaced) and payload.pod in pods:
+        pods[payload.pod] = _on_node(pods[payload.pod], payload.node)
+    return Entry(
+        position=stored.position,
+        at=rfc3339_micro(stored.at),
+        type=stored.type,
+        summary=summary_of(payload, subject, found, changed),
+        actor=envelope.actor,
+        cause=envelope.cause,
+        batch=envelope.batch,
+        subjects=envelope.subjects,
+        payload=envelope.payload,
+    )
+
+
+def _on_node(manifest: msgspec.Raw, node: str) -> msgspec.Raw:
+    pod = msgspec.json.decode(manifest)
+    pod["spec"]["nodeName"] = node
+    return msgspec.Raw(msgspec.json.encode(pod))
+
+
+def attempt_in(event: Event) -> GroupAttempted:
+    """The attempt in `event`. Raises CorruptLog if it is another event."""
+    if not isinstance(event.payload, GroupAttempted):
+        raise CorruptLog(
+            f"expected a GroupAttempted event, got {type(event.payload).__name__}", position=event.position
+        )
+    return event.payload

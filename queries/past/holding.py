@@ -1,0 +1,219 @@
+"""What happened to a gang or a Pod in a time: its attempts, and which jobs had the nodes that it waited for.
+
+`queries.wait` tells who has these nodes at one moment, and who has had them since. Here, each also gets the
+time at which it gave them back.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+import msgspec
+from msgspec.structs import asdict
+
+from ganger.domain.explaining.explanation import Holder
+from ganger.domain.explaining.waiting.contention import Occupants, holders, overtakers
+from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
+from ganger.domain.log.events import PodDeleted, PodPlaced, VerdictObserved
+from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.state import State
+from ganger.queries.lookup.find import owner_of
+from ganger.queries.past.history import attempt_of, ends_pod, events_of
+from ganger.queries.times.moments import Moment
+from ganger.queries.waiting.wait import WaitInState, deleted_since, holder_of, merged, wait_in
+from ganger.store.chain import StoredEvent
+from ganger.store.log import BEYOND
+from ganger.store.tables import ATTEMPT
+from ganger.worker.cluster import Cluster, manifest_in
+from ganger.worker.object_views import record_of
+
+MOST_ATTEMPTS: Final = 1_000
+MOST_HELD: Final = 100
+"""Attempts and holders of an answer."""
+
+SCHEDULED: Final = "scheduled"
+UNSCHEDULABLE: Final = "unschedulable"
+
+
+class AttemptInTime(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """An attempt at `position`; `outcome` is `scheduled`, `unschedulable`, `error` or `waitingOnPreemption`.
+
+    In an observed cluster, it is what its scheduler was seen to do.
+    """
+
+    position: int
+    time: str
+    outcome: str
+
+
+class NodesHeld(Holder, frozen=True, kw_only=True):
+    """Pods which had nodes that the object waited for, `since` they started `until` they ended.
+
+    `until` is None if they still had them at the end. They waited themselves since they were `created`.
+    """
+
+    created: str
+    until: str | None
+
+
+class Story(NamedTuple):
+    """The newest attempts in order, and the holders, the first to start first; and how many are left out.
+
+    `waiting_since` is when the wait began in which they had the nodes.
+    """
+
+    attempts: Sequence[AttemptInTime]
+    more_attempts: int
+    held: Sequence[NodesHeld]
+    more_held: int
+    waiting_since: str | None
+
+
+def story_of(
+    cluster: Cluster, kind: Kind, key: str, since: Moment, until: Moment, end: State | None = None
+) -> Story:
+    """What happened to an object between two moments. `end` is the State at `until`, if the caller has it."""
+    events = list(events_of(cluster.log, kind, key, after=since.position, until=until.position))
+    attempts = list(attempts_among(events))
+    ended = cluster.state_at(until.position) if end is None else end
+    wait = _last_wait(cluster, kind, key, ended, since, attempts)
+    held = sorted(_held(cluster, wait, since, until), key=lambda each: -each.pods.amount)
+    shown = sorted(held[:MOST_HELD], key=lambda each: (each.pods.started, each.pods.subject))
+    return Story(
+        attempts=attempts[-MOST_ATTEMPTS:],
+        more_attempts=max(len(attempts) - MOST_ATTEMPTS, 0),
+        held=[_told(each) for each in shown],
+        more_held=len(held) - len(shown),
+        waiting_since=None if wait is None else rfc3339_micro(wait.wait.since),
+    )
+
+
+def next_start(cluster: Cluster, kind: Kind, key: str, *, after: int) -> Moment | None:
+    """When an object was first scheduled after a position; None if it was not."""
+    for attempt in attempts_among(events_of(cluster.log, kind, key, after=after)):
+        if attempt.outcome == SCHEDULED:
+            return Moment(attempt.position, parse_rfc3339(attempt.time))
+    return None
+
+
+def attempts_among(events: Iterable[StoredEvent]) -> Iterator[AttemptInTime]:
+    """The attempts among the events of an object.
+
+    Those of another scheduler are its first binding after a refusal, and its refusals. What it says of many
+    Pods in one second is one refusal.
+    """
+    bound = False
+    refused: set[tuple[str, int]] = set()
+    for stored in events:
+        outcome = None
+        if stored.type == ATTEMPT:
+            outcome = attempt_of(stored).outcome
+        elif stored.type == VerdictObserved.__name__:
+            verdict = CURRENT.event(stored.type, stored.line).payload
+            assert isinstance(verdict, VerdictObserved)
+            if verdict.status != "False":
+                continue
+            when = {("said", (verdict.last or verdict.since) // SECOND), ("seen", stored.at // SECOND)}
+            outcome = None if when & refused else UNSCHEDULABLE
+            refused |= when
+        elif stored.type == PodPlaced.__name__ and not bound:
+            outcome = SCHEDULED
+        if outcome is not None:
+            bound = outcome == SCHEDULED
+            yield AttemptInTime(position=stored.position, time=rfc3339_micro(stored.at), outcome=outcome)
+
+
+# Who had the nodes
+
+
+class _LastWait(NamedTuple):
+    """A wait, and the State in which it was found."""
+
+    wait: WaitInState
+    state: State
+
+
+class _Held(NamedTuple):
+    """Pods of one owner on nodes, until a time in microseconds, `BEYOND` if they are still there."""
+
+    workload: str | None
+    pods: Occupants
+    until: int
+    resource: str
+
+
+def _held(cluster: Cluster, waited: _LastWait | None, since: Moment, until: Moment) -> list[_Held]:
+    """Which Pods had the nodes between two moments while the object waited."""
+    if waited is None or waited.wait.contention is None:
+        return []
+    wait, last = waited
+    began = max(wait.since, since.now)
+    anything = waited.wait.contention._replace(since=-1)  # also what was created before
+    first = cluster.state_at(max(cluster.log.position_at(began), since.position))
+    gone, _ = deleted_since(cluster, wait._replace(since=began), anything)
+    found = {each.subject: each for each in (*holders(first, anything), *gone)}
+    found |= {each.subject: each for each in (*overtakers(last, anything), *wait.holders)}
+    manifests = {
+        stored.position: CURRENT.event(stored.type, stored.line)
+        for stored in cluster.log.read_positions([each.manifest for each in found.values()])
+    }
+    held = []
+    for each in found.values():
+        metadata = manifest_in(manifests[each.manifest])["metadata"]
+        end = _end(cluster, f"Pod/{metadata['namespace']}/{metadata['name']}", each.started, until)
+        if end > began:
+            held.append(_Held(owner_of(metadata), each, end, anything.resource))
+    return _together(held)
+
+
+def _last_wait(
+    cluster: Cluster, kind: Kind, key: str, end: State, since: Moment, attempts: Sequence[AttemptInTime]
+) -> _LastWait | None:
+    """The wait of the object at the end, or else that before it was scheduled or deleted."""
+    last = attempts[-1] if attempts else None
+    is_starting = last is not None and last.outcome == SCHEDULED and last.position == end.position
+    found = None if is_starting else _wait_at(end, kind, key)
+    if found is not None or last is None:
+        return found
+    if last.outcome != SCHEDULED:  # it was deleted while it waited
+        later = events_of(cluster.log, kind, key, after=last.position, until=end.position)
+        ended = next((each.position for each in later if each.type == PodDeleted.__name__), last.position + 1)
+        return _wait_at(cluster.state_at(max(ended - 1, since.position)), kind, key)
+    return _wait_at(cluster.state_at(max(last.position - 1, since.position)), kind, key)
+
+
+def _wait_at(state: State, kind: Kind, key: str) -> _LastWait | None:
+    record = record_of(state, kind.name, key)
+    wait = wait_in(state, record) if isinstance(record, Pod | Group) else None
+    return None if wait is None else _LastWait(wait, state)
+
+
+def _end(cluster: Cluster, pod: str, started: int, until: Moment) -> int:
+    """When a Pod that started at a time ended; `BEYOND` if it had not ended at `until`."""
+    for stored in cluster.log.history(pod, until=until.position):
+        if stored.at >= started and ends_pod(CURRENT.event(stored.type, stored.line).payload):
+            return stored.at
+    return BEYOND
+
+
+def _together(held: Sequence[_Held]) -> list[_Held]:
+    """`held`, with Pods of one owner as one where the times in which they had nodes overlap."""
+    joined: list[_Held] = []
+    newest: dict[str, int] = {}
+    for each in sorted(held, key=lambda each: (each.pods.started, each.pods.subject)):
+        owner = each.workload or each.pods.subject
+        place = newest.get(owner)
+        if place is not None and each.pods.started <= joined[place].until:
+            one = joined[place]
+            joined[place] = one._replace(pods=merged(one.pods, each.pods), until=max(one.until, each.until))
+        else:
+            newest[owner] = len(joined)
+            joined.append(each)
+    return joined
+
+
+def _told(held: _Held) -> NodesHeld:
+    until = None if held.until == BEYOND else rfc3339_micro(held.until)
+    holder = holder_of(held.workload, held.pods, held.resource)
+    return NodesHeld(**asdict(holder), created=rfc3339_micro(held.pods.created), until=until)

@@ -1,0 +1,99 @@
+"""How far a gang or a Pod has come: how large it is, when it started, and how its Pods ended."""
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from ganger.domain.explaining.waiting.contention import started
+from ganger.domain.kube.kinds import POD, POD_GROUP
+from ganger.domain.kube.readable_amounts import scarce_first
+from ganger.domain.log.events import PodAdded, PodGroupAdded, PodUpdated
+from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.state import State
+from ganger.queries.past.history import phase_in
+from ganger.store.log import EventLog
+from ganger.worker.object_views import record_of
+
+
+class JobProgress(NamedTuple):
+    """The Pods of `subject` that exist, also those that have ended. Times are in microseconds.
+
+    `phases` counts them, and `requests` is what they request together, the scarcest resource first. `started`
+    is when the first one got a node. `last_end` is the position of the last change, if all of them have ended
+    and the log has seen that happen.
+    """
+
+    subject: str
+    phases: Counter[str]
+    requests: Mapping[str, int]
+    nodes: int
+    created: int
+    started: int | None
+    last_end: int | None
+
+    @property
+    def waited(self) -> int:
+        """How long it waited until it started; 0 if it has not started."""
+        return 0 if self.started is None else self.started - self.created
+
+    def ended(self, log: EventLog) -> int | None:
+        """When its last Pod ended; None if that is not known."""
+        stored = None if self.last_end is None else log.get(self.last_end)
+        return None if stored is None else stored.at
+
+
+def progress_of(state: State, subject: str) -> JobProgress | None:
+    """The progress of a group or a Pod; None if it has no Pods, or is something else."""
+    record = record_of(state, *subject.split("/", 1))
+    if not isinstance(record, Group):
+        return _progress(subject, [record]) if isinstance(record, Pod) else None
+    leaves = set(state.leaves_of(record.kind, record.key))
+    pods = [pod for pod in state.pods.values() if pod.group in leaves]
+    return _progress(subject, pods) if pods else None
+
+
+def longest_waits(state: State, limit: int, sees: Callable[[str], bool]) -> list[JobProgress]:
+    """Of the gangs and single Pods that the user `sees`, those that waited longest before they started."""
+    jobs: dict[str, list[Pod]] = {}
+    for pod in state.pods.values():
+        jobs.setdefault(state.entity_name(pod), []).append(pod)
+    found = (_progress(subject, pods) for subject, pods in jobs.items() if sees(subject))
+    waited = (each for each in found if each.waited)
+    return sorted(waited, key=lambda each: (-each.waited, each.subject))[:limit]
+
+
+def last_phases(log: EventLog, subject: str, until: int) -> Counter[str]:
+    """The last phases of a Pod, or of the Pods of a PodGroup, up to a position. Deleted Pods count, too."""
+    phases: dict[str, str] = {}
+    if subject.partition("/")[0] not in (POD.name, POD_GROUP.name):
+        return Counter()
+    for stored in log.history(subject, until=until, newest_first=True):
+        payload = CURRENT.event(stored.type, stored.line).payload
+        if isinstance(payload, PodGroupAdded):
+            break  # older events may be about another group of this name
+        if isinstance(payload, PodAdded | PodUpdated) and (phase := phase_in(payload)):
+            phases.setdefault(payload.key, phase)
+    return Counter(phases.values())
+
+
+def _progress(subject: str, pods: Sequence[Pod]) -> JobProgress:
+    placed = [pod for pod in pods if pod.bound_to is not None]
+    seen_to_end = all(pod.terminal and pod.revision > pod.arrival for pod in pods)
+    return JobProgress(
+        subject=subject,
+        phases=Counter(pod.phase for pod in pods),
+        requests=_requests(pods),
+        nodes=len({pod.node for pod in placed}),
+        created=min(pod.created_us for pod in pods),
+        started=min(map(started, placed), default=None),
+        last_end=max(pod.revision for pod in pods) if seen_to_end else None,
+    )
+
+
+def _requests(pods: Iterable[Pod]) -> dict[str, int]:
+    total = Counter[str]()
+    for pod in pods:
+        for resource, amount in pod.spec.shape.requests:
+            total[resource] += int(amount)
+    return {resource: total[resource] for resource in sorted(total, key=scarce_first)}

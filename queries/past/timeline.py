@@ -1,0 +1,287 @@
+"""A cluster over time: what its nodes have, what is in use and what waits, at round times.
+
+Round times let answers share their work: two charts of the same day have moments in common, and the log has
+kept the totals at most of them (`worker.past_totals`). What it has not kept is folded once, and kept then.
+"""
+
+from collections import deque
+from collections.abc import Container, Iterator, Sequence
+from itertools import chain, count
+from typing import Final, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from ganger.domain.errors import BadRequest
+from ganger.domain.explaining.waiting.contention import waiting_since
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, not_found
+from ganger.domain.kube.times import SECOND, rfc3339_micro
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.state import State
+from ganger.domain.state.totals import Amounts, Totals, totals_of
+from ganger.queries.past.holding import AttemptInTime, NodesHeld, story_of
+from ganger.queries.times.moments import Moment, begins_at
+from ganger.store.log import BEYOND
+from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import record_of
+from ganger.worker.past_totals import TotalsBetween
+
+LEAST_POINTS: Final = 2
+MOST_POINTS: Final = 1_000
+USUAL_POINTS: Final = 100
+"""Moments of an answer."""
+
+DAY: Final = 86_400 * SECOND
+"""The usual length of a timeline."""
+
+_STEPS_S: Final = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1_800, 3_600, 7_200, 10_800, 21_600, 43_200)
+"""The distances between two moments, in seconds; longer ones are whole days."""
+
+
+class TimelinePart(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """Base of all parts of a timeline."""
+
+
+class ResourceInTime(TimelinePart, frozen=True, kw_only=True):
+    """Whole numbers in base units: cpu in millicores, memory in bytes, devices as counts.
+
+    `allocatable` is what all nodes have, `in_use` what the Pods on them request, and `waiting` what pending
+    Pods request.
+    """
+
+    allocatable: int
+    in_use: int
+    waiting: int
+
+
+class RunningAndWaiting(TimelinePart, frozen=True, kw_only=True):
+    """How many have Pods on nodes, and how many have pending Pods. A gang can have both."""
+
+    running: int
+    waiting: int
+
+
+class TimelineMoment(TimelinePart, frozen=True, kw_only=True):
+    """The cluster at `time` (RFC 3339), as of `position`. `resources` has cpu, memory and all extended
+    resources, such as `nvidia.com/gpu`, which the cluster offers at some moment of the answer."""
+
+    position: int
+    time: str
+    resources: dict[str, ResourceInTime]
+    gangs: RunningAndWaiting
+    pods: RunningAndWaiting
+
+
+class Timeline(TimelinePart, frozen=True, kw_only=True):
+    """A cluster at `moments`, which are `step_seconds` apart except for the last one, the end.
+
+    With `object`, also what happened to a gang or Pod meanwhile: its newest `attempts`, and in `held` which
+    jobs had the nodes that it waited for, from when to when. `more_attempts` and `more_held` count those that
+    are left out. `waiting_since` is when that wait began.
+    """
+
+    step_seconds: int
+    moments: tuple[TimelineMoment, ...]
+    object: str | None = None
+    attempts: tuple[AttemptInTime, ...] = ()
+    more_attempts: int = 0
+    held: tuple[NodesHeld, ...] = ()
+    more_held: int = 0
+    waiting_since: str | None = None
+
+
+class _Span(NamedTuple):
+    """The time of an answer, and the totals at its end. `state` is the State there, None if it is the current
+    one."""
+
+    begin: Moment
+    end: Moment
+    totals: Totals
+    state: State | None
+
+
+def timeline(
+    cluster: Cluster,
+    since: Moment | None = None,
+    until: Moment | None = None,
+    *,
+    points: int = USUAL_POINTS,
+    about: tuple[Kind, str] | None = None,
+) -> Timeline:
+    """The cluster between two moments, at no more than `points` times: round ones, then the end.
+
+    `until` is now if it is None, or the last event if that is more than a day ago and not before `since`.
+    `since` is a day before, or when the log begins. With `about`, an object, they are its first event, and
+    its last one if it does not wait any more. Raises NotFound if it never existed.
+    """
+    if about is not None:
+        about = named_in_log(cluster, *about)
+        since, until = life_of(cluster, *about, since, until)
+    span = _span(cluster, since, until)
+    begin, end = span.begin, span.end
+    step = round_step(begin.now, end.now, points)
+    times = _round_times(begin.now, end.now, step)
+    totals = [*_totals_at(cluster, times, end, step), (end.position, span.totals)]
+    answer = Timeline(step_seconds=step // SECOND, moments=tuple(_moments([*times, end.now], totals)))
+    if about is None:
+        return answer
+    kind, key = about
+    story = story_of(cluster, kind, key, begin, end, span.state)
+    return replace(
+        answer,
+        object=f"{kind.name}/{key}",
+        attempts=tuple(story.attempts),
+        more_attempts=story.more_attempts,
+        held=tuple(story.held),
+        more_held=story.more_held,
+        waiting_since=story.waiting_since,
+    )
+
+
+def moments_at(cluster: Cluster, times: Sequence[int], step: int) -> list[TimelineMoment]:
+    """The cluster at `times`, which ascend. Only multiples of `step` are looked up in the kept totals."""
+    with cluster.lock:
+        cluster.refresh()
+        head, totals = Moment(cluster.state.position, cluster.state.at), totals_of(cluster.state)
+    past = list(_totals_at(cluster, [time for time in times if time < head.now], head, step))
+    since_head = [(head.position, totals)] * (len(times) - len(past))
+    return _moments(times, past + since_head)
+
+
+# The time of an answer
+
+
+def named_in_log(cluster: Cluster, kind: Kind, key: str) -> tuple[Kind, str]:
+    """The object as the log calls it: there, a gang of another system can be a tree of groups.
+
+    Raises NotFound if it never existed.
+    """
+    is_gang = kind in (POD_GROUP, WORKLOAD) and cluster.is_observed
+    for each in (kind, POD_GROUP, COMPOSITE_POD_GROUP) if is_gang else (kind,):
+        if next(cluster.log.history(f"{each.name}/{key}", limit=1), None) is not None:
+            return each, key
+    raise not_found(kind, key.rpartition("/")[2])
+
+
+def life_of(
+    cluster: Cluster, kind: Kind, key: str, since: Moment | None, until: Moment | None
+) -> tuple[Moment, Moment | None]:
+    """`since` and `until`, where they are None the first and the last event about an object. The end stays
+    None if it waits."""
+    subject = f"{kind.name}/{key}"
+    base = cluster.log.before_first()
+    oldest = Moment(base.position, base.at)  # older events are carried: the log has no State for them
+    (first,) = cluster.log.history(subject, limit=1)
+    if until is None:
+        with cluster.lock:
+            cluster.refresh()
+            record = record_of(cluster.state, kind.name, key)
+            waits = isinstance(record, Pod | Group) and waiting_since(cluster.state, record) is not None
+        if not waits:
+            (last,) = cluster.log.history(subject, limit=1, newest_first=True)
+            until = max(oldest, Moment(last.position, last.at))
+    return since or max(oldest, Moment(first.position, first.at)), until
+
+
+def _span(cluster: Cluster, since: Moment | None, until: Moment | None) -> _Span:
+    past = None
+    if until is None:
+        with cluster.lock:
+            cluster.refresh()
+            state, now = cluster.state, cluster.clock.now()
+            is_over = now - state.at > DAY and (since is None or since.now <= state.at)
+            end = Moment(state.position, state.at if is_over else now)
+            totals = totals_of(state)
+    else:
+        past = cluster.state_at(until.position)
+        end, totals = until, totals_of(past)
+    begins = begins_at(cluster.log) or 0
+    begin = Moment(0, end.now - DAY) if since is None else since
+    if (begin.now, begin.position) > (end.now, end.position):
+        raise BadRequest(
+            f"the end, {rfc3339_micro(end.now)}, is before the start, {rfc3339_micro(begin.now)}"
+        )
+    if (begin.now, begin.position) < (begins, cluster.log.begins_after()):
+        begin = Moment(cluster.log.begins_after(), min(begins, end.now))
+    return _Span(begin, end, totals, past)
+
+
+def round_step(begin: int, end: int, points: int) -> int:
+    """The shortest distance with which less than `points` round times are needed, in microseconds."""
+    days = (DAY * factor * 10**power for power in count() for factor in (1, 2, 5))
+    steps = chain((SECOND * step for step in _STEPS_S), days)
+    return next(step for step in steps if len(_round_times(begin, end, step)) < points)
+
+
+def _round_times(begin: int, end: int, step: int) -> range:
+    """The multiples of `step` from `begin` on and before `end`."""
+    return range(-(-begin // step) * step, end, step)
+
+
+# Totals
+
+
+def _moments(times: Sequence[int], totals: Sequence[tuple[int, Totals]]) -> list[TimelineMoment]:
+    offered = {name for _, each in totals for name in each.resources}
+    return [_moment(time, *each, offered) for time, each in zip(times, totals, strict=True)]
+
+
+def _moment(time: int, position: int, totals: Totals, offered: Container[str]) -> TimelineMoment:
+    return TimelineMoment(
+        position=position,
+        time=rfc3339_micro(time),
+        resources=resources_in(totals, offered),
+        gangs=RunningAndWaiting(running=totals.gangs_running, waiting=totals.gangs_waiting),
+        pods=RunningAndWaiting(running=totals.pods_running, waiting=totals.pods_waiting),
+    )
+
+
+def resources_in(totals: Totals, also: Container[str]) -> dict[str, ResourceInTime]:
+    """The resources of `totals`, as answers have them. One which is not offered must be in `also`."""
+    lacking = {name: Amounts(waiting=amount) for name, amount in totals.not_offered.items() if name in also}
+    return {
+        name: ResourceInTime(allocatable=each.allocatable, in_use=each.in_use, waiting=each.waiting)
+        for name, each in (totals.resources | lacking).items()
+    }
+
+
+def _totals_at(
+    cluster: Cluster, times: Sequence[int], end: Moment, step: int
+) -> Iterator[tuple[int, Totals]]:
+    """The position and the totals at each of `times`, which are before `end`."""
+    if not times:
+        return
+    kept = deque(cluster.past_totals.kept(cluster.log.position_at(times[0]), end.position, every=step))
+    folded = _Folded(cluster)
+    for time in times:
+        while kept and kept[0].next_at <= time:
+            kept.popleft()
+        known = kept[0] if kept and kept[0].at <= time else folded.at(time)
+        yield known.position, known.totals
+    cluster.past_totals.keep(folded.new)
+
+
+class _Folded:
+    """Totals that the log has not kept, computed for one time after the other. `new` are those to keep."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self._state: State | None = None
+        self._last: TotalsBetween | None = None
+        self.new: list[TotalsBetween] = []
+
+    def at(self, time: int) -> TotalsBetween:
+        """The totals at `time`, which is not before that of the last call."""
+        if self._last is not None and time < self._last.next_at:
+            return self._last
+        cluster, log = self._cluster, self._cluster.log
+        position = log.position_at(time)
+        state = self._state
+        state = cluster.state_at(position) if state is None else cluster.moved_on(state, position)
+        following = log.get(position + 1)
+        next_at = BEYOND if following is None else following.at
+        self._state = state
+        self._last = TotalsBetween(position, state.at, next_at, totals_of(state))
+        if following is not None and position:
+            self.new.append(self._last)
+        return self._last

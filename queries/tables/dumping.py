@@ -1,0 +1,33 @@
+"""Objects as JSON or YAML, keys in the order that kubectl prints them."""
+
+import json
+from typing import Any
+
+import yaml
+
+from ganger.domain.admission.documents import needs_quotes
+from ganger.queries.tables.unsafe_characters import UNSAFE, escaped
+
+
+class _Dumper(yaml.SafeDumper):
+    """Indents lists under their key, and writes repeated objects in full, without aliases."""
+
+    def ignore_aliases(self, data: Any) -> bool:
+        return True
+
+
+def _string(dumper: _Dumper, text: str) -> yaml.ScalarNode:
+    """Also quotes what only kubectl takes for a boolean or a number, such as `y` and `1e3`."""
+    style = '"' if UNSAFE.search(text) else "'" if needs_quotes(text) else None
+    return dumper.represent_scalar("tag:yaml.org,2002:str", text, style)
+
+
+_Dumper.add_representer(str, _string)
+
+
+def dump(body: Any, output: str) -> str:
+    """`body` as text, `output` is `json` or `yaml`."""
+    if output == "json":
+        return escaped(json.dumps(body, indent=4, ensure_ascii=False)) + "\n"
+    text: str = yaml.dump(body, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=2**31)
+    return escaped(text)

@@ -1,0 +1,1 @@
+"""Moments and spans of time, as people write them."""

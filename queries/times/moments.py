@@ -1,0 +1,123 @@
+"""Moments in the log: a position, an RFC 3339 time, or an age such as `-2h`."""
+
+import re
+from datetime import UTC, datetime
+from typing import NamedTuple
+
+from ganger.domain.errors import Expired
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, rfc3339_micro, without_zeros
+from ganger.queries.times.written_times import AGE, UNIT_S, local_time
+from ganger.store.log import EventLog
+from ganger.worker.cluster import Cluster
+
+FORMS = "a position (120), an RFC 3339 time (2026-01-01T00:00:00Z) or an age (-2h)"
+
+_LONGEST_D = 36_500
+
+
+class Moment(NamedTuple):
+    """A position, and the time for which its State is shown, in microseconds.
+
+    For a position, that is the time of its event; for a time, the time itself. So a backoff may be over in
+    one case and not in the other.
+    """
+
+    position: int
+    now: int
+
+
+def moment_of(cluster: Cluster, text: str, *, may_precede: bool = False) -> Moment:
+    """The moment for `text`. Raises ValueError if it is invalid, Expired for the future.
+
+    Raises Expired for a time before the log begins, too, unless it `may_precede` it, as the start of a range.
+    """
+    if text.isascii() and text.isdecimal():
+        return Moment(int(text), _time_at(cluster, int(text)))
+    now = _time_named(cluster, text)
+    present = cluster.clock.now()
+    if now > present:
+        raise Expired(f"{text} is in the future: it is {rfc3339(present)} now")
+    position = cluster.log.position_at(now)
+    begins = None if may_precede or position != cluster.log.begins_after() else begins_at(cluster.log)
+    if begins is not None and now < begins:
+        raise Expired(f"{text} is before the log begins, at {without_zeros(rfc3339_micro(begins))}")
+    return Moment(position, now)
+
+
+def is_moment(text: str) -> bool:
+    """Whether `text` has one of the FORMS."""
+    try:
+        parse_rfc3339(text)
+    except ValueError:
+        return text.isdecimal() or AGE.fullmatch(text) is not None
+    return True
+
+
+def written_in_utc(cluster: Cluster, text: str) -> str | None:
+    """A time as people write it, in RFC 3339; None if it is of another form. Raises ValueError.
+
+    A day without a year is one of the log if possible, also if the log ended years ago.
+    """
+    now = cluster.clock.now()
+    meant = local_time(text, _utc(now), UTC)
+    if meant is None:
+        return None
+    near_end = _utc(min(now, cluster.log.head().at + 30 * UNIT_S["d"] * SECOND))
+    in_log = local_time(text, _utc(now), UTC, last_day=near_end.date())
+    if in_log is not None and in_log.date() >= _utc(begins_at(cluster.log) or now).date():
+        meant = in_log
+    return meant.isoformat().replace("+00:00", "Z")
+
+
+def _utc(at: int) -> datetime:
+    return datetime.fromisoformat(rfc3339(at))
+
+
+def begins_at(log: EventLog) -> int | None:
+    """When `log` begins, in microseconds; None if it is empty."""
+    base = log.before_first()
+    if base.position:
+        return base.at
+    first = log.get(1)
+    return None if first is None else first.at
+
+
+def span_of(text: str) -> int:
+    """The duration in `text`, such as `90s` or `2h`, in microseconds. Raises ValueError."""
+    span = AGE.fullmatch(f"-{text}")
+    if span is None:
+        raise ValueError("must be a duration, such as 90s, 15m or 2h")
+    return _length(span)
+
+
+def time_of(cluster: Cluster, text: str) -> int:
+    """The time for `moment_of`, in microseconds. Raises the same errors."""
+    if text.isascii() and text.isdecimal():
+        return _time_at(cluster, int(text))
+    return _time_named(cluster, text)
+
+
+def _time_at(cluster: Cluster, position: int) -> int:
+    head = cluster.log.head()
+    if position > head.position:
+        raise Expired(f"position {position} is in the future: the log ends at {head.position}")
+    stored = cluster.log.get(position) if position else None
+    return cluster.log.before_first().at if stored is None else stored.at
+
+
+def _time_named(cluster: Cluster, text: str) -> int:
+    age = AGE.fullmatch(text)
+    if age is not None:
+        return max(cluster.clock.now() - _length(age), 0)
+    try:
+        return parse_rfc3339(text)
+    except ValueError as error:
+        raise ValueError(f"must be {FORMS}") from error
+
+
+def _length(found: re.Match[str]) -> int:
+    """The duration in a match of `AGE`, in microseconds. Raises ValueError for more than a hundred years."""
+    length = int(found["count"]) * UNIT_S[found["unit"]]
+    if length > _LONGEST_D * UNIT_S["d"]:
+        raise ValueError(f"must be at most {_LONGEST_D}d")
+    return length * SECOND

@@ -1,0 +1,1 @@
+"""What waits in a cluster, since when, and behind what."""

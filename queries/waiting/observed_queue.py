@@ -1,0 +1,86 @@
+"""The queue of an observed cluster: what its scheduler is to place, and the gangs that other systems hold."""
+
+from itertools import count
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from ganger.domain.explaining.members_that_differ import cause_of_difference
+from ganger.domain.explaining.queue_listing import (
+    BINDING,
+    QueuedEntity,
+    QueueListing,
+    list_queue,
+    no_attempt_needed,
+    what_helps,
+)
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.state.pre_bind import not_ready
+from ganger.domain.state.queue import Lane, SortKey
+from ganger.domain.state.state import State
+from ganger.live.advising.unread_objects import is_list
+from ganger.queries.past.gaps import not_watched_at
+from ganger.queries.trials.planned_pods import planned_pods
+from ganger.queries.waiting.held_gangs import HeldGang, held_gangs
+from ganger.worker.cluster import Cluster
+
+_LANES = (BINDING, *Lane)
+
+
+def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
+    """The queue of `state` at `now` (microseconds). Held gangs are the last of the gated ones."""
+    listing = replace(list_queue(state, now), not_watched=not_watched_at(cluster.log, now) or UNSET)
+    rows = list(listing.waiters)
+    if not cluster.log.is_fork():
+        rows = [_as_observed(state, row) for row in rows]
+    rows = [_as_agreed(state, row) for row in rows]
+    rows += (_row(cluster, state, gang) for gang in held_gangs(cluster, state))
+    places = {lane: count(1) for lane in _LANES}
+    rows.sort(key=lambda row: _turn(state, row))
+    return replace(listing, waiters=tuple(replace(row, place=next(places[row.lane])) for row in rows))
+
+
+def _turn(state: State, row: QueuedEntity) -> tuple[int, SortKey | tuple[()]]:
+    """The sort key. Only the unschedulable ones can come from several lanes."""
+    within = state.queue.entities[row.entity].order() if row.lane == Lane.UNSCHEDULABLE else ()
+    return _LANES.index(row.lane), within
+
+
+def _as_observed(state: State, waiter: QueuedEntity) -> QueuedEntity:
+    """`waiter` in the queue state that the objects of the cluster show."""
+    entity = state.queue.entities[waiter.entity]
+    if entity.hold is not None:
+        return waiter
+    # kube-scheduler nominates a Pod for its node while it waits for volumes or devices.
+    for pod in (replace(pod, node=pod.nominated) for pod in state.pending_of(entity) if pod.nominated):
+        if (found := not_ready(state, pod)) is not None and found.waits_for is not None:
+            return replace(waiter, lane=BINDING, due=None, waits_for=no_attempt_needed(pod, found.waits_for))
+    if entity.rejected and is_list(state):  # the objects after it in a list are no changes
+        return replace(waiter, lane=Lane.UNSCHEDULABLE, due=None, waits_for=what_helps(state, entity))
+    return waiter
+
+
+def _as_agreed(state: State, waiter: QueuedEntity) -> QueuedEntity:
+    """`waiter`, which no node helps if its own Pods and groups differ where they must not."""
+    if waiter.lane != Lane.UNSCHEDULABLE:
+        return waiter
+    entity = state.queue.entities[waiter.entity]
+    cause = None if entity.is_pod else cause_of_difference(state, entity)
+    if cause is None:
+        return waiter
+    return replace(waiter, waits_for=f"when one of its own Pods or groups changes: {cause.text}")
+
+
+def _row(cluster: Cluster, state: State, gang: HeldGang) -> QueuedEntity:
+    pods, priority = planned_pods(cluster, state, gang.group)
+    return QueuedEntity(
+        entity=gang.group.subject,
+        lane=Lane.GATED,
+        place=0,
+        priority=priority,
+        pods=pods,
+        attempts=gang.said.attempts,
+        since=rfc3339_micro(gang.group.created_us),
+        due=None,
+        waits_for=gang.waits_for,
+    )

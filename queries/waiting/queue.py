@@ -1,0 +1,22 @@
+"""The queue of a cluster, ganger's own or an observed one."""
+
+from ganger.domain.explaining.queue_listing import QueueListing, list_queue
+from ganger.domain.state.state import State
+from ganger.worker.cluster import Cluster
+
+
+def queue_of(cluster: Cluster, state: State, now: int, *, wide: bool = False) -> QueueListing:
+    """The queue of `state` at `now` (microseconds). If it is `wide`, also who has what each entity lacks."""
+    if state.observed is None:
+        listing = list_queue(state, now)
+    else:
+        from ganger.queries.waiting.observed_queue import (
+            observed_queue,  # it loads all that explains a refusal
+        )
+
+        listing = observed_queue(cluster, state, now)
+    if not wide:
+        return listing
+    from ganger.domain.explaining.waiting.queue_contention import with_contention
+
+    return with_contention(state, listing)

@@ -1,0 +1,303 @@
+"""The wait of a gang or a Pod: since when, which Pods hold what it lacks, which came later and started first.
+
+The State tells most of it, also about Pods that have ended. The log is asked only about Pods that were
+deleted since. There an index leads to what was started during the wait: the rest of the log is not read.
+"""
+
+from collections.abc import Sequence
+from itertools import islice
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.explaining.explanation import Explanation, Holder, Overtaker, VerdictKind
+from ganger.domain.explaining.waiting.contention import (
+    Contention,
+    Occupants,
+    contention_of,
+    holders,
+    overtakers,
+    waiting_since,
+)
+from ganger.domain.kube.readable_amounts import readable
+from ganger.domain.kube.resources import effective_requests, quantity_of
+from ganger.domain.kube.times import parse_rfc3339, rfc3339_micro
+from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.log.events import PodAdded, PodAssumed, PodBound, PodPlaced
+from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.state.state import State
+from ganger.queries.lookup.find import owner_of
+from ganger.queries.past.history import attempt_of, newest_of
+from ganger.store.log import EventLog
+from ganger.store.tables import ATTEMPT, PLACEMENT
+from ganger.worker.cluster import Cluster, manifest_in
+
+MOST_LISTED: Final = 100
+"""Holders, and those that started first, which an answer has at most."""
+
+MOST_STARTS: Final = 1_000
+"""Attempts and bindings that are read from the log at most, the newest ones."""
+
+_MOST_GONE: Final = 100
+"""Gangs and single Pods that were deleted since, of which the creation is looked up."""
+
+_MOST_MANIFESTS: Final = 1_000
+"""Manifests that are read to find out which workloads own the Pods."""
+
+_DAEMON_SET: Final = "DaemonSet/"
+"""Its Pods come with the nodes and compete with no job."""
+
+_SCHEDULED: Final = b'"outcome":"scheduled"'
+"""In the line of an attempt that started something. To decode all the others takes longer."""
+
+
+class WaitInState(NamedTuple):
+    """What a State says of a wait: `since` in microseconds, and the holders and overtakers that exist.
+
+    `until` is the position of the State, and `manifest` that of a waiting Pod. `seen` are the gangs and the
+    keys of single Pods with nodes that are in the State.
+    """
+
+    since: int
+    until: int
+    manifest: int | None = None
+    contention: Contention | None = None
+    holders: Sequence[Occupants] = ()
+    overtakers: Sequence[Occupants] = ()
+    seen: frozenset[str] = frozenset()
+
+    def has_seen(self, subject: str) -> bool:
+        """Whether the State has Pods with nodes of a gang, or this single Pod."""
+        return subject.removeprefix("Pod/") in self.seen
+
+
+def wait_in(state: State, record: Pod | Group) -> WaitInState | None:
+    """The wait of a Pod or a group in `state`; None if it does not wait. Reads no log."""
+    since = waiting_since(state, record)
+    if since is None:
+        return None
+    entity = (
+        state.entity_of(record) if isinstance(record, Pod) else state.entity_with(record.kind, record.key)
+    )
+    contention = None if entity is None else contention_of(state, entity)
+    if entity is None or contention is None:
+        return WaitInState(since, state.position)
+    return WaitInState(
+        since,
+        state.position,
+        next(state.pending_of(entity)).manifest,
+        contention,
+        holders(state, contention),
+        overtakers(state, contention),
+        _with_nodes(state),
+    )
+
+
+def _with_nodes(state: State) -> frozenset[str]:
+    """The keys of single Pods, and the subjects of gangs and of their roots, that got nodes."""
+    pods = {pod.key for pod in state.pods.values() if pod.node is not None and pod.group is None}
+    groups = {pod.group for pod in state.pods.values() if pod.node is not None and pod.group is not None}
+    return frozenset(
+        (*pods, *(f"{POD_GROUP}/{each}" for each in groups), *map(state.forest.entity_name, groups))
+    )
+
+
+def with_wait(cluster: Cluster, explanation: Explanation, wait: WaitInState | None) -> Explanation:
+    """`explanation` with `wait`, and with those that started first and were deleted since."""
+    if wait is None:
+        return explanation
+    explanation = replace(explanation, waiting_since=rfc3339_micro(wait.since))
+    if wait.contention is None or explanation.verdict is VerdictKind.WAITING_ON_BINDING:
+        return explanation
+    gone, cut_off = deleted_since(cluster, wait, wait.contention)
+    workload = None if wait.manifest is None else owner_of(cluster.manifest_at(wait.manifest)["metadata"])
+    resource = wait.contention.resource
+    owned = []
+    for each in _by_workload(cluster, wait.holders):
+        if workload is None or each.workload != workload:
+            owned.append(each)
+        else:
+            explanation = replace(explanation, note=_with_siblings(explanation.note, each, resource))
+    first = [
+        each
+        for each in _by_workload(cluster, sorted([*wait.overtakers, *gone], key=_latest_first))
+        if each.workload is None or not (each.workload == workload or each.workload.startswith(_DAEMON_SET))
+    ]
+    return replace(
+        explanation,
+        holders=tuple(holder_of(each.workload, each.pods, resource) for each in owned[:MOST_LISTED]),
+        more_holders=max(len(owned) - MOST_LISTED, 0),
+        overtaken_by=tuple(map(_overtaker, first[:MOST_LISTED])),
+        more_overtakers=max(len(first) - MOST_LISTED, 0),
+        overtakers_cut_off=cut_off,
+    )
+
+
+# By workload
+
+
+class _Owned(NamedTuple):
+    """The Pods of one workload, or a gang or a single Pod that has no owner."""
+
+    workload: str | None
+    pods: Occupants
+
+
+def _latest_first(each: Occupants) -> tuple[int, str]:
+    return -each.started, each.subject
+
+
+def _by_workload(cluster: Cluster, found: Sequence[Occupants]) -> list[_Owned]:
+    """`found` with their owners, in the same order; what one workload owns is together."""
+    manifests = cluster.manifests_at({each.manifest for each in found[:_MOST_MANIFESTS]})
+    together: dict[str, _Owned] = {}
+    for each in found:
+        manifest = manifests.get(each.manifest)
+        workload = None if manifest is None else owner_of(manifest["metadata"])
+        name = workload or each.subject
+        known = together.get(name)
+        together[name] = _Owned(workload, each if known is None else merged(known.pods, each))
+    return list(together.values())
+
+
+def merged(one: Occupants, other: Occupants) -> Occupants:
+    """Both together, under the name of `one`."""
+    return one._replace(
+        priority=max(one.priority, other.priority),
+        pods=one.pods + other.pods,
+        nodes=one.nodes | other.nodes,
+        amount=one.amount + other.amount,
+        created=min(one.created, other.created),
+        started=min(one.started, other.started),
+    )
+
+
+def holder_of(workload: str | None, pods: Occupants, resource: str) -> Holder:
+    """`pods`, which `workload` owns, as an answer shows them."""
+    return Holder(
+        object=pods.subject,
+        workload=workload,
+        priority=pods.priority,
+        pods=pods.pods,
+        nodes=len(pods.nodes),
+        resource=resource,
+        amount=quantity_of(resource, pods.amount),
+        since=rfc3339_micro(pods.started),
+    )
+
+
+def _with_siblings(note: str, siblings: _Owned, resource: str) -> str:
+    """`note` with what other Pods of the same workload use: they compete with nothing."""
+    kind, _, name = (siblings.workload or "").split("/")
+    pods = siblings.pods
+    others = f"{so_many(pods.pods, 'other Pod')} of {kind} {name} {number_of(pods.pods, 'runs', 'run')}"
+    used = f"{others} and {number_of(pods.pods, 'uses', 'use')} {readable(resource, pods.amount)} {resource}"
+    return "; ".join(filter(None, (used, note)))
+
+
+def _overtaker(owned: _Owned) -> Overtaker:
+    pods = owned.pods
+    return Overtaker(
+        object=pods.subject,
+        workload=owned.workload,
+        priority=pods.priority,
+        pods=pods.pods,
+        created=rfc3339_micro(pods.created),
+        started=rfc3339_micro(pods.started),
+    )
+
+
+# Deleted since
+
+
+class _Start(NamedTuple):
+    """A binding in the log, of a Pod of `subject`: its gang, or the Pod itself."""
+
+    position: int
+    at: int
+    subject: str
+    pod: str
+    node: str
+
+
+def deleted_since(
+    cluster: Cluster, wait: WaitInState, contention: Contention
+) -> tuple[list[Occupants], bool]:
+    """Those that started during the wait and were deleted since, and whether there may be others."""
+    read = _placed if cluster.state.observed is not None else _bound
+    starts, cut_off = read(cluster.log, wait, cluster.log.position_at(wait.since))
+    by_subject: dict[str, list[_Start]] = {}
+    for start in starts:
+        if start.node in contention.nodes and start.subject != contention.entity:
+            by_subject.setdefault(start.subject, []).append(start)
+    found = (
+        _occupants(cluster.log, contention, subject, together)
+        for subject, together in islice(by_subject.items(), _MOST_GONE)
+    )
+    return [each for each in found if each is not None], cut_off or len(by_subject) > _MOST_GONE
+
+
+def _bound(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Start], bool]:
+    """What ganger has bound since position `after`. The bindings of an attempt follow it in its batch."""
+    attempts = log.of_type(ATTEMPT, after=after, until=wait.until, limit=MOST_STARTS, newest_first=True)
+    entities: dict[int, str] = {}
+    read = 0
+    for stored in attempts:
+        read += 1
+        if _SCHEDULED not in stored.line:
+            continue
+        attempt = attempt_of(stored)
+        if not wait.has_seen(attempt.entity):
+            members = sum(each.placed for each in attempt.groups if each.group.startswith(POD_GROUP))
+            first = stored.position + 1
+            entities.update(dict.fromkeys(range(first, first + max(members, 1)), attempt.entity))
+            if len(entities) >= MOST_STARTS:
+                break
+    starts = []
+    for stored in log.read_positions(list(entities)):
+        bound = CURRENT.event(stored.type, stored.line).payload
+        if isinstance(bound, PodBound | PodAssumed):
+            entity = entities[stored.position]
+            starts.append(_Start(stored.position, stored.at, entity, bound.pod, bound.node))
+    return starts[::-1], read == MOST_STARTS or len(entities) >= MOST_STARTS
+
+
+def _placed(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Start], bool]:
+    """What another scheduler has bound since position `after`."""
+    starts = []
+    read = 0
+    for stored in log.of_type(PLACEMENT, after=after, until=wait.until, limit=MOST_STARTS, newest_first=True):
+        read += 1
+        placed = CURRENT.event(stored.type, stored.line).payload
+        assert isinstance(placed, PodPlaced)
+        subject = f"Pod/{placed.pod}" if placed.group is None else f"{POD_GROUP}/{placed.group}"
+        if not wait.has_seen(subject):
+            starts.append(_Start(stored.position, stored.at, subject, placed.pod, placed.node))
+    return starts, read == MOST_STARTS
+
+
+def _occupants(
+    log: EventLog, contention: Contention, subject: str, starts: Sequence[_Start]
+) -> Occupants | None:
+    """The deleted Pods of `subject`, all of which count as the first one; None if it did not come later or
+    took nothing of what is lacking."""
+    first = starts[-1]
+    created = newest_of(log, PodAdded.__name__, f"Pod/{first.pod}", until=first.position)
+    if created is None:
+        return None
+    manifest = manifest_in(CURRENT.event(created.type, created.line))
+    born = parse_rfc3339(manifest["metadata"]["creationTimestamp"])
+    amount = effective_requests(manifest["spec"]).get(contention.resource, 0)
+    if born <= contention.since or not amount:
+        return None
+    return Occupants(
+        subject=subject,
+        manifest=created.position,
+        priority=manifest["spec"].get("priority") or 0,
+        pods=len(starts),
+        nodes=frozenset(start.node for start in starts),
+        amount=amount * len(starts),
+        created=born,
+        started=first.at,
+    )

@@ -1,0 +1,1 @@
+"""Compares a cluster with and without a change."""

@@ -1,0 +1,53 @@
+"""Gangs that have fewer members than their minimum because of a change."""
+
+from collections import Counter
+from collections.abc import Iterator
+
+from ganger.domain.state.group_forest import Tree
+from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group
+from ganger.domain.state.state import State
+from ganger.replay.forking.outcomes import WhatIfPart
+
+
+class BelowMinimum(WhatIfPart, frozen=True, kw_only=True):
+    """A gang with fewer members than `minimum`, its minCount or, for a composite, minGroupCount.
+
+    It has `members` without the change, and `left` of them with it. Pods count that run, wait or have
+    succeeded, and groups that have their own minimum.
+    """
+
+    group: str
+    minimum: int
+    members: int
+    left: int
+
+
+def below_minimum(without: State, changed: State) -> Iterator[BelowMinimum]:
+    """The gangs that have their minimum in `without`, but not in `changed`, by name."""
+    before, after = _MemberCounts(without), _MemberCounts(changed)
+    for kind in (COMPOSITE, POD_GROUP):
+        for key, group in sorted(changed.groups_of(kind).items()):
+            same = without.groups_of(kind).get(key)
+            if group.policy != "gang" or same is None:
+                continue
+            members, left = before.of(same), after.of(group)
+            if left < group.min_count <= members:
+                yield BelowMinimum(group=group.subject, minimum=group.min_count, members=members, left=left)
+
+
+class _MemberCounts:
+    """Counts the members of groups in one State."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._succeeded = Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
+
+    def of(self, group: Group) -> int:
+        """How many members `group` has."""
+        return self._count(self._state.forest.tree(group))
+
+    def _count(self, tree: Tree) -> int:
+        key = tree.group.key
+        if tree.group.kind == POD_GROUP:
+            return self._state.members_of(key).created + self._succeeded[key]
+        return sum(self._count(child) >= child.group.min_count for child in tree.children)

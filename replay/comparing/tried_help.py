@@ -1,0 +1,215 @@
+"""Tries a change that would help an object: the course of the cluster without it and with it."""
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from copy import deepcopy
+from typing import Any, Final
+
+import msgspec
+
+from ganger.domain.counterfactuals.changes import Configure, DeleteObject, Edit, PutObject
+from ganger.domain.counterfactuals.goal import goal_for
+from ganger.domain.counterfactuals.would_help import waiting_entity
+from ganger.domain.errors import NotFound
+from ganger.domain.explaining.explanation import HelpfulChange, LogMoment, title
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.readable_amounts import scarce_first
+from ganger.domain.kube.resources import CPU
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.state.state import State
+from ganger.domain.state.totals import totals_of
+from ganger.queries.past.timeline import ResourceInTime
+from ganger.queries.times.moments import Moment
+from ganger.queries.trials.kept_help import HelpQuestion, KeptAnswers, KeptHelp, change_names
+from ganger.queries.trials.trial import make
+from ganger.replay.comparing.whatif import as_wanted
+from ganger.replay.exporting.log_window import end_of_batch
+from ganger.replay.forking.courses import CourseRecorder, JobCourse, StartInFork
+from ganger.replay.forking.forks import advance_together, forks_of, pace_of
+from ganger.replay.forking.outcomes import WhatIfPart
+from ganger.worker.cluster import USER, Cluster
+
+MOST_EVENTS: Final = 55_000
+"""The limit of work for both forks together."""
+
+_OBJECTS_PER_EVENT: Final = 2_000
+"""To record a State with so many Pods and nodes counts as one event."""
+
+_MOMENTS: Final = 240
+_NO_LOSS: Final = (0, 0, 0)
+
+
+class AffectedJob(WhatIfPart, frozen=True, kw_only=True):
+    """A gang or single Pod in both forks. The change itself deletes `deleted_pods` of its running Pods."""
+
+    job: str
+    without: JobCourse
+    changed: JobCourse = msgspec.field(name="with")
+    deleted_pods: int
+
+    @property
+    def loss(self) -> tuple[int, int, int]:
+        """What the change costs it: Pods, microseconds of waiting, and its start (0 or 1).
+
+        Negative numbers are gains.
+        """
+        preempted = self.changed.preempted_pods - self.without.preempted_pods
+        start = self.changed.still_waits - self.without.still_waits
+        return self.deleted_pods + preempted, self.changed.waited_us - self.without.waited_us, start
+
+
+class ComparedMoment(WhatIfPart, frozen=True, kw_only=True):
+    """The resources of both forks at one time."""
+
+    time: str
+    without: dict[str, ResourceInTime]
+    changed: dict[str, ResourceInTime] = msgspec.field(name="with")
+
+
+class TriedHelp(WhatIfPart, frozen=True, kw_only=True):
+    """The effects of a change that helps `object`, from `fork` to `until`.
+
+    `complete` is false if the simulation reached its limit. A start is None if there is none until then.
+    `own` is the job of the object, and `resource` the scarcest one that it requests. `gains` and `losses` are
+    other jobs, the most affected first. The change is: use `configuration`, `delete`, then `apply`.
+    """
+
+    object: str
+    change: HelpfulChange
+    fork: LogMoment
+    until: str
+    complete: bool
+    start_without: StartInFork | None
+    start_with: StartInFork | None
+    own: AffectedJob
+    gains: tuple[AffectedJob, ...]
+    losses: tuple[AffectedJob, ...]
+    resource: str
+    moments: tuple[ComparedMoment, ...]
+    configuration: dict[str, Any] | None
+    delete: tuple[str, ...]
+    apply: tuple[dict[str, Any], ...]
+
+
+class HelpTrials:
+    """Tries the changes that `kept_help` finds. Results for the past are kept until the log grows."""
+
+    def __init__(self, kept_help: KeptHelp) -> None:
+        self._help = kept_help
+        self._kept: KeptAnswers[TriedHelp] = KeptAnswers()
+
+    def tried(self, question: HelpQuestion, name: str, unwanted: Callable[[], bool]) -> TriedHelp:
+        """The effects of the change `name`, one of `change_names`. Raises NotFound if it would not help."""
+        cluster = self._help.cluster
+        told, found = self._help.why(question, unwanted)
+        subject = f"{told.object.kind}/{question.key}"
+        proved = [each for each in told.would_help if each.proved]
+        names = list(change_names(proved))
+        if name not in names:
+            others = f"these do: {', '.join(names)}" if names else "no change was found"
+            raise NotFound(f'change "{name}" does not help {title(subject)} at this moment; {others}')
+        index, head = names.index(name), cluster.log.head().position
+        moment = question.at or Moment(told.at.position, cluster.clock.now())
+
+        def find(stop: Callable[[], bool]) -> TriedHelp:
+            trial = _TwoForks(cluster, subject, moment, head)
+            return trial.run(proved[index], found.changes[index].candidate.edits, stop)
+
+        return self._kept.get(question.at and (subject, moment, name, head), find, unwanted)
+
+
+class _TwoForks:
+    """Two forks of `cluster`, in which `subject` waits. Both get the later requests of the log."""
+
+    def __init__(self, cluster: Cluster, subject: str, moment: Moment, head: int) -> None:
+        self._subject = subject
+        self._moment = moment._replace(position=end_of_batch(cluster.log, moment.position))
+        self._forks = forks_of(cluster, self._moment, 2, head=head)
+        self._pace = pace_of(cluster, self._moment.position, head)
+        self._objects_recorded = 0
+        state = self._forks[0].state
+        kind, key = subject.split("/", 1)
+        entity = waiting_entity(state, kind, key)
+        if entity is None:
+            raise NotFound(f"{title(subject)} does not wait at position {state.position}")
+        self._job = entity.name
+        requested = {name for pod in state.pending_of(entity) for name, _ in pod.spec.shape.requests}
+        totals = totals_of(state)
+        self._resource = min(
+            requested & {*totals.resources, *totals.not_offered}, key=scarce_first, default=CPU
+        )
+        goal = goal_for(state, kind, key)
+        self._without, self._changed = (CourseRecorder(fork, goal) for fork in self._forks)
+
+    def run(self, change: HelpfulChange, edits: Sequence[Edit], stop: Callable[[], bool]) -> TriedHelp:
+        """Make `edits`, which are written out, in the second fork, and compare both."""
+        changed = self._forks[1].cluster
+        deleted = Counter(_jobs_of_deleted(changed.state, edits))
+        batch = changed.new_batch()
+        for edit in deepcopy(edits):
+            make(batch, edit)
+        changed.append(batch.payloads, actor=USER)
+        in_time = advance_together(self._forks, pace=self._pace, late=stop, enough=self._record)
+        if not in_time:
+            self._record()
+        jobs = {
+            job: AffectedJob(
+                job=job,
+                without=self._without.of(job),
+                changed=self._changed.of(job),
+                deleted_pods=deleted[job],
+            )
+            for job in sorted({self._job, *self._without.turns, *self._changed.turns})
+        }
+        own = jobs.pop(self._job)
+        others = sorted(jobs.values(), key=lambda job: job.loss)
+        return TriedHelp(
+            object=self._subject,
+            change=change,
+            fork=LogMoment(position=self._moment.position, time=rfc3339_micro(self._moment.now)),
+            until=rfc3339_micro(changed.clock.now()),
+            complete=in_time and not self._is_spent(),
+            start_without=self._without.start,
+            start_with=self._changed.start,
+            own=own,
+            gains=tuple(job for job in others if job.loss < _NO_LOSS),
+            losses=tuple(job for job in reversed(others) if job.loss > _NO_LOSS),
+            resource=self._resource,
+            moments=tuple(self._moments(changed.clock.now())),
+            configuration=next((edit.document for edit in edits if isinstance(edit, Configure)), None),
+            delete=tuple(
+                dict.fromkeys(f"{edit.kind}/{edit.key}" for edit in edits if isinstance(edit, DeleteObject))
+            ),
+            apply=tuple(as_wanted(edit.manifest for edit in edits if isinstance(edit, PutObject))),
+        )
+
+    def _record(self) -> bool:
+        """Record both forks. True at the limit, or if the job has ended and the same jobs run and wait."""
+        self._without.record()
+        self._changed.record()
+        self._objects_recorded += sum(
+            len(fork.state.pods) + len(fork.state.node_records) for fork in self._forks
+        )
+        active = self._without.active
+        return self._is_spent() or (self._job not in active and active == self._changed.active)
+
+    def _is_spent(self) -> bool:
+        events = sum(fork.state.position - self._moment.position for fork in self._forks)
+        return events + self._objects_recorded // _OBJECTS_PER_EVENT >= MOST_EVENTS
+
+    def _moments(self, end: int) -> Iterator[ComparedMoment]:
+        begin = self._moment.now
+        for time in sorted({begin + (end - begin) * step // _MOMENTS for step in range(_MOMENTS + 1)}):
+            yield ComparedMoment(
+                time=rfc3339_micro(time),
+                without=self._without.resources_at(time, self._resource),
+                changed=self._changed.resources_at(time, self._resource),
+            )
+
+
+def _jobs_of_deleted(state: State, edits: Sequence[Edit]) -> Iterator[str]:
+    """The job of each running Pod that `edits` delete."""
+    for edit in edits:
+        pod = state.pods.get(edit.key) if isinstance(edit, DeleteObject) and edit.kind == POD.name else None
+        if pod is not None and pod.node is not None:
+            yield state.entity_name(pod)

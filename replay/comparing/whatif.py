@@ -1,0 +1,276 @@
+"""What-if: runs two forks of a cluster side by side, one of them with a change, until nothing is due."""
+
+import time
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final
+
+import msgspec
+
+from ganger.domain.errors import BadRequest, Expired
+from ganger.domain.explaining.explanation import LogMoment, VerdictKind
+from ganger.domain.kube.kinds import NODE, POD, kind_named
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.state.objects import POD_GROUP
+from ganger.domain.state.queue import Lane
+from ganger.domain.state.state import State
+from ganger.live.advising.unread_objects import lacks_other_namespaces
+from ganger.queries.times import moments
+from ganger.queries.why import PastCluster, why
+from ganger.replay.comparing.gangs_below_minimum import BelowMinimum, below_minimum
+from ganger.replay.comparing.held_gangs import HeldOutcome, held_outcomes
+from ganger.replay.comparing.taint_evictions import TaintEviction, taint_evictions
+from ganger.replay.exporting.log_window import end_of_batch
+from ganger.replay.forking.forks import Fork, advance_together, forks_of, keep, pace_of
+from ganger.replay.forking.outcomes import EntityOutcome, OutcomeTracker, WhatIfPart
+from ganger.store.errors import StreamNotEmpty
+from ganger.store.log import EventLog
+from ganger.worker.batch import RequestOutcome
+from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
+
+DEADLINE_S = 30.0
+"""The default time limit."""
+
+_MOST_WAITING: Final = 5
+_OF_ONE_VERSION: Final = ("resourceVersion", "uid")
+
+Change = Callable[[Cluster], Sequence[RequestOutcome]]
+"""Makes the changes in a cluster."""
+
+
+class OutcomeDifference(WhatIfPart, frozen=True, kw_only=True):
+    """A group or single Pod with another result in the changed fork; None where it does not exist."""
+
+    entity: str
+    without: EntityOutcome | None
+    changed: EntityOutcome | None = msgspec.field(name="with")
+
+
+class StillWaiting(WhatIfPart, frozen=True, kw_only=True):
+    """A group or single Pod that the change does not start; `because` is the main cause, if there is one."""
+
+    entity: str
+    verdict: str
+    because: str | None
+
+
+class UnjudgedStart(WhatIfPart, frozen=True, kw_only=True):
+    """A group or single Pod that has room with the change. Objects of the `unread` kinds may refuse it.
+
+    `said` are reasons of its scheduler which ganger does not find even without the change.
+    """
+
+    entity: str
+    unread: tuple[str, ...]
+    said: tuple[str, ...] = ()
+
+
+class MovedPod(WhatIfPart, frozen=True, kw_only=True):
+    """A Pod on another node than in the log; None for no node."""
+
+    pod: str
+    log: str | None
+    again: str | None
+
+
+class ComparedWithLog(WhatIfPart, frozen=True, kw_only=True):
+    """Compares the unchanged fork with the log after the moment of the fork, up to its end.
+
+    `requests` counts those that were made again in it. In the changed fork `dropped` of them were no longer
+    possible. `elsewhere` are Pods on another node than in the log. `without_end` are Pods which the scheduler
+    of a record preempted, and which go on running in one of the forks.
+    """
+
+    until: LogMoment
+    requests: int
+    dropped: int
+    elsewhere: tuple[MovedPod, ...]
+    without_end: tuple[str, ...] = ()
+
+
+class WhatIf(WhatIfPart, frozen=True, kw_only=True):
+    """The effect of a change on a cluster as of `fork`, in virtual time up to `until`.
+
+    `complete` is false if the time limit was reached. `compared` counts the groups and single Pods with an
+    event in either fork. `recorded` is None for a fork of the current state. `taint_evictions` are not
+    simulated: the Pods stay. Neither is what other systems do with the gangs that they hold: of these, `held`
+    says whether there would be room. `still_waiting` are the first of those that wait in both
+    forks, by name. `unread_pods` is true if only the Pods of some namespaces were read.
+    """
+
+    fork: LogMoment
+    until: str
+    complete: bool
+    changes: tuple[str, ...]
+    recorded: ComparedWithLog | None
+    compared: int
+    differences: tuple[OutcomeDifference, ...]
+    below_minimum: tuple[BelowMinimum, ...] = ()
+    taint_evictions: tuple[TaintEviction, ...] = ()
+    held: tuple[HeldOutcome, ...] = ()
+    still_waiting: tuple[StillWaiting, ...] = ()
+    not_judged: tuple[UnjudgedStart, ...] = ()
+    unread_pods: bool = False
+
+    @property
+    def same(self) -> bool:
+        """Whether the change affects no group or Pod."""
+        return not (self.differences or self.taint_evictions or any(gang.affected for gang in self.held))
+
+
+def whatif(
+    parent: Cluster,
+    change: Change,
+    *,
+    at: moments.Moment | None = None,
+    span_us: int | None = None,
+    deadline_s: float = DEADLINE_S,
+    save: str | None = None,
+    unwanted: Callable[[], bool] = lambda: False,
+) -> WhatIf:
+    """Compare what happens with and without `change`, from the moment `at` (None: now) on.
+
+    Later requests in the log are made again in both forks. Batches are not split: a moment within a batch is
+    moved to its end. The forks run for `span_us` microseconds, or until nothing is due. The answer is
+    incomplete if this takes too long or `unwanted` returns True. Nothing is appended to the log of `parent`.
+    With `save`, the changed fork is saved as a stream with that name. Raises Expired for the future,
+    StreamNotEmpty, BadRequest for an invalid name, and any error of `change`.
+    """
+    ends = time.monotonic() + deadline_s
+    head = parent.log.head()
+    if save is not None:
+        _check_unused(parent, save)
+    moment = at or moments.Moment(head.position, max(parent.clock.now(), head.at))
+    if moment.position > head.position:
+        raise Expired(f"position {moment.position} is in the future: the log ends at {head.position}")
+    moment = moment._replace(position=end_of_batch(parent.log, moment.position))
+    without, changed = forks = forks_of(parent, moment, 2, head=head.position)
+    courses = [OutcomeTracker(fork) for fork in forks]
+    start = without.clock.now()
+    outcomes = change(changed.cluster)
+    nodes = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
+    evictions = tuple(taint_evictions(without.state, changed.state, sorted(nodes)))
+    until = None if span_us is None else start + span_us
+
+    def late() -> bool:
+        return time.monotonic() > ends or unwanted()
+
+    recorded = None
+    complete = True
+    if moment.position < head.position:
+        stop = head.at if until is None else min(head.at, until)
+        pace = pace_of(parent, moment.position, head.position)
+        complete = advance_together(forks, pace=pace, until=stop, late=late)
+        recorded = _recorded(parent, forks, stop)
+    complete = complete and advance_together(forks, until=until, late=late)
+    found, compared = _differences(*courses)
+    if save is not None:
+        keep(changed, save)
+    return WhatIf(
+        fork=LogMoment(position=moment.position, time=rfc3339_micro(start)),
+        until=rfc3339_micro(max(fork.clock.now() for fork in forks)),
+        complete=complete,
+        changes=tuple(_told(outcome) for outcome in outcomes),
+        recorded=recorded,
+        compared=compared,
+        differences=tuple(found),
+        below_minimum=tuple(below_minimum(without.state, changed.state)),
+        taint_evictions=evictions,
+        held=tuple(held_outcomes(without, changed)),
+        still_waiting=tuple(_still_waiting(changed, {each.entity for each in found})),
+        not_judged=tuple(_unjudged_starts(courses[1])),
+        unread_pods=lacks_other_namespaces(without.state),
+    )
+
+
+def _unjudged_starts(changed: OutcomeTracker) -> Iterator[UnjudgedStart]:
+    for entity in sorted(changed.concerned()):
+        if unread := changed.unread_for(entity):
+            yield UnjudgedStart(entity=entity, unread=unread)
+        elif said := changed.placed_despite(entity):
+            yield UnjudgedStart(entity=entity, unread=(), said=said)
+
+
+def _still_waiting(fork: Fork, affected: Collection[str]) -> Iterator[StillWaiting]:
+    """What waits at the end of `fork`, without the `affected` entities, which are listed anyway."""
+    state, now = fork.state, fork.clock.now()
+    pods = [pod for pod in state.pods.values() if pod.bound_to is None and not pod.terminal]
+    waiting = {POD_GROUP: {str(pod.group) for pod in pods if pod.group in state.groups}}
+    waiting[POD.name] = {str(pod.key) for pod in pods if pod.group is None}
+    entities = [(kind, key) for kind, keys in waiting.items() for key in sorted(keys)]
+    rest = [(kind, key) for kind, key in entities if f"{kind}/{key}" not in affected]
+    for kind, key in rest[:_MOST_WAITING]:
+        told = PastCluster(fork.cluster, state, now).why(kind_named(kind), key)
+        if told.cause is None:
+            told = why(fork.cluster, kind_named(kind), key, now=now)
+        because = told.finding if told.cause is None else told.cause.text
+        if told.verdict is VerdictKind.WAITING_ON_BINDING:
+            because = told.note
+        yield StillWaiting(entity=f"{kind}/{key}", verdict=str(told.verdict), because=because)
+
+
+def as_wanted(manifests: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
+    """`manifests` without what ties them to one version of an object.
+
+    People edit what `kubectl get -o yaml` has printed. Its resourceVersion is that of their own cluster, and
+    means nothing in a copy.
+    """
+    return [_without_version(manifest) for manifest in manifests]
+
+
+def _without_version(manifest: Mapping[str, Any]) -> dict[str, Any]:
+    metadata = manifest.get("metadata")
+    if not isinstance(metadata, dict):
+        return dict(manifest)
+    kept = {name: value for name, value in metadata.items() if name not in _OF_ONE_VERSION}
+    return {**manifest, "metadata": kept}
+
+
+def _check_unused(parent: Cluster, name: str) -> None:
+    """Raise BadRequest or StreamNotEmpty before the forks run."""
+    if not CLUSTER_NAME.fullmatch(name):
+        raise BadRequest(f'save: Invalid value: "{name}": {CLUSTER_NAME_RULE}')
+    position = EventLog(parent.log.store, name).head().position
+    if position:
+        raise StreamNotEmpty(name, position, advice="use another name for `save`")
+
+
+def _told(outcome: RequestOutcome) -> str:
+    return f"{outcome.kind.name}{f'/{outcome.key}' if outcome.key else ''} {outcome.change}"
+
+
+def _recorded(parent: Cluster, forks: Sequence[Fork], stop: int) -> ComparedWithLog:
+    """Compare the first of `forks` with the log of `parent` at the time `stop`."""
+    without, changed = forks
+    position = parent.log.position_at(stop)
+    log = parent.state_at(position)
+    return ComparedWithLog(
+        until=LogMoment(position=position, time=rfc3339_micro(stop)),
+        requests=len(without.requests.made),
+        dropped=len(without.requests.made - changed.requests.made),
+        elsewhere=tuple(_elsewhere(log, without.state, stop)),
+        without_end=tuple(sorted({key for fork in forks for key in fork.requests.without_end})),
+    )
+
+
+def _elsewhere(log: State, again: State, now: int) -> Iterator[MovedPod]:
+    """Pods on another node than in the log. Pods that the log has not tried yet, or that end there, do not
+    count."""
+    for key, pod in sorted(log.pods.items()):
+        if pod.deletion is not None or log.lane_of(pod, now) is Lane.ACTIVE:
+            continue
+        here = again.pods.get(key)
+        node = None if here is None else here.node
+        if node != pod.node:
+            yield MovedPod(pod=key, log=pod.node, again=node)
+
+
+def _differences(without: OutcomeTracker, changed: OutcomeTracker) -> tuple[list[OutcomeDifference], int]:
+    """The entities with different results, and how many were compared."""
+    entities = sorted(without.concerned() | changed.concerned())
+    pairs = ((entity, without.of(entity), changed.of(entity)) for entity in entities)
+    found = [
+        OutcomeDifference(entity=entity, without=left, changed=right)
+        for entity, left, right in pairs
+        if left != right
+    ]
+    return found, len(entities)

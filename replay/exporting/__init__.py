@@ -1,0 +1,1 @@
+"""Logs that leave or enter a store: windows, pseudonyms, pruning, validation."""

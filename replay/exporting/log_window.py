@@ -1,0 +1,159 @@
+"""Windows: logs that begin after a position of a longer log.
+
+A window has the State at that position, and the older events that explanations of its objects need: their
+manifests, their bindings, and the attempts that last placed or refused them. In an observed cluster, these
+are the last verdicts of its scheduler and ganger's last advice.
+"""
+
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from itertools import chain
+from typing import Final
+
+from ganger.domain.explaining.explain import attempt_at
+from ganger.domain.kube.kinds import KINDS
+from ganger.domain.log.envelope import decode_line
+from ganger.domain.log.events import CLUSTER, NotWatched, VerdictObserved
+from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.snapshot_codec import FORMAT, encode_state
+from ganger.domain.state.state import State
+from ganger.live.advising.scheduler_verdicts import names_no_cause
+from ganger.live.recording.logged_gaps import gaps_by_kind
+from ganger.queries.past.history import BOUND, NODE_DECIDED, attempt_of, newest_of
+from ganger.store.beginnings import Beginning, Start, StateLine
+from ganger.store.chain import Head
+from ganger.store.log import PAGE, EventLog, before_beginning
+from ganger.store.tables import ATTEMPT
+from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import records_of
+
+_NEWEST_STAYS: Final = {Pod: {"Advised", "PodNominated", "PodPlaced", "PodUpdated"}, Group: {"Advised"}}
+"""Types of events in an observed cluster of which an object keeps the newest."""
+
+
+def beginning_at(cluster: Cluster, position: int) -> Beginning | None:
+    """The beginning of a window whose first event comes after `position`; None for the whole log.
+
+    Batches are not split, so the window may begin some events earlier. Raises Expired if the log does not
+    contain the position.
+    """
+    start = start_of_batch(cluster.log, position)
+    if start == 0:
+        return None
+    state = cluster.state_at(start)
+    if start == cluster.log.begins_after():
+        return cluster.log.beginning()
+    stored = cluster.log.get(start)
+    carried = [event.line for event in cluster.log.read_positions(carried_positions(cluster.log, state))]
+    begins = cluster.log.begins_after()
+    if stored is None or begins > start:  # it was pruned in the meantime
+        raise before_beginning(start, begins)
+    first = start_of(state, stored.hash)
+    return Beginning(first.head, first.line, carried)
+
+
+def start_of(state: State, chain_hash: bytes) -> Start:
+    """The start of a window at `state`, whose last event has `chain_hash`."""
+    line = StateLine(at=state.at, format=FORMAT, position=state.position, state=encode_state(state)).line
+    return Start(Head(state.position, chain_hash, state.at), line)
+
+
+def start_of_batch(log: EventLog, position: int) -> int:
+    """The last position up to `position` at which a batch ends."""
+    following = log.get(position + 1)
+    return position if following is None else decode_line(following.line).batch - 1
+
+
+def end_of_batch(log: EventLog, position: int) -> int:
+    """The first position from `position` on at which a batch ends."""
+    for stored in log.read(position):
+        if decode_line(stored.line).index == 0:
+            return stored.position - 1
+    return max(position, log.head().position)
+
+
+def carried_positions(log: EventLog, state: State) -> list[int]:
+    """The positions of the older events that explanations of the objects in `state` need."""
+    found: set[int] = set()
+    observed = state.observed is not None
+    decided = any(log.of_type(ATTEMPT, until=state.position, limit=1))
+    if observed:
+        found.update(first.position for first in log.read_positions([1]))  # its ClusterObserved
+        found.update(_lasting_gaps(log, state.position))
+        found.update(_observations(log, state))
+    for kind in KINDS:
+        for record in records_of(state, kind.name).values():
+            found.add(record.manifest)
+            found.add(record.arrival)
+    for entity in state.queue.entities.values():
+        found |= _attempts_of(entity)
+    found.update(since.position for since in state.absent.values())
+    found.discard(0)
+    if decided:
+        found.update(_bindings(log, state), _last_attempts(log, state))
+        found.update(_repeated_attempts(log, sorted(found)))
+    return sorted(found)
+
+
+def _repeated_attempts(log: EventLog, positions: Sequence[int]) -> Iterator[int]:
+    """Where the findings are of those events that repeat an earlier attempt."""
+    for first in range(0, len(positions), PAGE):
+        for event in log.read_positions(positions[first : first + PAGE]):
+            if event.type == ATTEMPT and (same_as := attempt_of(event).same_as) is not None:
+                yield same_as
+
+
+def _lasting_gaps(log: EventLog, position: int) -> Iterator[int]:
+    """The events about gaps that have not ended for all their kinds at `position`."""
+    lasting = {gap.since for _, gap in gaps_by_kind(log, position) if gap.until is None}
+    for stored in log.history(CLUSTER, until=position):
+        fact = CURRENT.event(stored.type, stored.line).payload
+        if isinstance(fact, NotWatched) and fact.since in lasting:
+            yield stored.position
+
+
+def _observations(log: EventLog, state: State) -> Iterable[int]:
+    """For each Pod and group, the newest observation of each sort.
+
+    A verdict that names no cause does not replace one that does.
+    """
+    existing: list[Pod | Group] = [*state.pods.values(), *state.groups.values(), *state.composites.values()]
+    records = {record.subject: record for record in existing}
+    newest: dict[Hashable, int] = {}
+    for subject, stored in log.histories(list(records), until=state.position):
+        record = records[subject]
+        if stored.type == VerdictObserved.__name__:
+            said = CURRENT.event(stored.type, stored.line).payload
+            assert isinstance(said, VerdictObserved)
+            if said.subject == subject:
+                newest[subject, said.condition, said.status, names_no_cause(said)] = stored.position
+        elif stored.position > record.arrival and stored.type in _NEWEST_STAYS[type(record)]:
+            newest[subject, stored.type] = stored.position
+    return newest.values()
+
+
+def _attempts_of(entity: Entity) -> set[int]:
+    return {entity.last_attempt, entity.findings_at}
+
+
+def _bindings(log: EventLog, state: State) -> Iterator[int]:
+    """For each Pod on a node: the choice of that node, its attempt, and the binding if that came later."""
+    pods = {pod.subject: pod for pod in state.pods.values() if pod.node is not None}
+    found: dict[str, list[int]] = {}
+    for subject, stored in log.histories(list(pods), until=state.position):
+        if stored.type in NODE_DECIDED and stored.position > pods[subject].arrival:
+            found[subject] = [stored.position, decode_line(stored.line).batch]
+        elif stored.type in BOUND and subject in found:
+            found[subject].append(stored.position)
+    return chain.from_iterable(found.values())
+
+
+def _last_attempts(log: EventLog, state: State) -> Iterator[int]:
+    """The last attempt of each pending Pod and each group."""
+    for pod in state.pods.values():
+        if pod.node is None and (position := attempt_at(state, "Pod", pod.key)):
+            yield position
+    for group in (*state.groups.values(), *state.composites.values()):
+        if attempt := newest_of(log, ATTEMPT, group.subject, after=group.arrival, until=state.position):
+            yield attempt.position

@@ -1,0 +1,262 @@
+"""Exports a log with pseudonyms. It still replays to the same decisions.
+
+Changes from outside are rewritten, and every decision is repeated on them. It must be the same as the
+recorded one, except for names in texts, or the log is not exported. Attempts of another scheduler version
+cannot be repeated: their findings are rewritten, and their texts removed. The same holds for advice on a
+moment before the log begins.
+"""
+
+import itertools
+from collections import deque
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
+from typing import BinaryIO
+
+from ganger.domain.errors import GangerError
+from ganger.domain.log.envelope import Envelope, decode_line, encode_line
+from ganger.domain.log.events import ALL_ADVICE, Advised, Event, GroupAttempted, Payload, SchedulerConfigured
+from ganger.domain.log.hash_chain import chain
+from ganger.domain.log.scheduler_version import has_earlier_rules, is_decided_again
+from ganger.domain.log.upcasters import CURRENT, draft
+from ganger.domain.redaction.claims import derived_names, selector_words
+from ganger.domain.redaction.pseudonyms import Collector, Pseudonyms, with_codes
+from ganger.domain.redaction.rebuilt_state import can_be_rebuilt, not_carried, rebuilt_state
+from ganger.domain.redaction.redaction import Redactor, numeric_keys, without_texts
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.snapshot_codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.state import State
+from ganger.live.advising.logged_advice import advice_in
+from ganger.replay.repeating.advise_again import AdviceAgain
+from ganger.replay.repeating.decide_again import DecisionsAgain, read_attempt
+from ganger.replay.simulating.simulate import ACTOR as TRACE
+from ganger.store.beginnings import Beginning, StateLine
+from ganger.store.chain import EMPTY_HEAD, ChainChecker, Head, StoredEvent
+from ganger.store.files.archive import event_row, header_line, start_rows
+from ganger.store.fork_origins import read_origin
+from ganger.store.log import EventLog
+from ganger.store.tables import ATTEMPT
+from ganger.store.verify import check_beginning
+from ganger.worker.cluster import IMPORT, USER
+from ganger.worker.cluster import SCHEDULER as SCHEDULER_ACTOR
+from ganger.worker.controllers.manager import ACTOR as CONTROLLER_MANAGER
+from ganger.worker.kubelet import ACTOR as KUBELET
+from ganger.worker.podgc import ACTOR as PODGC
+
+Progress = Callable[[int], None]
+Spool = Callable[[], AbstractContextManager[BinaryIO]]
+"""Creates a temporary file."""
+
+STREAM = "redacted"
+"""The stream's name in the header of every redacted file."""
+_ACTORS = frozenset({SCHEDULER_ACTOR, USER, KUBELET, PODGC, CONTROLLER_MANAGER, IMPORT, TRACE})
+_PROGRESS_EVERY = 1000
+
+
+class CannotRedact(GangerError):
+    """With pseudonyms, the log would not replay to the same decisions."""
+
+
+def redact_log(
+    log: EventLog,
+    out: BinaryIO,
+    *,
+    codes: Mapping[str, str],
+    spool: Spool,
+    after: int = 0,
+    carried: Sequence[int] = (),
+    until: int | None = None,
+    progress: Progress | None = None,
+) -> tuple[Head, dict[str, str]]:
+    """Write the events after `after` up to `until` or the head, with pseudonyms.
+
+    Returns the head, and the pseudonym of every piece of a name: `codes` with new ones. `carried` are the
+    positions of the events that a window carries. The frozen `log` is read twice from its first event on.
+    Raises CannotRedact, and CorruptLog where the log is broken.
+    """
+    saved = _saved_state(log)
+    if after <= saved.position:
+        after, carried = saved.position, [stored.position for stored in log.carried()]
+    last = log.head().position if until is None else until
+    collector = Collector()
+    numeric: dict[str, None] = {}
+    selected: set[str] = set()
+    collecting = Redactor(collector, numeric)
+    for payload in not_carried(saved):
+        collecting.payload(payload)
+    for stored in itertools.chain(log.carried(), log.read(saved.position, last)):
+        payload = CURRENT.event(stored.type, stored.line).payload
+        if isinstance(payload, SchedulerConfigured) and payload.added_plugins:
+            raise _has_plugins(payload, stored.position)
+        collecting.payload(payload)
+        collector.text(decode_line(stored.line).actor)
+        numeric.update(numeric_keys(payload))
+        selected.update(selector_words(payload))
+    codes = with_codes(codes, collector.pieces)
+    writing = _RedactedLog(
+        log, saved, Redactor(Pseudonyms(codes), numeric, selected), after, frozenset(carried), last
+    )
+    with spool() as rows:
+        for row in writing.rows(progress):
+            rows.write(row)
+        out.write(header_line(STREAM, writing.beginning, writing.head, redacted=True))
+        out.writelines(start_rows(writing.beginning))
+        rows.seek(0)
+        out.writelines(rows)
+    return writing.head, dict(codes)
+
+
+def _has_plugins(config: SchedulerConfigured, position: int) -> CannotRedact:
+    """Plugins of other packages read names, and would answer otherwise to pseudonyms."""
+    return CannotRedact(
+        f"the configuration at position {position} enables {', '.join(sorted(config.added_plugins))}, which"
+        " cannot read pseudonyms: a log with plugins of your own cannot be exported with --redact"
+    )
+
+
+def _saved_state(log: EventLog) -> State:
+    """The State before the first event. Raises CannotRedact unless the carried events lead to it."""
+    start = log.start()
+    if start is None:
+        return State()
+    check_beginning(log)
+    saved = decode_state(start.state.state)
+    if saved.observed is None or not can_be_rebuilt(saved, _carried_events(log)):
+        raise _begins_late(log)
+    return saved
+
+
+def _carried_events(log: EventLog) -> Iterator[Event]:
+    return (CURRENT.event(stored.type, stored.line) for stored in log.carried())
+
+
+def _begins_late(log: EventLog) -> CannotRedact:
+    """The error for a log that begins with a State which cannot be rebuilt."""
+    begins = log.begins_after()
+    with log.store.reading() as connection:
+        origin = read_origin(connection, log.stream)
+    if origin is None:
+        return CannotRedact(
+            f"the log begins with a saved state, after position {begins}, which cannot be redacted: export"
+            f" this window from the original log, with `ganger log export --redact --since {begins}`."
+            " If that log was pruned, first restore a backup from before its first prune"
+        )
+    return CannotRedact(
+        f"the log begins with a saved state, after position {begins} of cluster {origin.parent!r}, which"
+        f" cannot be redacted: redact the log of that cluster, import it, and fork it at {begins} again"
+    )
+
+
+class _RedactedLog:
+    """The second pass: rewrites every event, folds it, and adds it to a new hash chain."""
+
+    def __init__(
+        self, log: EventLog, saved: State, redactor: Redactor, after: int, carried: frozenset[int], last: int
+    ) -> None:
+        self.beginning: Beginning | None = None
+        self.head = EMPTY_HEAD
+        self._log = log
+        self._redactor = redactor
+        self._after = after
+        self._carried_at = carried
+        self._carried: list[bytes] = []
+        self._last = last
+        self._begins = saved.position
+        self._state = rebuilt_state(saved, _carried_events(log), redactor.payload)
+        self._again = DecisionsAgain(self._state, log.of_type(ATTEMPT, until=last))
+        logged = log.history(ALL_ADVICE, after=self._begins, until=last)
+        advice = ((each.position, redactor.advice(advice_in(each))) for each in logged)
+        self._advice = AdviceAgain(self._state, advice)
+        self._expected: deque[Payload] = deque()
+        self._batch: int | None = None
+        self._may_differ = False
+        """Whether earlier rules made the batch. Where it differs, it is written without its texts."""
+
+    def rows(self, progress: Progress | None) -> Iterator[bytes]:
+        """The lines of the file for the events after the beginning. The beginning is known after they were
+        read."""
+        for stored in self._log.carried():
+            payload = CURRENT.event(stored.type, stored.line).payload
+            self._chained(stored, decode_line(stored.line), self._redactor.payload(payload))
+        self.head = Head(self._begins, self.head.hash, self._state.at)
+        if 0 < self._begins == self._after:
+            self.beginning = self._begin()
+        checker = ChainChecker(self._log.before_first())
+        for stored in self._log.read(self._begins, self._last):
+            self._again.look()
+            self._advice.look()
+            envelope = checker.check(stored)
+            line = self._chained(stored, envelope, self._rewritten(stored, envelope.batch))
+            fold(self._state, (CURRENT.event(stored.type, line),))
+            if stored.position == self._after:
+                self.beginning = self._begin()
+            if stored.position > self._after:
+                yield event_row(self.head.hash, line)
+            if progress is not None and stored.position % _PROGRESS_EVERY == 0:
+                progress(stored.position)
+        self._end_batch(self._last)
+
+    def _chained(self, stored: StoredEvent, envelope: Envelope, payload: Payload) -> bytes:
+        """The line of `stored` with another `payload`. It becomes the head."""
+        made = draft(payload, actor=self._actor(envelope.actor), cause=envelope.cause)
+        line = encode_line(made, position=stored.position, batch=envelope.batch, at=stored.at)
+        self.head = Head(stored.position, chain(self.head.hash, line), stored.at)
+        if stored.position in self._carried_at:
+            self._carried.append(line)
+        return line
+
+    def _rewritten(self, stored: StoredEvent, batch: int) -> Payload:
+        payload = CURRENT.event(stored.type, stored.line).payload
+        redacted = self._redactor.payload(payload)
+        if isinstance(redacted, Advised):
+            return self._advised_again(stored.position, redacted)
+        if isinstance(payload, GroupAttempted):
+            self._end_batch(stored.position)
+            if not is_decided_again(payload.scheduler):
+                return redacted
+            self._batch, self._may_differ = batch, has_earlier_rules(payload.scheduler)
+            self._expected = deque(self._again.decisions(read_attempt(stored)))
+        elif batch != self._batch:
+            self._end_batch(stored.position)
+            return redacted
+        decided = self._expected.popleft() if self._expected else None
+        if decided is not None and derived_names(decided):
+            self._redactor.adopt(payload, decided)
+            redacted = self._redactor.payload(payload)
+        if decided is not None and without_texts(decided) == redacted:
+            return decided
+        if not self._may_differ:
+            raise self._differs(stored.position)
+        self._end_batch(stored.position)
+        return redacted
+
+    def _end_batch(self, position: int) -> None:
+        """Stop comparing. Raises CannotRedact if the repeated decision has more events."""
+        if self._expected and not self._may_differ:
+            raise self._differs(position)
+        self._expected.clear()
+        self._batch = None
+
+    def _advised_again(self, position: int, redacted: Advised) -> Advised:
+        again = self._advice.take(position)
+        if not is_decided_again(redacted.scheduler) or redacted.snapshot < self._begins:
+            return redacted
+        if again is not None and without_texts(again) == redacted:
+            return again
+        if not has_earlier_rules(redacted.scheduler):
+            raise self._differs(position)
+        return redacted
+
+    def _differs(self, position: int) -> CannotRedact:
+        return CannotRedact(
+            f"position {position}: with pseudonyms, this decision differs from the recorded one;"
+            " run `ganger replay` to see if it also differs without them"
+        )
+
+    def _actor(self, actor: str) -> str:
+        return actor if actor in _ACTORS else self._redactor.name(actor)
+
+    def _begin(self) -> Beginning:
+        state = StateLine(
+            at=self._state.at, format=FORMAT, position=self._after, state=encode_state(self._state)
+        )
+        return Beginning(self.head, state.line, list(self._carried))

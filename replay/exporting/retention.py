@@ -1,0 +1,86 @@
+"""Pruning: a log becomes a window of itself, so that a store stops growing."""
+
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Final, NamedTuple
+
+from ganger.domain.errors import GangerError
+from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import so_many
+from ganger.replay.exporting.log_window import carried_positions, start_of, start_of_batch
+from ganger.store.chain import Head
+from ganger.store.retention.pruning import cut, events_up_to, sweep
+from ganger.store.verify import Progress, verify_up_to
+from ganger.worker.cluster import Cluster
+
+PRUNES_PER_RETENTION: Final = 30
+"""A log that keeps 30 days is pruned once a day. Each time reads the history of every Pod."""
+
+RETRY_S: Final = 300.0
+
+
+class Pruned(NamedTuple):
+    """`removed` events are gone, and the log continues `base`. `carried` events up to `base` stay."""
+
+    base: Head
+    removed: int
+    carried: int
+
+
+def prune(cluster: Cluster, until: int, *, dry_run: bool = False, progress: Progress | None = None) -> Pruned:
+    """Remove the events up to position `until`, except those that the objects of that moment need.
+
+    Batches stay whole, and the newest one always stays. Raises CorruptLog, and does not cut the log, if
+    these events are damaged: the new beginning would hide that.
+    """
+    log = cluster.log
+    base = log.before_first()
+    last = max(base.position, min(until, log.head().position - 1))
+    position = max(base.position, start_of_batch(log, last))
+    stored = events_up_to(log, position)
+    if not dry_run:
+        sweep(log)  # what an earlier run has left must not be carried
+    if position == base.position:
+        left = events_up_to(log, position)
+        return Pruned(base, stored - left, left)
+    head = verify_up_to(log, position)
+    state = cluster.state_at(position)
+    carried = carried_positions(log, state)
+    if not dry_run:
+        cut(log, start_of(state, head.hash), carried, expected=base.position)
+        sweep(log, progress)
+    return Pruned(head, stored - len(carried), len(carried))
+
+
+@contextmanager
+def retaining(cluster: Cluster, retention_us: int, tell: Callable[[str], None]) -> Iterator[None]:
+    """Prune what is older than `retention_us` in another thread, now and from time to time.
+
+    `tell` gets a line for each result. A failure is tried again later.
+    """
+    stop = threading.Event()
+    thread = threading.Thread(
+        target=_retain, args=(cluster, retention_us, tell, stop), name="retain", daemon=True
+    )
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join(timeout=5)  # a long run ends with the process, which is safe
+
+
+def _retain(cluster: Cluster, retention_us: int, tell: Callable[[str], None], stop: threading.Event) -> None:
+    every_s = max(1.0, retention_us / SECOND / PRUNES_PER_RETENTION)
+    pause_s = 0.0
+    while not stop.wait(pause_s):
+        try:
+            pruned = prune(cluster, cluster.log.position_at(cluster.clock.now() - retention_us))
+        except GangerError as error:
+            pause_s = min(every_s, RETRY_S)
+            tell(f"the log was not pruned, next try in {pause_s:.0f}s: {error}")
+            continue
+        pause_s = every_s
+        if pruned.removed:
+            tell(f"pruned {so_many(pruned.removed, 'event')} up to position {pruned.base.position}")

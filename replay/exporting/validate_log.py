@@ -1,0 +1,291 @@
+"""Validates logs from elsewhere before they are imported.
+
+The hashes of a file only show that it was not changed after they were computed, and anyone can compute them.
+So each event is read here as commands will read it: its manifest is decoded by admission, its effect is
+folded, and findings of attempts are explained. A log with an event that cannot be read is not imported.
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from typing import assert_never
+
+from msgspec import UNSET
+
+from ganger.domain.admission.check_stored import StoredManifests
+from ganger.domain.errors import CorruptLog, Refused
+from ganger.domain.explaining.explain import explain
+from ganger.domain.explaining.recorded_attempt import RecordedAttempt
+from ganger.domain.kube.kinds import KINDS
+from ganger.domain.kube.times import LATEST
+from ganger.domain.log.envelope import Envelope, decode_line
+from ganger.domain.log.events import (
+    Added,
+    Advised,
+    BindingCompleted,
+    BindingFailed,
+    ClaimReserved,
+    ClusterObserved,
+    Deleted,
+    DevicesAllocated,
+    DevicesDeallocated,
+    Event,
+    GroupAttempted,
+    KindListed,
+    NotUnderstood,
+    NotWatched,
+    PodAdded,
+    PodAssumed,
+    PodBound,
+    PodDeleted,
+    PodEvicted,
+    PodNominated,
+    PodPlaced,
+    PodUpdated,
+    SchedulerConfigured,
+    Updated,
+    VerdictObserved,
+    VolumeChosen,
+    kind_of,
+    subjects,
+)
+from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.state.objects import PodStage
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.snapshot_codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.state import State
+from ganger.queries.past.history import attempt_in
+from ganger.replay.repeating.decide_again import read_attempt
+from ganger.replay.replay import ArchivedLog
+from ganger.store.beginnings import Start
+from ganger.store.chain import StoredEvent
+from ganger.worker.cluster import manifest_in
+from ganger.worker.object_views import Record, as_shown, record_of, records_of
+
+Progress = Callable[[int], None]
+"""Called with the position that was reached, from time to time."""
+
+_PROGRESS_EVERY = 1000
+
+
+def validate(log: ArchivedLog, progress: Progress | None = None) -> None:
+    """Read all of `log` as commands will. Raises CorruptLog, with the position, if an event cannot be
+    read."""
+    start = log.beginning()
+    validation = _Validation(State() if start is None else _state_at(start), log.attempts())
+    if start is not None:
+        validation.check_start(log.carried())
+    for stored in log.events():
+        validation.take(stored)
+        if progress is not None and stored.position % _PROGRESS_EVERY == 0:
+            progress(stored.position)
+
+
+def _state_at(start: Start) -> State:
+    """The State at which a window begins. Raises CorruptLog if its parts contradict each other."""
+    body = start.state.state
+    try:
+        state = decode_state(body)
+        # An older format can be read, but not written.
+        whole = start.state.format != FORMAT or encode_state(state) == body
+        waiting = {
+            state.entity_name(pod) for pod in state.pods.values() if state.stage_of(pod) is PodStage.PENDING
+        }
+    except CorruptLog:
+        raise
+    except Exception as error:  # its parts are of the right types, and refer to each other
+        raise CorruptLog(
+            f"the state at which the log begins is not valid: {type(error).__name__}: {error}"
+        ) from error
+    if not whole or waiting != state.queue.entities.keys() or state.position != start.head.position:
+        raise CorruptLog("the state at which the log begins contradicts itself")
+    return state
+
+
+class _Validation:
+    """Folds a log into `state` and checks each event before. `attempts` are those of the log."""
+
+    def __init__(self, state: State, attempts: Iterable[StoredEvent]) -> None:
+        self._state = state
+        self._manifests = StoredManifests()
+        self._early: dict[int, list[tuple[int, str]]] = {}
+        """Positions and entities of attempts that other events came before, by the position of their
+        snapshot."""
+        for attempt in map(read_attempt, attempts):
+            if state.position <= attempt.payload.snapshot < attempt.position - 1:
+                early = self._early.setdefault(attempt.payload.snapshot, [])
+                early.append((attempt.position, attempt.payload.entity))
+
+    def check_start(self, carried: Iterable[StoredEvent]) -> None:
+        """Check the events that a window carries, and that none is missing to which its State refers."""
+        records = {
+            record.manifest: (kind.name, record)
+            for kind in KINDS
+            for record in records_of(self._state, kind.name).values()
+        }
+        entities = self._state.queue.entities.values()
+        attempts = {at for entity in entities for at in (entity.last_attempt, entity.findings_at) if at}
+        missing = attempts | records.keys()
+        seen: set[int] = set()
+        for stored in carried:
+            with _naming(stored):
+                event, envelope = CURRENT.event(stored.type, stored.line), decode_line(stored.line)
+                _check_envelope(event, envelope)
+                self._check_payload(event)
+                leads_to = _attempt_before(event, envelope)
+                if leads_to is not None and leads_to not in seen:
+                    raise CorruptLog(f"its attempt at position {leads_to} is missing")
+                if stored.position in records:
+                    _check_shown(event, *records[stored.position])
+                if stored.position in attempts:
+                    attempt_in(event)
+            seen.add(stored.position)
+            missing.discard(stored.position)
+        if missing:
+            raise CorruptLog(
+                "the event is missing, but the state at which the log begins refers to it",
+                position=min(missing),
+            )
+
+    def take(self, stored: StoredEvent) -> None:
+        """Check the next event and fold it. Raises CorruptLog."""
+        for position, entity in self._early.pop(self._state.position, ()):
+            self._check_waits(entity, position)
+        with _naming(stored):
+            event = CURRENT.event(stored.type, stored.line)
+            _check_envelope(event, decode_line(stored.line))
+            self._check_payload(event)
+            if isinstance(event.payload, GroupAttempted) and event.payload.snapshot == self._state.position:
+                self._check_waits(event.payload.entity, event.position)
+            fold(self._state, (event,))
+            if isinstance(event.payload, GroupAttempted) and event.payload.same_as is None:
+                self._explain(event.position, event.payload)
+
+    def _check_payload(self, event: Event) -> None:
+        match event.payload:
+            case Added() | Updated() | PodAdded() | PodUpdated() as change:
+                if change.object is not UNSET:
+                    self._manifests.check(kind_of(change), change.key, change.object)
+            case GroupAttempted() as attempt:
+                if not 0 <= attempt.snapshot < event.position:
+                    raise CorruptLog(
+                        f"snapshot: Invalid value: {attempt.snapshot}: must be an earlier position"
+                    )
+                if not all(shape.pods for shape in attempt.shapes):
+                    raise CorruptLog("shapes: each must have Pods")
+            case (
+                Deleted()
+                | PodDeleted()
+                | PodBound()
+                | PodAssumed()
+                | VolumeChosen()
+                | DevicesAllocated()
+                | ClaimReserved()
+                | DevicesDeallocated()
+                | PodNominated()
+                | PodEvicted()
+                | BindingFailed()
+                | SchedulerConfigured()
+                | ClusterObserved()
+                | PodPlaced()
+                | VerdictObserved()
+                | Advised()
+                | NotUnderstood()
+                | NotWatched()
+                | KindListed()
+            ):
+                pass
+            case unknown:
+                assert_never(unknown)
+
+    def _explain(self, position: int, attempt: GroupAttempted) -> None:
+        """Explain every object for which the newest attempt has findings."""
+        recorded = RecordedAttempt(position, attempt, position, attempt)
+        for subject in _told_of(attempt):
+            kind, _, key = subject.partition("/")
+            if record_of(self._state, kind, key) is not None:
+                explain(self._state, kind, key, now=self._state.at, attempt=recorded)
+
+    def _check_waits(self, name: str, position: int) -> None:
+        """Raise CorruptLog if the entity `name`, which was attempted at `position`, does not wait now."""
+        entity = self._state.queue.entities.get(name)
+        if entity is None or not (entity.is_pod or self._state.group_of(name)):
+            raise CorruptLog(
+                f"{name} was attempted, but it does not wait at position {self._state.position}, the"
+                " snapshot of the attempt",
+                position=position,
+            )
+
+
+@contextmanager
+def _naming(stored: StoredEvent) -> Iterator[None]:
+    """Turn any error about `stored` into CorruptLog with its position."""
+    try:
+        yield
+    except CorruptLog as error:
+        if error.position is None:
+            raise CorruptLog(str(error), position=stored.position) from error
+        raise
+    except Refused as error:
+        raise CorruptLog(f"{stored.type} cannot be read: {error}", position=stored.position) from error
+    except Exception as error:  # the event may never have been admitted, so any error is possible
+        reason = f"{type(error).__name__}: {error}"
+        raise CorruptLog(f"{stored.type} cannot be read: {reason}", position=stored.position) from error
+
+
+def _attempt_before(event: Event, envelope: Envelope) -> int | None:
+    """The position of the attempt that explains `event`; None for most events."""
+    match event.payload:
+        case (
+            BindingCompleted() | VolumeChosen() | DevicesAllocated() | ClaimReserved() | DevicesDeallocated()
+        ):
+            return None
+        case PodBound() | PodAssumed():
+            return envelope.batch
+        case GroupAttempted(same_as=earlier):
+            return earlier
+        case (
+            Added()
+            | Updated()
+            | Deleted()
+            | PodAdded()
+            | PodUpdated()
+            | PodDeleted()
+            | PodNominated()
+            | PodEvicted()
+            | BindingFailed()
+            | SchedulerConfigured()
+            | ClusterObserved()
+            | PodPlaced()
+            | VerdictObserved()
+            | Advised()
+            | NotUnderstood()
+            | NotWatched()
+            | KindListed()
+        ):
+            return None
+        case unknown:
+            assert_never(unknown)
+
+
+def _check_shown(event: Event, kind: str, record: Record) -> None:
+    """Raise CorruptLog if `event` does not have the manifest of `record`, whose kind is `kind`."""
+    if kind_of(event.payload) != kind or getattr(event.payload, "key", None) != record.key:
+        raise CorruptLog(f"expected the manifest of {kind} {record.key}")
+    as_shown(record, manifest_in(event))
+
+
+def _check_envelope(event: Event, envelope: Envelope) -> None:
+    if not 0 <= event.at <= LATEST:
+        raise CorruptLog(f"at: Invalid value: {event.at}: must be a time in microseconds since 1970")
+    if envelope.cause is not None and not 0 < envelope.cause < event.position:
+        raise CorruptLog(f"cause: Invalid value: {envelope.cause}: must be an earlier position")
+    concerned = subjects(event.payload)
+    if envelope.subjects != concerned:
+        raise CorruptLog(f"subjects: expected {', '.join(concerned)}, got {', '.join(envelope.subjects)}")
+
+
+def _told_of(attempt: GroupAttempted) -> dict[str, None]:
+    """The subjects of an attempt's findings: its groups, and a Pod of each shape that did not fit."""
+    groups = (found.group for found in attempt.groups)
+    pods = (f"Pod/{key}" for shape in attempt.shapes for key in shape.pods[:1])
+    return dict.fromkeys((attempt.entity, *groups, *pods))

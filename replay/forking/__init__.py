@@ -1,0 +1,1 @@
+"""Forks: clusters that go on from a moment of a log, and repeat its later requests."""

@@ -1,0 +1,121 @@
+"""The course of a fork over time: when its jobs wait and run, and what is in use."""
+
+from bisect import bisect_right
+from collections import Counter
+from collections.abc import Iterable
+from typing import Literal, TypeAlias
+
+from ganger.domain.counterfactuals.goal import Goal
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.log.events import Event, PodEvicted
+from ganger.domain.state.state import State
+from ganger.domain.state.totals import Totals, totals_of
+from ganger.queries.past.timeline import ResourceInTime, resources_in
+from ganger.replay.forking.forks import Fork
+from ganger.replay.forking.outcomes import WhatIfPart
+
+Activity: TypeAlias = Literal["waits", "runs"]
+
+
+class JobPeriod(WhatIfPart, frozen=True, kw_only=True):
+    """A job runs while it has a Pod on a node. `end` is None if the period lasts to the end of the fork."""
+
+    state: Activity
+    begin: str
+    end: str | None
+
+
+class JobCourse(WhatIfPart, frozen=True, kw_only=True):
+    """A gang or single Pod in one fork. Times before the fork do not count."""
+
+    periods: tuple[JobPeriod, ...]
+    waited_us: int
+    still_waits: bool
+    preempted_pods: int
+
+
+class StartInFork(WhatIfPart, frozen=True, kw_only=True):
+    """An object starts `after_us` after the fork, with `pods` on nodes, while `pending_pods` still wait."""
+
+    after_us: int
+    pods: int
+    pending_pods: int
+
+
+class CourseRecorder:
+    """Records the course of `fork`.
+
+    `start` is when it reached `goal`. `active` are the jobs that wait or run now, and `turns` has for each
+    job the times at which that changed.
+    """
+
+    def __init__(self, fork: Fork, goal: Goal) -> None:
+        self._fork = fork
+        self._goal = goal
+        self._begin = fork.clock.now()
+        self._totals: list[tuple[int, Totals]] = []
+        self._preempted: Counter[str] = Counter()
+        self.start: StartInFork | None = None
+        self.active: dict[str, Activity] = {}
+        self.turns: dict[str, list[tuple[int, Activity | None]]] = {}
+        fork.cluster.listen(self._count_victims)
+
+    def record(self) -> None:
+        """Record the State. Call this each time before the clock moves on."""
+        state, now = self._fork.state, self._fork.clock.now()
+        self._totals.append((now, totals_of(state)))
+        active = _activities(state)
+        for job in self.active | active:
+            if active.get(job) != self.active.get(job):
+                self.turns.setdefault(job, []).append((now, active.get(job)))
+        self.active = active
+        if self.start is None and self._goal.reached(state):
+            pods, pending = _pods_of(state, self._goal)
+            self.start = StartInFork(after_us=now - self._begin, pods=pods, pending_pods=pending)
+
+    def of(self, job: str) -> JobCourse:
+        """The course of `job` so far."""
+        turns, now = self.turns.get(job, []), self._fork.clock.now()
+        ends = [*(time for time, _ in turns[1:]), None]
+        spans = [(state, begin, end) for (begin, state), end in zip(turns, ends, strict=False) if state]
+        return JobCourse(
+            periods=tuple(
+                JobPeriod(
+                    state=state, begin=rfc3339_micro(begin), end=None if end is None else rfc3339_micro(end)
+                )
+                for state, begin, end in spans
+            ),
+            waited_us=sum((end or now) - begin for state, begin, end in spans if state == "waits"),
+            still_waits=self.active.get(job) == "waits",
+            preempted_pods=self._preempted[job],
+        )
+
+    def resources_at(self, time: int, wanted: str) -> dict[str, ResourceInTime]:
+        """The offered resources and `wanted` at `time`, which is not before the first record."""
+        _, totals = self._totals[bisect_right(self._totals, time, key=lambda each: each[0]) - 1]
+        return resources_in(totals, [wanted])
+
+    def _count_victims(self, state: State, events: Iterable[Event]) -> None:
+        for event in events:
+            if isinstance(event.payload, PodEvicted):
+                pod, group = event.payload.pod, event.payload.group
+                self._preempted[f"Pod/{pod}" if group is None else state.forest.entity_name(group)] += 1
+
+
+def _activities(state: State) -> dict[str, Activity]:
+    found: dict[str, Activity] = dict.fromkeys(state.queue.entities, "waits")
+    for group, members in state.members.items():
+        if members.bound:
+            found[state.forest.entity_name(group)] = "runs"
+    for pod in state.pods.values():
+        if pod.group is None and pod.bound_to is not None and not pod.terminal:
+            found[pod.subject] = "runs"
+    return found
+
+
+def _pods_of(state: State, goal: Goal) -> tuple[int, int]:
+    """How many Pods of an object that has started are on nodes, and how many are pending."""
+    if goal.kind == "Pod":
+        return 1, 0
+    members = [state.members_of(leaf) for leaf in state.leaves_of(goal.kind, goal.key)]
+    return sum(len(each.bound) for each in members), sum(len(each.pending) for each in members)

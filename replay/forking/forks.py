@@ -1,0 +1,213 @@
+"""Forks: clusters that continue from a moment of another cluster, in memory and in virtual time."""
+
+from collections.abc import Callable, Iterable, Sequence
+from tempfile import SpooledTemporaryFile
+from typing import BinaryIO, cast
+
+from ganger.domain.log.events import Event, GroupAttempted
+from ganger.domain.state.snapshot_codec import FORMAT, encode_state
+from ganger.domain.state.state import State
+from ganger.queries.past.history import attempt_of
+from ganger.queries.times.moments import Moment
+from ganger.replay.exporting.log_window import beginning_at
+from ganger.replay.forking.record_again import RecordAgain
+from ganger.replay.forking.requests_again import RequestsAgain
+from ganger.store.branch import Branch, BranchSnapshots
+from ganger.store.chain import Head
+from ganger.store.files.archive import export_log
+from ganger.store.files.importing import import_log
+from ganger.store.fork_origins import Origin
+from ganger.store.log import EventLog
+from ganger.store.tables import ATTEMPT
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from ganger.worker.loop import Limits, Worker, earliest
+
+_IN_MEMORY = 64 << 20
+"""A fork's log up to this size in bytes is not written to a temporary file when it is saved."""
+
+LIMITS = Limits(seconds=0.1)
+"""How often the deadline is checked."""
+
+
+class Fork:
+    """A copy of `parent` at `moment`, which can then change. `body` is the encoded State.
+
+    Later requests to the parent, up to position `head`, are made to the fork at the same times. The parent's
+    log is read but never written. `attempts` counts those in the fork.
+    """
+
+    def __init__(self, parent: Cluster, moment: Moment, body: bytes, head: int) -> None:
+        self.branch = Branch(parent.log, moment.position)
+        self.clock = VirtualClock(moment.now)
+        self.cluster = Cluster(
+            self.branch, BranchSnapshots(self.branch, body, format=FORMAT), clock=self.clock
+        )
+        has_record = parent.is_observed and moment.position < head
+        self.requests = (RecordAgain if has_record else RequestsAgain)(parent, self.cluster, head)
+        self.attempts = 0
+        self._worker = Worker(self.cluster, limits=LIMITS)
+        self.cluster.listen(self._count)
+
+    @property
+    def state(self) -> State:
+        """The State of the fork."""
+        return self.cluster.state
+
+    @property
+    def keeps_waiting(self) -> bool:
+        """Whether an entity is due to be scheduled."""
+        due = self._worker.next_decision()
+        return due is not None and due <= self.clock.now()
+
+    def work(self, attempts: int = LIMITS.decisions) -> bool:
+        """Let nodes act if that is due, else make at most `attempts` attempts; False if nothing was due."""
+        self._worker.limits = LIMITS._replace(decisions=attempts)
+        return self._worker.step()
+
+    def ask(self) -> bool:
+        """Make the next request if it is due; False if it is not."""
+        asked = self.requests.next_due
+        if asked is None or asked > self.clock.now():
+            return False
+        self.requests.repeat()
+        return True
+
+    def next_act(self) -> int | None:
+        """The next time at which `work`, as last called, has something to do; None if only an event can cause
+        it."""
+        return self._worker.next_due()
+
+    @property
+    def has_settled(self) -> bool:
+        """Whether nothing is left to come but timeouts of assumed Pods."""
+        return self.requests.next_due is None and self._worker.next_progress() is None
+
+    def _count(self, _: State, events: Iterable[Event]) -> None:
+        self.attempts += sum(isinstance(event.payload, GroupAttempted) for event in events)
+
+
+class Pace:
+    """The attempts in `log` after position `after` up to `until`, so that an unchanged fork makes them at the
+    same times."""
+
+    def __init__(self, log: EventLog, after: int, until: int) -> None:
+        found = log.of_type(ATTEMPT, after=after, until=until)
+        self._attempts = map(attempt_of, found)
+        self._next = next(self._attempts, None)
+        self._passed = 0
+
+    def turn(self, fork: Fork) -> int | None:
+        """The time of the next attempt of `fork` in the log; None if a request comes first, or there is
+        none."""
+        while self._next is not None and self._passed < fork.attempts:
+            self._next = next(self._attempts, None)
+            self._passed += 1
+        if self._next is None:
+            return None
+        attempt, request = self._next, fork.requests.next_position
+        return attempt.at if request is None or attempt.snapshot < request else None
+
+    def is_over(self, fork: Fork) -> bool:
+        """Whether `fork` has reached the end of the log."""
+        return self.turn(fork) is None and fork.requests.next_position is None
+
+
+def pace_of(parent: Cluster, after: int, until: int) -> Pace | None:
+    """The pace of `parent` between two positions; None for a record, which has no attempts to wait for."""
+    return None if parent.is_observed else Pace(parent.log, after, until)
+
+
+def keep(fork: Fork, name: str) -> Head:
+    """Save `fork` as the stream `name` in the parent's store; return its head.
+
+    The stream begins with the State at the fork and the events to which it refers. It also has the parent's
+    position and hash. Raises StreamNotEmpty if the stream has events.
+    """
+    branch = fork.branch
+    origin = Origin(branch.trunk.stream, branch.base.position, branch.base.hash)
+    with SpooledTemporaryFile(max_size=_IN_MEMORY) as file:
+        out = cast(BinaryIO, file)
+        export_log(branch, out, beginning=beginning_at(fork.cluster, branch.base.position))
+        file.seek(0)
+        return import_log(branch.store, name, out, origin=origin)
+
+
+def forks_of(parent: Cluster, moment: Moment, count: int, *, head: int) -> list[Fork]:
+    """`count` forks of `parent`, whose log is taken to end at `head`, at one moment, the end of a batch.
+
+    Raises Expired.
+    """
+    with parent.lock:
+        present = parent.state.position == moment.position
+        body = encode_state(parent.state if present else parent.state_at(moment.position))
+    return [Fork(parent, moment, body, head) for _ in range(count)]
+
+
+def advance_together(
+    forks: Sequence[Fork],
+    *,
+    pace: Pace | None = None,
+    until: int | None = None,
+    late: Callable[[], bool] = lambda: False,
+    enough: Callable[[], bool] = lambda: False,
+) -> bool:
+    """Run `forks`, whose clocks are equal, from one due step to the next until nothing is due.
+
+    With a `pace`, the first fork, in which nothing was changed, makes its attempts at the times in the log,
+    after the requests that these had seen. In the log, entities may have waited because the worker was busy
+    or stopped. The other forks then wait, too.
+
+    Ends at `until` (microseconds) if that comes first. Returns False if `late` returned True before. It is
+    called between steps, so all forks have then reached the same time. `enough` is called whenever all
+    that is due at one time is done, and ends the run if it returns True.
+    """
+    while True:
+        moved = _step(forks, pace)
+        if late():
+            return False
+        if moved:
+            continue
+        if enough():
+            return True
+        due = _next_due(forks, pace)
+        target = due if until is None else until if due is None else min(due, until)
+        if target is None or (until is None and _only_timeouts_are_left(forks)):
+            return True
+        for fork in forks:
+            fork.clock.advance_to(target)
+        if due is None or (until is not None and due > until):
+            return True
+
+
+def _step(forks: Sequence[Fork], pace: Pace | None) -> bool:
+    """Do the next due step in each fork; False if there was none."""
+    first, *others = forks
+    if pace is None or pace.is_over(first):
+        return _any(fork.ask() or fork.work() for fork in forks)
+    turn = pace.turn(first)
+    has_turn = turn is not None and turn <= first.clock.now()
+    if _any(fork.work(int(has_turn)) for fork in forks):
+        return True
+    if not first.keeps_waiting and _any(fork.work() for fork in others):
+        return True
+    return (turn is None or has_turn) and _any(fork.ask() for fork in forks)
+
+
+def _next_due(forks: Sequence[Fork], pace: Pace | None) -> int | None:
+    """The next time at which `_step` has something to do; None: never."""
+    first, *_ = forks
+    turn = None if pace is None else pace.turn(first)
+    waits = turn is not None and turn > first.clock.now()
+    # In forks of a record, the same Pod can end at different times.
+    request = earliest(*(fork.requests.next_due for fork in forks))
+    return earliest(turn if waits else request, *(fork.next_act() for fork in forks))
+
+
+def _only_timeouts_are_left(forks: Sequence[Fork]) -> bool:
+    return any(fork.state.assumed for fork in forks) and all(fork.has_settled for fork in forks)
+
+
+def _any(moved: Iterable[bool]) -> bool:
+    """Whether any of `moved` is true. All items are evaluated."""
+    return bool(sum(moved))

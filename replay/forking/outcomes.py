@@ -1,0 +1,252 @@
+"""What happens to groups and single Pods in a fork."""
+
+from collections.abc import Iterable, Iterator
+
+import msgspec
+
+from ganger.domain.explaining.explain import explain
+from ganger.domain.explaining.explanation import VerdictKind
+from ganger.domain.explaining.waiting.advice import advice_on
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.log.events import (
+    AGREES,
+    Added,
+    Advised,
+    BindingFailed,
+    ClaimReserved,
+    ClusterObserved,
+    Deleted,
+    DevicesAllocated,
+    DevicesDeallocated,
+    Event,
+    GroupAttempted,
+    KindListed,
+    NodeAdded,
+    NodeDeleted,
+    NotUnderstood,
+    NotWatched,
+    PodAdded,
+    PodAssumed,
+    PodBound,
+    PodDeleted,
+    PodEvicted,
+    PodGroupAdded,
+    PodGroupDeleted,
+    PodGroupUpdated,
+    PodNominated,
+    PodPlaced,
+    PodUpdated,
+    SchedulerConfigured,
+    Updated,
+    VerdictObserved,
+    VolumeChosen,
+)
+from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.state.state import State
+from ganger.live.advising.unjudged_reasons import unjudged_reasons_for
+from ganger.live.advising.unread_kinds import unread_kinds
+from ganger.replay.forking.forks import Fork
+
+CANNOT_TELL = "CannotTell"
+"""The verdict for Pods that got nodes in a fork although their volumes or devices were not read."""
+
+
+class WhatIfPart(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """Base of all parts of an answer. Times are RFC 3339 with microseconds."""
+
+
+class Victim(WhatIfPart, frozen=True, kw_only=True):
+    """A Pod that was preempted by the entity `preemptor`."""
+
+    pod: str
+    preemptor: str
+    time: str
+
+
+class Orphan(WhatIfPart, frozen=True, kw_only=True):
+    """A Pod whose node was deleted in the fork. `ended` is when it ended for that reason, None if it has not
+    yet."""
+
+    pod: str
+    node: str
+    ended: str | None
+
+
+class EntityOutcome(WhatIfPart, frozen=True, kw_only=True):
+    """What happened to a group or a single Pod in one fork.
+
+    `pods` counts those that have not ended, `bound` those on nodes. `started` is when the first of its Pods
+    got a node in the fork, after it had waited for `waited_us`. `nodes` are those of its Pods, also of Pods
+    that have ended. `unread` are the kinds that are missing for another verdict than CANNOT_TELL.
+    """
+
+    verdict: str
+    pods: int
+    bound: int
+    started: str | None
+    waited_us: int | None
+    nodes: dict[str, str]
+    evicted: tuple[Victim, ...]
+    orphaned: tuple[Orphan, ...] = ()
+    unread: tuple[str, ...] = ()
+
+
+class OutcomeTracker:
+    """Records what happens to groups and single Pods in a fork, from its beginning."""
+
+    def __init__(self, fork: Fork) -> None:
+        self._fork = fork
+        self._began: dict[str, int] = {}
+        self._started: dict[str, int] = {}
+        self._nodes: dict[str, dict[str, str]] = {}
+        self._evicted: dict[str, list[Victim]] = {}
+        self._orphaned: dict[str, list[Orphan]] = {}
+        self._left: dict[str, str] = {}
+        """The nodes that were deleted, by the Pods that are still on them."""
+        self._touched: set[str] = set()
+        self._unexplained = dict(_unexplained_refusals(fork.state))
+        for pod in _waiting(fork.state):
+            self._begin(_entity(pod.group, pod.key), pod.queued_us)
+        fork.cluster.listen(self._observe)
+
+    def concerned(self) -> set[str]:
+        """Every entity that waits, or that had an event."""
+        return self._touched | {_entity(pod.group, pod.key) for pod in _waiting(self._fork.state)}
+
+    def of(self, entity: str) -> EntityOutcome | None:
+        """What happened to `entity` so far; None if it never existed."""
+        state, now = self._fork.state, self._fork.clock.now()
+        kind, _, key = entity.partition("/")
+        exists = key in (state.groups if kind == POD_GROUP else state.pods)
+        pods = _pods(state, kind, key)
+        if not (exists or pods or entity in self._touched):
+            return None
+        if exists:
+            verdict = explain(state, kind, key, now=now).verdict
+        else:
+            verdict = VerdictKind.GATED if pods else VerdictKind.DELETED
+        bound = {pod.key: pod.node for pod in pods if pod.node is not None and pod.assumed is None}
+        started, began = self._started.get(entity), self._began.get(entity)
+        left = [Orphan(pod=key, node=self._left[key], ended=None) for key in bound if key in self._left]
+        unread = self.unread_for(entity)
+        return EntityOutcome(
+            verdict=CANNOT_TELL if unread or self.placed_despite(entity) else str(verdict),
+            pods=len(pods),
+            bound=len(bound),
+            started=None if started is None else rfc3339_micro(started),
+            waited_us=None if started is None or began is None else started - began,
+            nodes=dict(sorted((self._nodes.get(entity, {}) | bound).items())),
+            evicted=tuple(self._evicted.get(entity, ())),
+            orphaned=(*self._orphaned.get(entity, ()), *left),
+            unread=unread,
+        )
+
+    def unread_for(self, entity: str) -> tuple[str, ...]:
+        """The kinds that were not read, and that may refuse the Pods of `entity` which the fork has bound."""
+        state = self._fork.state
+        if state.observed is None:
+            return ()
+        placed = [state.pods[key] for key in self._nodes.get(entity, ()) if key in state.pods]
+        return tuple(kind.name for kind in unread_kinds(state, placed))
+
+    def placed_despite(self, entity: str) -> tuple[str, ...]:
+        """If the fork has bound Pods of `entity`: the reasons of its scheduler which ganger does not find."""
+        return self._unexplained.get(entity, ()) if self._nodes.get(entity) else ()
+
+    def _observe(self, state: State, events: Iterable[Event]) -> None:
+        for event in events:
+            match event.payload:
+                case PodAdded() as added:
+                    self._begin(_entity(added.group, added.key), event.at)
+                case PodUpdated() | PodDeleted() as changed:
+                    entity = self._touch(changed.group, changed.key)
+                    if changed.key in self._left:
+                        self._follow_orphan(state.pods.get(changed.key), changed.key, entity, event.at)
+                case PodGroupAdded() | PodGroupUpdated() | PodGroupDeleted() as group:
+                    self._touch(group.key, "")
+                case PodBound() as bound:
+                    entity = self._touch(bound.group, bound.pod)
+                    self._started.setdefault(entity, event.at)
+                    self._nodes.setdefault(entity, {})[bound.pod] = bound.node
+                case NodeDeleted() as gone:
+                    for pod in state.pods.values():
+                        if pod.node == gone.key and pod.deletion is None and not pod.terminal:
+                            self._touch(pod.group, pod.key)
+                            self._left[pod.key] = gone.key
+                case NodeAdded() as back:
+                    self._left = {pod: node for pod, node in self._left.items() if node != back.key}
+                case BindingFailed() as failed:
+                    self._nodes.get(self._touch(failed.group, failed.pod), {}).pop(failed.pod, None)
+                case PodEvicted() as evicted:
+                    entity = self._touch(evicted.group, evicted.pod)
+                    self._nodes.get(entity, {}).pop(evicted.pod, None)
+                    self._left.pop(evicted.pod, None)
+                    self._evicted.setdefault(entity, []).append(
+                        Victim(pod=evicted.pod, preemptor=evicted.preemptor, time=rfc3339_micro(event.at))
+                    )
+                case (
+                    Added()
+                    | Updated()
+                    | PodAssumed()
+                    | VolumeChosen()
+                    | DevicesAllocated()
+                    | ClaimReserved()
+                    | DevicesDeallocated()
+                    | Deleted()
+                    | SchedulerConfigured()
+                    | GroupAttempted()
+                    | PodNominated()
+                    | ClusterObserved()
+                    | PodPlaced()
+                    | VerdictObserved()
+                    | Advised()
+                    | NotUnderstood()
+                    | NotWatched()
+                    | KindListed()
+                ):
+                    pass
+
+    def _follow_orphan(self, pod: Pod | None, key: str, entity: str, at: int) -> None:
+        """Record the end of a Pod on a deleted node, unless it was deleted by a request."""
+        if pod is None or pod.terminal:
+            orphan = Orphan(pod=key, node=self._left.pop(key), ended=rfc3339_micro(at))
+            self._orphaned.setdefault(entity, []).append(orphan)
+        elif pod.deletion is not None:
+            del self._left[key]
+
+    def _begin(self, entity: str, at: int) -> None:
+        self._touched.add(entity)
+        self._began[entity] = min(at, self._began.get(entity, at))
+
+    def _touch(self, group: str | None, pod: str) -> str:
+        entity = _entity(group, pod)
+        self._touched.add(entity)
+        return entity
+
+
+def _entity(group: str | None, pod: str) -> str:
+    return f"Pod/{pod}" if group is None else f"{POD_GROUP}/{group}"
+
+
+def _pods(state: State, kind: str, key: str) -> list[Pod]:
+    """The Pods of an entity that have not ended."""
+    if kind != POD_GROUP:
+        pod = state.pods.get(key)
+        return [] if pod is None or pod.terminal else [pod]
+    members = state.members_of(key)
+    return [state.pods[each] for keys in (members.pending, members.bound, members.foreign) for each in keys]
+
+
+def _unexplained_refusals(state: State) -> Iterator[tuple[str, tuple[str, ...]]]:
+    """What has volumes and room, but is refused by an observed scheduler for reasons that are not judged."""
+    for entity in state.queue.entities.values() if state.observed is not None else ():
+        pods = [pod for pod in state.pending_of(entity) if pod.spec.volumes is not None]
+        reasons = unjudged_reasons_for(state, pods, (pod.condition.message for pod in pods if pod.condition))
+        advice = advice_on(state, entity, state.at) if reasons and entity.hold is None else None
+        if advice is not None and advice.agreement != AGREES:
+            yield from ((_entity(pod.group, pod.key), reasons) for pod in pods)
+
+
+def _waiting(state: State) -> Iterator[Pod]:
+    for entity in state.queue.entities.values():
+        yield from state.pending_of(entity)

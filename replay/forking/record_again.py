@@ -1,0 +1,175 @@
+"""Makes the requests of a record again in a fork, without what followed from the record's own scheduler."""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+import msgspec
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from ganger.domain.admission.groups import PROTECTION
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, Kind, kind_named
+from ganger.domain.log import events as ev
+from ganger.domain.log.envelope import canonical
+from ganger.replay.forking.pod_lives import PodLife
+from ganger.replay.forking.recorded_pods import RecordedPod, RecordedPods
+from ganger.replay.forking.requests_again import RequestsAgain, update_pod
+from ganger.worker.batch import Batch
+from ganger.worker.cluster import OBSERVER, Cluster
+from ganger.worker.controllers.controller import existing
+from ganger.worker.loop import earliest
+
+_JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
+
+
+class RecordAgain(RequestsAgain):
+    """The requests in `record` for `fork`. Pods begin and end by the rules of `recorded_pods`."""
+
+    def __init__(self, record: Cluster, fork: Cluster, until: int) -> None:
+        super().__init__(record, fork, until)
+        self._record = record
+        self._pods = RecordedPods(record.log, fork, until)
+        self._victims: dict[str, dict[str, RecordedPod]] = {}
+        """The Pods that were preempted in the record and not replaced yet, by `_maker_of` and key."""
+        self._stopped: set[RecordedPod] = set()
+        self._last_member: dict[str, PodLife] = {}
+        """For each group, the last member that stopped in the record without a preemption."""
+
+    @property
+    def next_due(self) -> int | None:
+        return earliest(self._pods.next_due(), super().next_due)
+
+    @property
+    def without_end(self) -> list[str]:
+        return self._pods.without_end()
+
+    def repeat(self) -> None:
+        due = self._pods.next_due()
+        if due is None or due > self._fork.clock.now():
+            super().repeat()
+            return
+        batch = self._fork.new_batch()
+        self._pods.act(batch)
+        self._fork.append(batch.payloads, actor=OBSERVER)
+
+    def _make(self, batch: Batch, event: ev.Event) -> bool:
+        match event.payload:
+            case ev.PodAdded() as added:
+                self._pods.add(added, event.position, self._replaced_by(added))
+                return True
+            case ev.PodUpdated() | ev.PodDeleted() as changed:
+                return self._change_pod(batch, changed, event.at)
+            case ev.NodeDeleted(key=key) if key in self._fork.state.node_records:
+                batch.remove(NODE, key)
+                return True
+            case ev.PodGroupDeleted(key=key):
+                self._delete_group(batch, key)
+                return True
+            case ev.CompositePodGroupDeleted(key=key) if batch.get(COMPOSITE_POD_GROUP.name, key):
+                _delete_when_empty(batch, COMPOSITE_POD_GROUP, key)
+                return True
+            case ev.PodGroupAdded() | ev.CompositePodGroupAdded() as group if self._is_leaving(group):
+                batch.remove(kind_named(ev.kind_of(group)), group.key)
+                batch.payloads.append(group)
+                return True
+            case _:
+                return super()._make(batch, event)
+
+    def _is_leaving(self, added: ev.Added) -> bool:
+        """Whether the fork still has a deleted group with this name. Its Pods pass to the new one."""
+        old = self._fork.state.groups_of(ev.kind_of(added)).get(added.key)
+        return old is not None and old.deletion is not None
+
+    def _replaced_by(self, added: ev.PodAdded) -> RecordedPod | None:
+        """The victim of the same controller: the one with the same name, else the first."""
+        victims = self._victims.get(_maker_of(added.key, msgspec.json.decode(added.object)))
+        return victims.pop(added.key if added.key in victims else next(iter(victims))) if victims else None
+
+    def _change_pod(self, batch: Batch, changed: ev.PodUpdated | ev.PodDeleted, at: int) -> bool:
+        recorded = self._pods.named(changed.key)[-1]
+        self._pods.plan(recorded)
+        life, pod = recorded.life, recorded.in_fork(self._fork.state)
+        if life.stopped is not None and life.stopped <= at:
+            self._note_stop(recorded, changed.group)
+        if isinstance(changed, ev.PodDeleted):
+            return not life.preempted
+        if changed.status is not UNSET:
+            return False  # a report of a kubelet
+        if recorded.creation is not None:
+            recorded.creation = _as_created(recorded.creation, changed)
+            return True
+        if pod is None or (life.ended is not None and life.ended < at):
+            return False
+        if changed.object is not UNSET:
+            keeps_deletion = life.was_deleted and pod.bound_to is not None and pod.deletion is None
+            changed = replace(changed, object=_as_requested(changed.object, deleted=keeps_deletion))
+        return update_pod(batch, self._fork.state, pod, changed)
+
+    def _note_stop(self, recorded: RecordedPod, group: str | None) -> None:
+        if recorded in self._stopped:
+            return
+        self._stopped.add(recorded)
+        if recorded.life.preempted:
+            maker = _maker_of(recorded.key, self._record.manifest_at(recorded.manifest))
+            self._victims.setdefault(maker, {})[recorded.key] = recorded
+        elif group is not None:
+            self._last_member[group] = recorded.life
+
+    def _delete_group(self, batch: Batch, key: str) -> None:
+        """A group stays for Pods which have ended only in the record.
+
+        Spared Pods end as its last member did. If that was deleted, the job was cancelled, so all go.
+        """
+        state, last = self._fork.state, self._last_member.pop(key, None)
+        if key not in state.groups:
+            return
+        members = state.members_of(key)
+        left = [
+            each
+            for name in (*members.pending, *members.bound)
+            for each in self._pods.named(name)
+            if each in self._stopped
+        ]
+        for each in left:
+            if last and (each.ends_like.preempted or (last.was_deleted and not each.ends_like.was_deleted)):
+                each.ends_like = last
+                self._pods.plan(each)
+        if left:
+            _delete_when_empty(batch, POD_GROUP, key)
+        else:
+            batch.remove(POD_GROUP, key)
+
+
+def _maker_of(key: str, pod: Mapping[str, Any]) -> str:
+    """What a Pod shares with its replacement: its controller and its index in a Job, or else its key."""
+    owners = pod["metadata"].get("ownerReferences") or ()
+    maker = next((each["uid"] for each in owners if each.get("controller") and each.get("uid")), key)
+    labels = pod["metadata"].get("labels") or {}
+    return f"{maker}/{labels.get(_JOB_INDEX, '')}"
+
+
+def _as_created(creation: ev.PodAdded, changed: ev.PodUpdated) -> ev.PodAdded:
+    """`creation` with a change that came before the Pod had a node, such as the removal of a gate."""
+    if changed.node is not None:
+        return creation
+    manifest = creation.object if changed.object is UNSET else _as_requested(changed.object, deleted=False)
+    return replace(creation, group=changed.group, object=manifest)
+
+
+def _as_requested(pod: msgspec.Raw, *, deleted: bool) -> msgspec.Raw:
+    """The manifest without what its scheduler and its kubelet wrote. Its deletion stays if `deleted`."""
+    manifest = msgspec.json.decode(pod)
+    for field in ("phase", "startTime", "nominatedNodeName"):
+        manifest.get("status", {}).pop(field, None)
+    for field in () if deleted else ("deletionTimestamp", "deletionGracePeriodSeconds"):
+        manifest["metadata"].pop(field, None)
+    return msgspec.Raw(canonical(manifest))
+
+
+def _delete_when_empty(batch: Batch, kind: Kind, key: str) -> None:
+    """Delete a group so that only its members keep it. The fork has nothing that removes other finalizers."""
+    group = existing(batch, kind, key)
+    metadata = {**group["metadata"], "finalizers": [PROTECTION] if kind is POD_GROUP else []}
+    metadata.pop("deletionTimestamp", None)
+    batch.overwrite(kind, key, {**group, "metadata": metadata})
+    batch.delete(kind, key)

@@ -1,0 +1,1 @@
+"""Makes the decisions and the advice of a log again."""

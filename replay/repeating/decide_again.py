@@ -1,0 +1,79 @@
+"""Repeats the decisions of a log: each on its original State, at the recorded time."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from ganger.domain.log.events import Event, GroupAttempted, Payload
+from ganger.domain.scheduling.commit_check import still_holds
+from ganger.domain.scheduling.cycle import Decision, as_made_by, decide
+from ganger.domain.state.state import State
+from ganger.queries.past.history import attempt_of
+from ganger.store.chain import StoredEvent
+
+
+@dataclass(frozen=True)
+class LoggedAttempt:
+    """An attempt, and its position in the log."""
+
+    position: int
+    payload: GroupAttempted
+
+
+@dataclass
+class _Early:
+    """A decision between its snapshot and its commit, and the first event that makes it invalid."""
+
+    decision: Decision | None
+    overtaken: int | None = None
+
+    def survives(self, event: Event, state: State) -> bool:
+        """Whether the decision, if there was one, is still valid after `event`, which follows `state`."""
+        return self.decision is None or still_holds(self.decision, event, state)
+
+
+class DecisionsAgain:
+    """Repeats decisions on `state`, which the caller folds event by event.
+
+    `attempts` are those of the log. Some were committed after events that they did not see. These are
+    repeated when the State reaches their snapshot.
+    """
+
+    def __init__(self, state: State, attempts: Iterable[StoredEvent]) -> None:
+        self._state = state
+        self._early: dict[int, list[tuple[int, int]]] = {}
+        """Positions and times of these attempts, by the position of their snapshot."""
+        self._decided: dict[int, _Early] = {}
+        for stored in attempts:
+            attempt = read_attempt(stored)
+            if state.position <= attempt.payload.snapshot < stored.position - 1:
+                self._early.setdefault(attempt.payload.snapshot, []).append(
+                    (attempt.position, attempt.payload.at)
+                )
+
+    def look(self) -> None:
+        """Repeat the decisions that were based on the current State. Call this before each event is
+        folded."""
+        for position, at in self._early.pop(self._state.position, ()):
+            self._decided[position] = _Early(decide(self._state, at))
+
+    def see(self, event: Event) -> None:
+        """Check early decisions against `event`. Call this after `look`, before the event is folded."""
+        for early in self._decided.values():
+            if early.overtaken is None and not early.survives(event, self._state):
+                early.overtaken = event.position
+
+    def overtaken_by(self, attempt: LoggedAttempt) -> int | None:
+        """The position of an event that made `attempt` invalid before its commit, if there is one."""
+        early = self._decided.get(attempt.position)
+        return None if early is None else early.overtaken
+
+    def decisions(self, attempt: LoggedAttempt) -> tuple[Payload, ...]:
+        """The events that `attempt`, the next event, and its batch should have; none if nothing was due."""
+        early = self._decided.pop(attempt.position, None)
+        decision = decide(self._state, attempt.payload.at) if early is None else early.decision
+        return () if decision is None else as_made_by(attempt.payload.scheduler, decision.payloads)
+
+
+def read_attempt(stored: StoredEvent) -> LoggedAttempt:
+    """The decoded attempt. Raises CorruptLog if `stored` is another event."""
+    return LoggedAttempt(stored.position, attempt_of(stored))

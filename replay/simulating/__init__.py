@@ -1,0 +1,1 @@
+"""Runs traces and scenarios through the real program."""

@@ -1,0 +1,481 @@
+"""Scenario files: steps with expected results, run through the real program.
+
+Each scenario has its own stream, and uses admission, log, reducer and worker in virtual time. The format is
+described in tests/conformance/README.md, ganger's additions in docs/cli.md.
+"""
+
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import count
+from pathlib import Path
+from typing import Any, NotRequired, TypeAlias, TypedDict
+
+import msgspec
+
+from ganger.domain.admission.documents import read_documents
+from ganger.domain.errors import GangerError, NotFound, Refused
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind, kind_named
+from ganger.domain.state.objects import POD_SCHEDULED, Pod
+from ganger.domain.state.queue import Lane
+from ganger.queries.times.moments import span_of
+from ganger.queries.why import why
+from ganger.replay.simulating.expected_claims import (
+    ExpectedAllocation,
+    check_claims,
+    check_selected_node,
+    check_volume,
+)
+from ganger.replay.simulating.recorded_texts import loose, translated
+from ganger.store.engine import Store
+from ganger.store.files.compression import read_whole
+from ganger.worker import podgc
+from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.cluster import Cluster
+from ganger.worker.error_status import status_code
+from ganger.worker.loop import Worker
+
+CONTROLLERS = (podgc.ACTOR,)
+"""The controllers that a scenario can run, with the short names of kube-controller-manager."""
+
+_HELD = (Lane.GATED, Lane.INCOMPLETE)
+
+
+class BadScenario(GangerError):
+    """A file is not a valid scenario, or has an unknown step or expectation."""
+
+
+@dataclass(frozen=True)
+class Scenario:
+    """One scenario file. `steps` are (name, argument) with the number of the step from 1.
+
+    `controllers` run in addition to the scheduler and the nodes.
+    """
+
+    path: Path
+    name: str
+    features: tuple[str, ...]
+    controllers: tuple[str, ...]
+    steps: tuple[tuple[str, Any], ...]
+
+
+@dataclass
+class Report:
+    """The result of a scenario; `faults` are lines with the expected and the actual state."""
+
+    scenario: Scenario
+    faults: list[str] = field(default_factory=list)
+    seconds: float = 0.0
+
+    @property
+    def passed(self) -> bool:
+        return not self.faults
+
+
+def find_scenarios(paths: Iterable[Path]) -> Iterator[Scenario]:
+    """The scenarios in `paths` and their subfolders, in the order of their paths.
+
+    Raises BadScenario for a missing path, and for a file that is not a scenario.
+    """
+    for path in paths:
+        if path.is_dir():
+            for file in sorted(path.rglob("*.yaml")):
+                yield read_scenario(file)
+        elif path.is_file():
+            yield read_scenario(path)
+        else:
+            raise BadScenario(f"{path}: no such file or directory")
+
+
+def read_scenario(path: Path) -> Scenario:
+    """The scenario in `path`. Raises BadScenario if it is not valid."""
+    with path.open("rb") as file:
+        documents = read_documents(read_whole(file, str(path)), str(path), letters_are_text=True)
+    body = documents[0].value if len(documents) == 1 else None
+    if not isinstance(body, dict) or not isinstance(body.get("steps"), list) or "name" not in body:
+        raise BadScenario(f"{path}: must have `name` and a list of `steps`")
+    steps = []
+    for number, step in enumerate(body["steps"], 1):
+        if not isinstance(step, dict) or len(step) != 1:
+            raise BadScenario(f"{path}: step {number}: must be one key with its argument")
+        ((name, argument),) = step.items()
+        if name not in _STEPS:
+            raise BadScenario(
+                f"{path}: step {number}: unknown step {name!r}, must be one of {', '.join(_STEPS)}"
+            )
+        try:
+            _check(name, argument)
+        except ValueError as error:
+            raise BadScenario(f"{path}: step {number} ({name}): {error}") from error
+        steps.append((name, argument))
+    controllers = tuple(_read_controllers(path, body.get("controllers", [])))
+    return Scenario(path, body["name"], tuple(body.get("features", ())), controllers, tuple(steps))
+
+
+def _read_controllers(path: Path, given: object) -> list[str]:
+    if not isinstance(given, list):
+        raise BadScenario(f"{path}: controllers: Invalid value: {given!r}: must be a list of names")
+    for name in given:
+        if name not in CONTROLLERS:
+            known = ", ".join(CONTROLLERS)
+            raise BadScenario(f"{path}: controllers: unknown controller {name!r}, must be one of {known}")
+    return given
+
+
+def run_scenario(store: Store, scenario: Scenario, stream: str) -> Report:
+    """Run `scenario` in the empty `stream` of `store`."""
+    report = Report(scenario)
+    began = time.monotonic()
+    run = _ScenarioRun(store, stream, pod_gc=podgc.ACTOR in scenario.controllers)
+    for number, (name, argument) in enumerate(scenario.steps, 1):
+        try:
+            found = _STEPS[name](run, argument)
+        except GangerError as error:
+            found = [str(error)]
+        report.faults += [f"step {number} ({name}): {fault}" for fault in found]
+        if report.faults:
+            break
+    report.seconds = time.monotonic() - began
+    return report
+
+
+class _ScenarioRun:
+    """A running scenario."""
+
+    def __init__(self, store: Store, stream: str, *, pod_gc: bool) -> None:
+        self.clock = VirtualClock(START)
+        uids = count(1)
+        self.cluster = Cluster.open(
+            store, stream, clock=self.clock, new_uid=lambda: f"00000000-0000-4000-8000-{next(uids):012x}"
+        )
+        self.worker = Worker(self.cluster, pod_gc=pod_gc)
+        self.seen: set[str] = set()
+
+    def settle(self, _: object = None) -> list[str]:
+        self.worker.settle(self.clock)
+        return []
+
+    def apply(self, manifests: Sequence[dict[str, Any]]) -> list[str]:
+        outcomes = self.cluster.apply(manifests)
+        self.seen.update(outcome.key for outcome in outcomes if outcome.kind.name == "Pod")
+        return []
+
+    def refuse(self, argument: Mapping[str, Any]) -> list[str]:
+        before = self.cluster.log.head()
+        try:
+            self.cluster.apply(argument["apply"])
+        except Refused as error:
+            faults = []
+            if "code" in argument and status_code(error) != argument["code"]:
+                faults.append(f"expected code {argument['code']}, got {status_code(error)}: {error}")
+            texts = argument.get("contains", [])
+            faults += [
+                f"expected an error with {text!r}, got {error.message!r}"
+                for text in ([texts] if isinstance(texts, str) else texts)
+                if text not in error.message
+            ]
+            if self.cluster.log.head() != before:
+                faults.append("the request was refused, but the log has changed")
+            return faults
+        return ["expected an error, but the request succeeded"]
+
+    def delete(self, targets: Sequence[str]) -> list[str]:
+        """Delete as kubectl does, which waits until objects without a grace period are deleted."""
+        self.cluster.delete([_target(text) for text in targets])
+        self.worker.let_nodes_act()
+        return []
+
+    def advance(self, argument: str) -> list[str]:
+        self.worker.advance(self.clock, self.clock.now() + span_of(argument))
+        return []
+
+    def expect(self, argument: Mapping[str, Any]) -> list[str]:
+        """Settle and check. The active queue is read before, since it is empty afterwards."""
+        waiting = argument.get("queue")
+        faults = self.active_queue(waiting) if waiting else []
+        self.settle()
+        for key, value in argument.items():
+            if key != "queue" or not waiting:
+                faults += _EXPECTATIONS[key](self, value)
+        return faults
+
+    # What can be expected
+
+    def pod(self, name: str) -> Pod | None:
+        return self.cluster.state.pods.get(_key(name))
+
+    def standing(self, name: str) -> str:
+        """The state of a Pod, in the words of `expect`."""
+        pod = self.pod(name)
+        if pod is None:
+            return "removed" if _key(name) in self.seen else "unknown"
+        if pod.node is not None:
+            return "scheduled" if "nodeName" in self._shown_pod(name)["spec"] else "binding"
+        lane = self.cluster.state.lane_of(pod, self.clock.now())
+        if lane is None:
+            return "not queued"
+        if lane in _HELD:
+            return "gated"
+        return "unschedulable" if pod.attempts else "not tried"
+
+    def _shown_pod(self, name: str) -> dict[str, Any]:
+        shown = self.shown("Pod", name)
+        assert shown is not None
+        return shown
+
+    def all_are(self, standing: str) -> Callable[[Sequence[str]], list[str]]:
+        def check(names: Sequence[str]) -> list[str]:
+            return [
+                f"expected {name} {standing}, it is {self.describe(name)}"
+                for name in names
+                if self.standing(name) != standing
+            ]
+
+        return check
+
+    def describe(self, name: str) -> str:
+        pod = self.pod(name)
+        standing = self.standing(name)
+        if pod is not None and pod.node is not None:
+            return f"{standing} on {pod.node}"
+        if pod is not None and pod.condition is not None and pod.condition.message:
+            return f"{standing}: {pod.condition.message}"
+        return standing
+
+    def counts(self, expected: Sequence[Mapping[str, Any]]) -> list[str]:
+        faults = []
+        for group in expected:
+            standings = [self.standing(name) for name in group["pods"]]
+            for standing in ("scheduled", "unschedulable"):
+                if standing in group and standings.count(standing) != group[standing]:
+                    described = ", ".join(f"{name} {self.describe(name)}" for name in group["pods"])
+                    faults.append(
+                        f"expected {group[standing]} {standing}, got {standings.count(standing)}: {described}"
+                    )
+        return faults
+
+    def nodes(self, expected: Mapping[str, str | Sequence[str]]) -> list[str]:
+        faults = []
+        for name, wanted in expected.items():
+            pod = self.pod(name)
+            allowed = [wanted] if isinstance(wanted, str) else list(wanted)
+            if pod is None or pod.node not in allowed or self.standing(name) != "scheduled":
+                faults.append(f"expected {name} on {' or '.join(allowed)}, it is {self.describe(name)}")
+        return faults
+
+    def binding(self, name: str, node: str) -> Iterator[str]:
+        """The Pod must hold its resources on `node`, and wait for its volumes or devices."""
+        pod = self.pod(name)
+        if pod is None or pod.node != node or self.standing(name) != "binding":
+            yield f"expected {name} binding on {node}, it is {self.describe(name)}"
+        elif pod.condition is not None and pod.condition.status == "True":
+            yield f"expected {name} binding on {node}, it has the condition {POD_SCHEDULED}"
+
+    def same_domain(self, expected: Sequence[Mapping[str, Any]]) -> list[str]:
+        faults = []
+        for group in expected:
+            values = {name: self._label(name, group["key"]) for name in group["pods"]}
+            if None in values.values() or len(set(values.values())) != 1:
+                faults.append(f"expected one value of {group['key']}, got {values}")
+        return faults
+
+    def _label(self, name: str, label: str) -> str | None:
+        pod = self.pod(name)
+        node = None if pod is None or pod.node is None else self.shown("Node", pod.node)
+        return None if node is None else node["metadata"].get("labels", {}).get(label)
+
+    def conditions(self, expected: Sequence[Mapping[str, Any]]) -> list[str]:
+        faults = []
+        for wanted in expected:
+            shown = self.shown(wanted["kind"], wanted["name"]) or {}
+            found = {each["type"]: each for each in shown.get("status", {}).get("conditions", ())}
+            condition = found.get(wanted["type"], {})
+            subject = f"{wanted['kind']}/{wanted['name']}"
+            faults += [
+                f"expected {subject} {wanted['type']} with {part} {wanted[part]!r}, "
+                f"got {condition or 'no such condition'}"
+                for part in ("status", "reason", "message")
+                if part in wanted and condition.get(part, "") != wanted[part]
+            ]
+        return faults
+
+    def explanations(self, expected: Sequence[Mapping[str, Any]]) -> list[str]:
+        faults = []
+        for wanted in expected:
+            texts = self.explanation(wanted["kind"], wanted["name"])
+            is_contained = not wanted.get("whole") and wanted["contains"] in "\n".join(texts)
+            if not is_contained and not self._has_message(wanted["kind"], wanted["name"], wanted["contains"]):
+                subject = f"{wanted['kind']}/{wanted['name']}"
+                faults.append(f"expected {subject} to explain {wanted['contains']!r}, got {texts}")
+        return faults
+
+    def _has_message(self, kind: str, name: str, recorded: str) -> bool:
+        """Whether a condition of the object has the whole text that was `recorded` from kube-scheduler."""
+        pod = self.pod(name) if kind == "Pod" else None
+        group = self.cluster.state.groups.get(_key(name) if pod is None else pod.group or "")
+        plain = kind != COMPOSITE_POD_GROUP.name and not (group and (group.parent or group.topology_key))
+        own = _messages(self.shown(kind, name))
+        return translated(recorded, plain=plain) in (own if plain else loose(own)).splitlines()
+
+    def explanation(self, kind: str, name: str) -> list[str]:
+        """Kubernetes' texts about an object.
+
+        These are in its conditions, for a group also in those of the Pods below it. `why` has the text of a
+        gate, too.
+        """
+        found, key = _object(kind, name)
+        shown = self.cluster.shown(found, key)
+        if shown is None:
+            return []
+        texts, state = [_messages(shown)], self.cluster.state
+        if found in (POD_GROUP, COMPOSITE_POD_GROUP):
+            leaves = set(state.leaves_of(found.name, key))
+            texts += [
+                _messages(self.shown("Pod", pod.key)) for pod in state.pods.values() if pod.group in leaves
+            ]
+        explained = why(self.cluster, found, key)
+        texts += [explained.summary, *(shape.message for shape in explained.shapes)]
+        return list(dict.fromkeys(filter(None, texts)))
+
+    def active_queue(self, expected: Sequence[str]) -> list[str]:
+        now = self.clock.now()
+        active = [
+            entity.name for lane, entity in self.cluster.state.queue.in_order(now) if lane is Lane.ACTIVE
+        ]
+        wanted = [f"{kind.name}/{key}" for kind, key in map(_target, expected)]
+        return [] if active == wanted else [f"expected the active queue to be {wanted}, got {active}"]
+
+    def shown(self, kind: str, name: str) -> dict[str, Any] | None:
+        return self.cluster.shown(*_object(kind, name))
+
+
+_STEPS: dict[str, Callable[[_ScenarioRun, Any], list[str]]] = {
+    "apply": _ScenarioRun.apply,
+    "refuse": _ScenarioRun.refuse,
+    "delete": _ScenarioRun.delete,
+    "settle": _ScenarioRun.settle,
+    "advance": _ScenarioRun.advance,
+    "expect": _ScenarioRun.expect,
+}
+
+Manifests: TypeAlias = list[dict[str, Any]]
+
+
+class _Refusal(TypedDict):
+    apply: Manifests
+    contains: NotRequired[str | list[str]]
+    code: NotRequired[int]
+
+
+class _Members(TypedDict):
+    pods: list[str]
+
+
+class _InDomain(_Members):
+    key: str
+
+
+class _Named(TypedDict):
+    kind: str
+    name: str
+
+
+class _Typed(_Named):
+    type: str
+
+
+class _Told(_Named):
+    contains: str
+    whole: NotRequired[bool]
+
+
+_ARGUMENTS: Mapping[str, Any] = {
+    "apply": Manifests,
+    "refuse": _Refusal,
+    "delete": list[str],
+    "settle": dict[str, Any],
+    "advance": str,
+    "expect": dict[str, Any],
+}
+"""The required arguments of steps."""
+
+_EXPECTED: Mapping[str, Any] = {
+    "count": list[_Members],
+    "nodes": dict[str, str | list[str]],
+    "sameDomain": list[_InDomain],
+    "conditions": list[_Typed],
+    "explain": list[_Told],
+    "claims": dict[str, ExpectedAllocation | None],
+    "volumes": dict[str, str | bool | None],
+    "selectedNode": dict[str, str],
+    "binding": dict[str, str],
+}
+"""The same for expectations; the others are lists of names."""
+
+
+def _check(name: str, argument: object) -> None:
+    """Raise ValueError, with the place, if `argument` is not valid for a step."""
+    given = msgspec.convert(argument, _ARGUMENTS[name])
+    if name == "advance":
+        span_of(given)
+    elif name == "expect":
+        for key, value in given.items():
+            _check_expected(key, value)
+
+
+def _check_expected(key: str, value: object) -> None:
+    if key not in _EXPECTATIONS:
+        raise ValueError(f"unknown expectation {key!r}, must be one of {', '.join(_EXPECTATIONS)}")
+    try:
+        msgspec.convert(value, _EXPECTED.get(key, list[str]))
+    except msgspec.ValidationError as error:
+        raise ValueError(f"{key}: {error}") from error
+
+
+_Expectation: TypeAlias = Callable[[_ScenarioRun, Any], Iterable[str]]
+
+
+def _for_each(check: Callable[[_ScenarioRun, str, Any], Iterable[str]]) -> _Expectation:
+    """The expectation that calls `check` for each name and value of its argument."""
+    return lambda run, expected: [fault for item in expected.items() for fault in check(run, *item)]
+
+
+_EXPECTATIONS: dict[str, _Expectation] = {
+    "scheduled": lambda run, names: run.all_are("scheduled")(names),
+    "gated": lambda run, names: run.all_are("gated")(names),
+    "unschedulable": lambda run, names: run.all_are("unschedulable")(names),
+    "removed": lambda run, names: run.all_are("removed")(names),
+    "count": _ScenarioRun.counts,
+    "nodes": _ScenarioRun.nodes,
+    "sameDomain": _ScenarioRun.same_domain,
+    "conditions": _ScenarioRun.conditions,
+    "explain": _ScenarioRun.explanations,
+    "queue": _ScenarioRun.active_queue,
+    "claims": lambda run, expected: check_claims(run.cluster, expected),
+    "volumes": _for_each(lambda run, name, volume: check_volume(run.cluster, _key(name), volume)),
+    "selectedNode": _for_each(lambda run, name, node: check_selected_node(run.cluster, _key(name), node)),
+    "binding": _for_each(_ScenarioRun.binding),
+}
+
+
+def _key(name: str) -> str:
+    return name if "/" in name else f"default/{name}"
+
+
+def _target(text: str) -> tuple[Kind, str]:
+    """The object for `Kind/name` or `Kind/namespace/name`."""
+    kind, _, name = text.partition("/")
+    if not name:
+        raise NotFound(f"{text!r}: must be Kind/name or Kind/namespace/name")
+    return _object(kind, name)
+
+
+def _object(kind: str, name: str) -> tuple[Kind, str]:
+    """The kind and the key of the object of this name."""
+    found = kind_named(kind)
+    return found, _key(name) if found.namespaced else name
+
+
+def _messages(shown: Mapping[str, Any] | None) -> str:
+    conditions = (shown or {}).get("status", {}).get("conditions", ())
+    return "\n".join(each["message"] for each in conditions if "message" in each)
