@@ -21,7 +21,7 @@ from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.envelope import Draft
 from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.snapshot_codec import FORMAT
+from ganger.domain.state.snapshots.codec import FORMAT
 from ganger.queries.past.history import history
 from ganger.queries.past.timeline import DAY, timeline
 from ganger.queries.times.moments import Moment

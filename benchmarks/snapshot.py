@@ -13,7 +13,7 @@ from benchmarks.sample_logs import BORN, EVENTS_A_GANG, GANG, running
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.store.append import EventBatch
 from ganger.store.engine import open_store

@@ -30,7 +30,7 @@ from ganger.domain.log.events import (
 from ganger.domain.log.scheduler_version import has_earlier_rules, is_decided_again
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.live.advising.logged_advice import ADVISED, advice_in
 from ganger.replay.repeating.advise_again import AdviceAgain

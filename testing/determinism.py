@@ -17,7 +17,7 @@ from ganger.domain.log.events import Event, GroupAttempted
 from ganger.domain.log.upcasters import CURRENT, draft
 from ganger.domain.scheduling.cycle import Decision, decide
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import decode_state, encode_state
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import Divergence, Source, replay
 from ganger.store.chain import StoredEvent

@@ -16,7 +16,7 @@ from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.nodes.plugins.installed import load_with
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import decode_state, encode_state
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import replay
 from ganger.testing.determinism import Task, bytes_of

@@ -19,7 +19,7 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.scheduling.cycle import Decision, decide
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import FORMAT, encode_state
+from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.store.engine import Store
 from ganger.store.snapshots import Snapshots

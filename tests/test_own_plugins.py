@@ -31,7 +31,7 @@ from ganger.domain.nodes.place import place
 from ganger.domain.nodes.plugins.installed import install
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter
 from ganger.domain.nodes.plugins.score_plugin import NodeScore
-from ganger.domain.state.snapshot_codec import decode_state, encode_state
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.replay.replay import replay
 from ganger.store.engine import Store
 from ganger.testing.actions import Action, perform

@@ -17,7 +17,7 @@ from ganger.domain.log.upcasters import CURRENT, draft
 from ganger.domain.scheduling.commit_check import still_holds
 from ganger.domain.state.budgets import Counted
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.store.append import EventBatch as AppendedBatch
 from ganger.store.engine import Store

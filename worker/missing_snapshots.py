@@ -5,7 +5,7 @@ Commands that only read save none, so without these each of them would fold the 
 
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
 from ganger.worker.cluster import first_state, snapshot_every

@@ -1,60 +1,14 @@
 """A change that could help: a text for the user, and the edits that make the change."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from copy import deepcopy
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 
-Manifest: TypeAlias = dict[str, Any]
-
-Rewrite: TypeAlias = Callable[[Manifest], object]
-"""Changes a manifest in place. Other changes may have been made to it before."""
+from ganger.domain.findings.edits import Edit, Manifest
 
 _ASKED_METADATA = ("name", "namespace", "labels", "annotations")
-
-
-class PutObject(msgspec.Struct, frozen=True):
-    """Create an object, or replace it by its whole manifest."""
-
-    manifest: Manifest
-
-
-class DeleteObject(msgspec.Struct, frozen=True):
-    """Delete the object `key` of a kind, as a user does."""
-
-    kind: str
-    key: str
-
-
-class ChangeObject(msgspec.Struct, frozen=True):
-    """Replace the object `key` of a kind after `rewrite` has changed it. With another name it is a new
-    object."""
-
-    kind: str
-    key: str
-    rewrite: Rewrite
-
-
-class RecreateObjects(msgspec.Struct, frozen=True):
-    """Delete Pods, then `others` from the last to the first, and create all of them again.
-
-    Pods are given by key, groups and claims by kind and key. Each is created as its user created it, changed
-    by `rewrite`.
-    """
-
-    pods: tuple[str, ...]
-    others: tuple[tuple[str, str], ...]
-    rewrite: Rewrite
-
-
-class Configure(msgspec.Struct, frozen=True):
-    """Configure the scheduler by a whole KubeSchedulerConfiguration."""
-
-    document: Manifest
-
-
-Edit: TypeAlias = PutObject | DeleteObject | ChangeObject | RecreateObjects | Configure
 
 
 class CandidateChange(msgspec.Struct, frozen=True):

@@ -2,9 +2,10 @@
 
 from collections.abc import Iterator, Sequence
 
-from ganger.domain.counterfactuals.changes import CandidateChange, ChangeObject, Manifest, TriedChange
+from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.kube.taints import PREFER_NO_SCHEDULE, Taint, taint_of, tolerated, written
 from ganger.domain.kube.wording import named, number_of, pods_named
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON

@@ -6,10 +6,11 @@ from itertools import islice
 
 import msgspec
 
-from ganger.domain.counterfactuals.changes import CandidateChange, DeleteObject, Edit, TriedChange
+from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.explaining.explanation import title
+from ganger.domain.findings.edits import DeleteObject, Edit
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import named, so_many

@@ -3,17 +3,10 @@
 from collections.abc import Iterator, Sequence
 from itertools import count, islice
 
-from ganger.domain.counterfactuals.changes import (
-    CandidateChange,
-    ChangeObject,
-    Manifest,
-    PutObject,
-    TriedChange,
-    subject_of,
-    together,
-)
+from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, subject_of, together
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.domain.kube.wording import named, number_of, pods_named, so_many
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.queue import Lane

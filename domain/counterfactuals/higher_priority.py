@@ -4,9 +4,10 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import NamedTuple
 
-from ganger.domain.counterfactuals.changes import CandidateChange, Manifest, PutObject, TriedChange, unchanged
+from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, unchanged
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.findings.edits import Manifest, PutObject
 from ganger.domain.state.objects import POD_GROUP, PREEMPT_LOWER
 
 _HIGHEST = 1_000_000_000

@@ -3,9 +3,10 @@
 from collections.abc import Iterator
 
 from ganger.domain.admission.configuration.write import configuration_of
-from ganger.domain.counterfactuals.changes import CandidateChange, Configure, TriedChange
+from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.findings.edits import Configure
 from ganger.domain.state.objects import COMPOSITE
 
 

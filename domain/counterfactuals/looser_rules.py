@@ -4,9 +4,10 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import NamedTuple
 
-from ganger.domain.counterfactuals.changes import CandidateChange, Edit, Manifest, TriedChange, unchanged
+from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, unchanged
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.findings.edits import Edit, Manifest
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import pods_named

@@ -3,9 +3,10 @@
 from collections.abc import Iterator
 from functools import partial
 
-from ganger.domain.counterfactuals.changes import CandidateChange, ChangeObject, Edit, Manifest, TriedChange
+from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.findings.edits import ChangeObject, Edit, Manifest
 from ganger.domain.state.objects import POD_GROUP, Group
 
 _FIELDS = {POD_GROUP: "minCount", "CompositePodGroup": "minGroupCount"}

@@ -5,18 +5,13 @@ from collections.abc import Iterator
 from functools import partial
 from itertools import count, islice
 
-from ganger.domain.counterfactuals.changes import (
-    CandidateChange,
-    ChangeObject,
-    Manifest,
-    PutObject,
-    TriedChange,
-)
+from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
 from ganger.domain.counterfactuals.claims.node_drivers import NodeDrivers
 from ganger.domain.counterfactuals.cordons import remove_cordon, remove_problem_taints
 from ganger.domain.counterfactuals.node_labels import labels_for
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import readable, scarce_first

@@ -3,9 +3,10 @@
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
-from ganger.domain.counterfactuals.changes import CandidateChange, ChangeObject, Manifest, TriedChange
+from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import named, number_of
 

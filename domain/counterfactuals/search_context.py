@@ -4,8 +4,9 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import cached_property
 
-from ganger.domain.counterfactuals.changes import Manifest, RecreateObjects, Rewrite, as_asked
+from ganger.domain.counterfactuals.changes import as_asked
 from ganger.domain.counterfactuals.claims.waiting_claims import WaitingClaims
+from ganger.domain.findings.edits import Manifest, RecreateObjects, Rewrite
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity

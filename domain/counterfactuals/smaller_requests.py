@@ -3,9 +3,10 @@
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from ganger.domain.counterfactuals.changes import CandidateChange, Manifest, TriedChange, unchanged
+from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, unchanged
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, quantity_of
 from ganger.domain.kube.wording import pods_named

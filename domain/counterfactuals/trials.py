@@ -3,7 +3,8 @@
 from collections.abc import Callable, Sequence
 from typing import Protocol, TypeVar
 
-from ganger.domain.counterfactuals.changes import CandidateChange, Edit, TriedChange
+from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
+from ganger.domain.findings.edits import Edit
 
 T = TypeVar("T")
 

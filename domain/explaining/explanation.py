@@ -11,6 +11,7 @@ from typing import Optional
 import msgspec
 from msgspec import UNSET, UnsetType, field
 
+from ganger.domain.findings.shown import JobCounts, ShownFinding
 from ganger.domain.kube.versions.rules import ClusterVersion, Evidence
 
 LEVELS = (0, 1, 2, 3)
@@ -464,6 +465,7 @@ class HelpfulChange(ExplanationPart, frozen=True, kw_only=True):
 
     `kind` is the kind of change, `subjects` the changed objects. `before` and `after`, in JSON `from` and
     `to`, are the value that changes. With the change, the Pods with the keys `evicts` are preempted.
+    `commands` would make it. `remains` is what would still keep the job from starting.
     """
 
     change: str
@@ -473,6 +475,8 @@ class HelpfulChange(ExplanationPart, frozen=True, kw_only=True):
     before: str | None = field(default=None, name="from")
     after: str | None = field(default=None, name="to")
     evicts: tuple[str, ...] = ()
+    commands: tuple[str, ...] = ()
+    remains: str = ""
 
 
 class AppliedRules(ExplanationPart, frozen=True, kw_only=True):
@@ -495,6 +499,8 @@ class Brief(ExplanationPart, frozen=True, kw_only=True):
     """The short answer. `note` is one sentence by ganger about the current state.
 
     `not_watched` has a sentence for each gap of a record that the moment is in: the answer may be wrong.
+    `job` is set if the question was about one. `started` is None where ganger cannot tell. The first of
+    `findings` is the headline.
     """
 
     object: ObjectRef
@@ -503,6 +509,9 @@ class Brief(ExplanationPart, frozen=True, kw_only=True):
     summary: str = ""
     note: str = ""
     not_watched: tuple[str, ...] | UnsetType = UNSET
+    job: JobCounts | None = None
+    started: bool | None = None
+    findings: tuple[ShownFinding, ...] = ()
 
     @property
     def placed(self) -> bool:
@@ -613,4 +622,7 @@ def at_level(explanation: Explanation, level: int) -> Brief:
         summary=explanation.summary,
         note=explanation.note,
         not_watched=explanation.not_watched,
+        job=explanation.job,
+        started=explanation.started,
+        findings=explanation.findings,
     )

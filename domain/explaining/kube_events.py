@@ -27,6 +27,8 @@ from ganger.domain.log.events import (
     KindListed,
     NotUnderstood,
     NotWatched,
+    ObjectGone,
+    ObjectObserved,
     PodAdded,
     PodAssumed,
     PodBound,
@@ -167,7 +169,14 @@ def occurrences(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
             if (pod := world.pod(subject.removeprefix("Pod/"))) is not None:
                 yield Occurrence(position, at, pod, FAILED, cut(message))
         case (
-            VerdictObserved() | ClusterObserved() | Advised() | NotUnderstood() | NotWatched() | KindListed()
+            VerdictObserved()
+            | ClusterObserved()
+            | Advised()
+            | NotUnderstood()
+            | NotWatched()
+            | KindListed()
+            | ObjectObserved()
+            | ObjectGone()
         ):
             return
 
@@ -321,7 +330,15 @@ class OnePod:
                     self._refused = None
             case Added() | Updated() | Deleted() | SchedulerConfigured():
                 return
-            case ClusterObserved() | Advised() | NotUnderstood() | NotWatched() | KindListed():
+            case (
+                ClusterObserved()
+                | Advised()
+                | NotUnderstood()
+                | NotWatched()
+                | KindListed()
+                | ObjectObserved()
+                | ObjectGone()
+            ):
                 return
 
     def _tried(self, findings: GroupAttempted, position: int) -> None:

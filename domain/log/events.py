@@ -728,11 +728,40 @@ class KindListed(Fact, frozen=True, kw_only=True):
     namespace: str = ""
 
 
+class ObjectObserved(Fact, frozen=True, kw_only=True):
+    """An object of a kind that ganger only reads is new, or its kept fields have changed.
+
+    `kind` has its API group, as in `Job.batch`. `about` are the other subjects whose history has it.
+    """
+
+    about: tuple[str, ...] = ()
+    key: str
+    kind: str
+    object: msgspec.Raw
+    uid: str
+
+
+class ObjectGone(Fact, frozen=True, kw_only=True):
+    """An object of a kind that ganger only reads was deleted, or is not kept any more."""
+
+    key: str
+    kind: str
+    uid: str
+
+
 CLUSTER = "Cluster"
 """The subject of events about an observed cluster as a whole."""
 
 ObservedPayload: TypeAlias = (
-    ClusterObserved | PodPlaced | VerdictObserved | NotUnderstood | NotWatched | KindListed | Advised
+    ClusterObserved
+    | PodPlaced
+    | VerdictObserved
+    | NotUnderstood
+    | NotWatched
+    | KindListed
+    | Advised
+    | ObjectObserved
+    | ObjectGone
 )
 VolumePayload: TypeAlias = (
     PersistentVolumeAdded
@@ -865,6 +894,9 @@ def subjects(payload: Payload) -> tuple[str, ...]:
             return ("Scheduler",)
         case ClusterObserved() | NotWatched() | KindListed():
             return (CLUSTER,)
+        case ObjectObserved() | ObjectGone():
+            about = payload.about if isinstance(payload, ObjectObserved) else ()
+            return tuple(sorted({f"{payload.kind.partition('.')[0]}/{payload.key}", *about}))
         case VerdictObserved(group=str(group)):
             return tuple(sorted({payload.subject, f"PodGroup/{group}"}))
         case VerdictObserved():

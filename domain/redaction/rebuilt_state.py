@@ -18,7 +18,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 
 _Record = TypeVar("_Record")

@@ -48,6 +48,8 @@ def still_holds(decision: "Decision", event: ev.Event, state: State) -> bool:
             | ev.NotUnderstood()
             | ev.NotWatched()
             | ev.KindListed()
+            | ev.ObjectObserved()
+            | ev.ObjectGone()
         ):
             return False  # nothing is decided for a cluster that another scheduler runs
         case (
@@ -147,6 +149,8 @@ def _brings_rules(payload: ev.Payload, state: State) -> bool:
             | ev.NotUnderstood()
             | ev.NotWatched()
             | ev.KindListed()
+            | ev.ObjectObserved()
+            | ev.ObjectGone()
         ):
             return False
         case unknown:
@@ -181,6 +185,8 @@ def _matters_to_rules(payload: ev.Payload) -> bool:
             | ev.NotUnderstood()
             | ev.NotWatched()
             | ev.KindListed()
+            | ev.ObjectObserved()
+            | ev.ObjectGone()
         ):
             return False
         case unknown:

@@ -63,6 +63,7 @@ from ganger.domain.state.objects import (
     scheduled_since,
 )
 from ganger.domain.state.queue import Asks, ChangeKind, Entity, LastOutcome
+from ganger.domain.state.read_objects import drop_object, put_object
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import (
     Metadata,
@@ -982,6 +983,8 @@ REDUCERS: Mapping[type[ev.Fact], _Reducer] = {
     ev.NotUnderstood: _not_understood,
     ev.NotWatched: _not_watched,
     ev.KindListed: _kind_listed,
+    ev.ObjectObserved: lambda state, seen, position, _: put_object(state.read_objects, seen, position),
+    ev.ObjectGone: lambda state, gone, _position, _: drop_object(state.read_objects, gone),
 }
 """The reducer of each type of event, called with State, payload, position and time. A test checks that none
 is missing."""

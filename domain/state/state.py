@@ -46,7 +46,8 @@ from ganger.domain.state.objects import (
     without,
 )
 from ganger.domain.state.queue import Asks, Entity, Lane, Queue
-from ganger.domain.state.snapshot_columns import PodColumns, combinations, grouped_by
+from ganger.domain.state.read_objects import ReadObjects
+from ganger.domain.state.snapshots.columns import PodColumns, combinations, grouped_by
 from ganger.domain.state.stored_manifests import Specs
 from ganger.domain.volumes.objects import VolumeObjects
 
@@ -82,6 +83,7 @@ class State:
         """Nodes that do not exist although Pods on them have not ended."""
         self.priority_classes: dict[str, PriorityClassFacts] = {}
         self.other_objects: dict[str, dict[str, StoredObject]] = {}
+        self.read_objects: ReadObjects = {}
         self.queue = Queue()
         self.deleting_groups: dict[str, None] = {}
         """PodGroups that are being deleted."""
@@ -519,7 +521,7 @@ class State:
         return None if entity is None else self.queue.lane(entity, now)
 
     def copy(self) -> "State":
-        from ganger.domain.state.snapshot_codec import copy_state  # which needs this module
+        from ganger.domain.state.snapshots.codec import copy_state  # which needs this module
 
         return copy_state(self)
 

@@ -140,6 +140,8 @@ def concerns(state: State, event: ev.Event) -> list[tuple[str, str]]:
             | ev.NotUnderstood()
             | ev.NotWatched()
             | ev.KindListed()
+            | ev.ObjectObserved()
+            | ev.ObjectGone()
         ):
             found = []
         case fact:

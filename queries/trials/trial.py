@@ -14,7 +14,12 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.changes import (
+from ganger.domain.counterfactuals.changes import as_asked
+from ganger.domain.counterfactuals.goal import Goal, goal_for
+from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.counterfactuals.would_help import HelpfulChanges, what_helps
+from ganger.domain.errors import Refused
+from ganger.domain.findings.edits import (
     ChangeObject,
     Configure,
     DeleteObject,
@@ -23,19 +28,14 @@ from ganger.domain.counterfactuals.changes import (
     PutObject,
     RecreateObjects,
     Rewrite,
-    as_asked,
 )
-from ganger.domain.counterfactuals.goal import Goal, goal_for
-from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.counterfactuals.would_help import HelpfulChanges, what_helps
-from ganger.domain.errors import Refused
 from ganger.domain.kube.kinds import kind_named, not_found
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Added, Event, Payload, PodAdded, PodEvicted, PodUpdated, Updated
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import decode_state, encode_state
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.queries.lookup.find import owner_of
 from ganger.worker.batch import Batch

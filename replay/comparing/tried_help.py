@@ -7,11 +7,11 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.counterfactuals.changes import Configure, DeleteObject, Edit, PutObject
 from ganger.domain.counterfactuals.goal import goal_for
 from ganger.domain.counterfactuals.would_help import waiting_entity
 from ganger.domain.errors import NotFound
 from ganger.domain.explaining.explanation import HelpfulChange, LogMoment, title
+from ganger.domain.findings.edits import Configure, DeleteObject, Edit, PutObject
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import CPU

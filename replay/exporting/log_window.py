@@ -16,7 +16,7 @@ from ganger.domain.log.events import CLUSTER, NotWatched, VerdictObserved
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.snapshot_codec import FORMAT, encode_state
+from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.live.advising.scheduler_verdicts import names_no_cause
 from ganger.live.recording.logged_gaps import gaps_by_kind

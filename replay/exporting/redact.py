@@ -23,7 +23,7 @@ from ganger.domain.redaction.pseudonyms import Collector, Pseudonyms, with_codes
 from ganger.domain.redaction.rebuilt_state import can_be_rebuilt, not_carried, rebuilt_state
 from ganger.domain.redaction.redaction import Redactor, numeric_keys, without_texts
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.live.advising.logged_advice import advice_in
 from ganger.replay.repeating.advise_again import AdviceAgain

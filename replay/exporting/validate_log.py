@@ -33,6 +33,8 @@ from ganger.domain.log.events import (
     KindListed,
     NotUnderstood,
     NotWatched,
+    ObjectGone,
+    ObjectObserved,
     PodAdded,
     PodAssumed,
     PodBound,
@@ -51,7 +53,7 @@ from ganger.domain.log.events import (
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import PodStage
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.queries.past.history import attempt_in
 from ganger.replay.repeating.decide_again import read_attempt
@@ -192,6 +194,8 @@ class _Validation:
                 | NotUnderstood()
                 | NotWatched()
                 | KindListed()
+                | ObjectObserved()
+                | ObjectGone()
             ):
                 pass
             case unknown:
@@ -261,6 +265,8 @@ def _attempt_before(event: Event, envelope: Envelope) -> int | None:
             | NotUnderstood()
             | NotWatched()
             | KindListed()
+            | ObjectObserved()
+            | ObjectGone()
         ):
             return None
         case unknown:

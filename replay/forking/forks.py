@@ -5,7 +5,7 @@ from tempfile import SpooledTemporaryFile
 from typing import BinaryIO, cast
 
 from ganger.domain.log.events import Event, GroupAttempted
-from ganger.domain.state.snapshot_codec import FORMAT, encode_state
+from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.queries.past.history import attempt_of
 from ganger.queries.times.moments import Moment

@@ -25,6 +25,8 @@ from ganger.domain.log.events import (
     NodeDeleted,
     NotUnderstood,
     NotWatched,
+    ObjectGone,
+    ObjectObserved,
     PodAdded,
     PodAssumed,
     PodBound,
@@ -203,6 +205,8 @@ class OutcomeTracker:
                     | NotUnderstood()
                     | NotWatched()
                     | KindListed()
+                    | ObjectObserved()
+                    | ObjectGone()
                 ):
                     pass
 

@@ -130,6 +130,8 @@ def _ask(batch: Batch, state: State, payload: Payload) -> bool:
             | ev.NotUnderstood()
             | ev.NotWatched()
             | ev.KindListed()
+            | ev.ObjectObserved()
+            | ev.ObjectGone()
         ):
             return False  # observed in another cluster, not requested
         case unknown:

@@ -20,7 +20,7 @@ from cli_world import MemoryCluster
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.hash_chain import GENESIS, chain
-from ganger.domain.state.snapshot_codec import FORMAT
+from ganger.domain.state.snapshots.codec import FORMAT
 from ganger.testing.manifests import budget, configuration, leaf, priority_class, within
 from odd_input import NOT_THERE, ganger, no_settings, paths
 from rounds import rounds

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from changing_api_server import ChangingApiServer
 from ganger.domain.kube.kinds import NAMESPACE, kind_of
-from ganger.domain.state.snapshot_codec import decode_state, encode_state
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from observed import added, observed
 from record_process import RecordProcess
 from scripted_api_server import write_kubeconfig

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from build import MemoryLog, group, node, pod
-from ganger.domain.state.snapshot_columns import Distinct, Numbers, PodColumns, Uids
+from ganger.domain.state.snapshots.columns import Distinct, Numbers, PodColumns, Uids
 
 WORDS = st.lists(st.none() | st.sampled_from("abc"))
 INT64 = st.integers(-(2**63), 2**63 - 1)

@@ -15,7 +15,7 @@ from ganger.domain.scheduling.commit_check import still_holds
 from ganger.domain.scheduling.cycle import Decision, decide
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 from strategies import Action, actions, books, perform
 

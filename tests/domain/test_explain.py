@@ -12,7 +12,7 @@ from ganger.domain.kube.messages import GATED_MESSAGE, NO_VICTIMS
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
-from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.snapshots.codec import encode_state
 
 GROUP = "PodGroup/default/trainer"
 

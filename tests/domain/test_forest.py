@@ -14,7 +14,7 @@ from ganger.domain.state.group_forest import MOST_LEVELS, Chain, Flaw, Tree
 from ganger.domain.state.objects import Group, PodStage
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import decode_state, encode_state
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
 from strategies import ForestStep, forests, take_step
 

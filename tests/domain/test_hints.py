@@ -22,7 +22,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.nodes.eligibility import could_have, eligibility
 from ganger.domain.nodes.node_table import NodeTable
 from ganger.domain.nodes.plugins.registry import FILTERS
-from ganger.domain.state.snapshot_codec import decode_state, encode_state
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 TAINT = [{"key": "k", "value": "v", "effect": "NoSchedule"}]

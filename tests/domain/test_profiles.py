@@ -5,7 +5,7 @@ import pytest
 from build import Manifest, MemoryLog, group, node, pod
 from ganger.domain.kube.profile import Profile, Weights
 from ganger.domain.log import events as ev
-from ganger.domain.state.snapshot_codec import decode_state, encode_state
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
 
 PACKED = Profile(strategy="MostAllocated", weights=Weights(balanced_allocation=0))
 ANYWHERE = Profile(disabled_filters=("NodeResourcesFit",))

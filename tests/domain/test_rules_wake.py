@@ -12,7 +12,7 @@ from build import Manifest, MemoryLog, fact, group, key_of, node, pod
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.queue import Lane, LastOutcome
-from ganger.domain.state.snapshot_codec import decode_state, encode_state
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
 
 ZONE = "topology.kubernetes.io/zone"

@@ -16,7 +16,7 @@ from ganger.domain.log.events import PodBound, PodGroupDeleted, PodUpdated
 from ganger.domain.state import reducer
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 from ganger.testing.strategies import memory_clusters
 

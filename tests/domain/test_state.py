@@ -18,8 +18,8 @@ from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.objects import PodStage
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.reducer import apply, fold
-from ganger.domain.state.snapshot_codec import FORMAT, decode_state, encode_state
-from ganger.domain.state.snapshot_columns import PodColumns
+from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.snapshots.columns import PodColumns
 from ganger.domain.state.state import State
 from strategies import books, logs
 

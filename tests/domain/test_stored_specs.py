@@ -10,7 +10,7 @@ from ganger.domain.kube.pod_shape import shape_of
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Event, PodAdded
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import PodManifest, Specs, read_pod
 

@@ -16,7 +16,7 @@ from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Keep, PodAdded
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state import reducer
-from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 from ganger.live import journal
 from ganger.live.journal import Journal

@@ -25,7 +25,7 @@ from ganger.domain.kube.kinds import (
 )
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, NotWatched
-from ganger.domain.state.snapshot_codec import decode_state
+from ganger.domain.state.snapshots.codec import decode_state
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import RequestRefused
 from ganger.live.api_server.opening import find_access, open_cluster

@@ -10,7 +10,7 @@ from build import node, pod
 from ganger.domain.log.events import KindListed, PodUpdated
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.redaction.rebuilt_state import can_be_rebuilt
-from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.snapshots.codec import encode_state
 from ganger.replay.exporting.log_window import carried_positions, start_of_batch
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.exporting.retention import prune

@@ -13,7 +13,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.nodes.claim_usage import ClaimUsage, NodeAnswers
 from ganger.domain.scheduling.cycle import Decision, decide
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import decode_state, encode_state
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.queries.why import why
 from ganger.replay.exporting.retention import prune

@@ -14,7 +14,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import Decision, decide
 from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import decode_state, encode_state
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
 from promises import check_not_in_vain
 

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from build import Manifest
 from ganger.domain.kube.kinds import kind_named
-from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.snapshots.codec import encode_state
 from ganger.queries.times.moments import moment_of
 from ganger.replay.comparing.whatif import whatif
 from ganger.replay.exporting.log_window import end_of_batch

@@ -16,7 +16,7 @@ from ganger.domain.kube.kinds import KINDS
 from ganger.domain.log.events import GroupAttempted, PodBound
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.redaction.pseudonyms import Collector, Pseudonyms, with_codes
-from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.snapshots.codec import encode_state
 from ganger.replay.exporting.log_window import beginning_at, carried_positions, start_of_batch
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.exporting.validate_log import validate

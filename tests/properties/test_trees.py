@@ -19,7 +19,7 @@ from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.diagnosis import diagnose
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import GroupOutcome
-from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 from trees import inner, leaf, within
 

@@ -23,7 +23,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import FORMAT, encode_state
+from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.comparing.whatif import whatif
 from ganger.store.engine import Store, open_store

@@ -14,7 +14,7 @@ from build import START, node, pod
 from ganger.domain.errors import Unfoldable
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.log import events as ev
-from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.snapshots.codec import encode_state
 from ganger.store.engine import Store
 from ganger.store.errors import StoreFull, StoreUnavailable
 from ganger.store.snapshots import Snapshots

@@ -5,7 +5,7 @@ import io
 import pytest
 
 from build import Manifest, group, node, pod
-from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.snapshots.codec import encode_state
 from ganger.replay.exporting.log_window import beginning_at
 from ganger.store.engine import Store
 from ganger.store.files.archive import export_log

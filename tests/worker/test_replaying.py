@@ -21,7 +21,7 @@ from ganger.domain.log.scheduler_version import RULES, SCHEDULER
 from ganger.domain.log.upcasters import draft
 from ganger.domain.scheduling.commit_check import still_holds
 from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.snapshots.codec import encode_state
 from ganger.replay import replay as replaying
 from ganger.replay.replay import ArchivedLog, ReplayResult, StoredLog, replay
 from ganger.store.engine import Store

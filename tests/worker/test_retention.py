@@ -11,7 +11,7 @@ from build import group, node, pod
 from cli_world import MemoryCluster, write_book
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import KINDS
-from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.snapshots.codec import encode_state
 from ganger.live.advising.scheduler_verdicts import admission_of, refusal_of
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store

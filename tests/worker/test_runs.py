@@ -19,7 +19,7 @@ from ganger.domain.log.events import Event, GroupAttempted
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.scheduling.cycle import Decision, decide
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshot_codec import encode_state
+from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.append import EventBatch

@@ -2,9 +2,10 @@
 
 from collections.abc import Iterator, Sequence
 
-from ganger.domain.counterfactuals.changes import CandidateChange, DeleteObject, TriedChange
+from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.kube.wording import named
 
 

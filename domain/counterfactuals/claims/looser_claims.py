@@ -5,20 +5,13 @@ from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
-from ganger.domain.counterfactuals.changes import (
-    CandidateChange,
-    Edit,
-    Manifest,
-    RecreateObjects,
-    Rewrite,
-    TriedChange,
-    unchanged,
-)
+from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, unchanged
 from ganger.domain.counterfactuals.cordons import add_toleration
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_claims import ClaimedDevices, DeviceRequest
+from ganger.domain.findings.edits import Edit, Manifest, RecreateObjects, Rewrite
 from ganger.domain.kube.kinds import RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE
 from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, Taint, taint_of, tolerated, written
 from ganger.domain.kube.wording import named, pods_named, so_many

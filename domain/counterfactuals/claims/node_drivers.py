@@ -4,8 +4,8 @@ from collections.abc import Hashable, Iterator
 from functools import partial
 from hashlib import sha256
 
-from ganger.domain.counterfactuals.changes import ChangeObject, Manifest
 from ganger.domain.counterfactuals.search_context import SearchContext
+from ganger.domain.findings.edits import ChangeObject, Manifest
 
 
 class NodeDrivers:

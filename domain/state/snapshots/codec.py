@@ -15,17 +15,19 @@ from ganger.domain.state.objects import (
     StoredObject,
 )
 from ganger.domain.state.queue import Entity, LastOutcome
-from ganger.domain.state.snapshot_columns import GroupColumns, PodColumns, SpecColumns
+from ganger.domain.state.read_objects import ReadObject
+from ganger.domain.state.snapshots.columns import GroupColumns, PodColumns, SpecColumns
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import Specs
 
-FORMAT = 11
+FORMAT = 12
 """The version of the encoded form. Snapshots with another version are not used."""
 
-READABLE = (7, 8, 9, 10, FORMAT)
-"""The versions in which a window of a log may begin. Version 10 has no `listed` kinds. Version 9 also has no
-volumes and claims. Version 8 also has no observed clusters. Version 7 also has no `absent` nodes, nor which
-deletions were observed: Pods on nodes that were missing then stay."""
+READABLE = (7, 8, 9, 10, 11, FORMAT)
+"""The versions in which a window of a log may begin. Version 11 has no kinds that are only read. Version 10
+also has no `listed` kinds. Version 9 also has no volumes and claims. Version 8 also has no observed clusters.
+Version 7 also has no `absent` nodes, nor which deletions were observed: Pods on nodes that were missing then
+stay."""
 
 
 class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
@@ -50,6 +52,7 @@ class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
     specs: SpecColumns | None = None
     """The values of `pods.specs`. Up to version 9 they are in that column."""
     listed: list[tuple[str, str]] = []
+    read_objects: dict[str, list[ReadObject]] = {}
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -60,6 +63,10 @@ def encode_state(state: State) -> bytes:
     """`state` in bytes. Equal States give equal bytes, whatever events led to them."""
     image = _image_of(state)
     image.specs, image.pods.specs.values = SpecColumns.of(image.pods.specs.values), []
+    image.read_objects = {
+        kind: [objects[key] for key in sorted(objects)]
+        for kind, objects in sorted(state.read_objects.items())
+    }
     return _encode(image)
 
 
@@ -67,7 +74,9 @@ def copy_state(state: State) -> State:
     """An equal State. It shares the specs of Pods, which never change and can be most of a State."""
     image = _image_of(state)
     specs, image.pods.specs.values = image.pods.specs.values, []
-    return _decoded(_encode(image), specs, ClaimIndex(state.volumes.copy(), state.devices.copy()))
+    copy = _decoded(_encode(image), specs, ClaimIndex(state.volumes.copy(), state.devices.copy()))
+    copy.read_objects = {kind: objects.copy() for kind, objects in state.read_objects.items()}
+    return copy
 
 
 def _image_of(state: State) -> _EncodedState:
@@ -128,6 +137,9 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimI
         state.node_records[record.key] = record
         state.nodes.put(facts)
     state.absent = image.absent
+    state.read_objects = {
+        kind: {each.key: each for each in some} for kind, some in image.read_objects.items()
+    }
     state.other_objects = {kind: {kept.key: kept for kept in objects} for kind, objects in image.kept.items()}
     if claims is None:
         _read_claim_objects(state)

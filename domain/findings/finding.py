@@ -1,0 +1,97 @@
+"""A finding: what keeps a job from starting at one stage of its way, and what would lift that."""
+
+import enum
+
+import msgspec
+
+from ganger.domain.findings.edits import Edit
+from ganger.domain.findings.phrase import Phrase, Ref
+
+
+class Stage(enum.StrEnum):
+    """The way of a job. The order is for display: Kueue gates plain Pods after they were created."""
+
+    CONTROLLER = "controller"
+    QUEUE = "queue"
+    CREATION = "creation"
+    SCHEDULING = "scheduling"
+    BINDING = "binding"
+    STARTUP = "startup"
+
+
+class Effect(enum.StrEnum):
+    """What a finding means for the job, the gravest first."""
+
+    BLOCKS = "blocks"
+    """The job does not start until something changes."""
+    WAITS = "waits"
+    """Something is under way: time alone can be enough."""
+    WOULD_BLOCK = "wouldBlock"
+    """The job has not come so far. It would stop there."""
+    UNKNOWN = "unknown"
+    """ganger cannot tell, and says why."""
+    CLEARED = "cleared"
+    """Nothing is in the way, and that is worth saying."""
+
+
+class Quoted(msgspec.Struct, frozen=True, kw_only=True):
+    """What the program `by` said. It said so first at `since` and last at `last`, in microseconds."""
+
+    by: str
+    reason: str
+    message: str
+    since: int
+    last: int
+
+
+class Remedy(msgspec.Struct, frozen=True, kw_only=True):
+    """A change that may start the job: an instruction in the imperative, and the `edits` that make it.
+
+    A check proposes it. `proved`, `remains` and `evicts` are the result of its test on a copy of the cluster;
+    without `edits` it cannot be tested. `before` and `after` are the value that changes. `commands` are for a
+    shell, and are never run.
+    """
+
+    kind: str
+    phrase: Phrase
+    edits: tuple[Edit, ...] = ()
+    subjects: tuple[str, ...] = ()
+    before: str | None = None
+    after: str | None = None
+    commands: tuple[str, ...] = ()
+    proved: bool = False
+    remains: Phrase = ()
+    evicts: tuple[str, ...] = ()
+
+
+class Finding(msgspec.Struct, frozen=True, kw_only=True):
+    """One cause. `code` is stable, begins with the stage, and has an entry in docs/causes.md.
+
+    `summary` says what happens, in a few words: `2 of its 4 Pods cannot be created`. `clauses` say why, one
+    fact each. `objects` are those it is about, besides the ones that the clauses name. `agrees` is whether
+    ganger finds the same cause as the program which `said` something; None if one of them cannot tell.
+    `remedies` are alternatives.
+    """
+
+    code: str
+    status: Effect
+    summary: Phrase
+    clauses: tuple[Phrase, ...]
+    objects: tuple[Ref, ...] = ()
+    said: Quoted | None = None
+    agrees: bool | None = None
+    remedies: tuple[Remedy, ...] = ()
+
+    @property
+    def stage(self) -> Stage:
+        return Stage(self.code.partition(".")[0])
+
+    @property
+    def holds(self) -> bool:
+        """Whether it keeps the job from starting now."""
+        return self.status in (Effect.BLOCKS, Effect.WAITS)
+
+    @property
+    def needs_change(self) -> bool:
+        """Whether the job does not pass it, now or later, unless something changes."""
+        return self.status in (Effect.BLOCKS, Effect.WOULD_BLOCK)

@@ -1,0 +1,63 @@
+"""Findings as a reader gets them: in words, and in the JSON of `why`."""
+
+import msgspec
+
+from ganger.domain.findings.finding import Effect, Finding, Quoted, Stage
+from ganger.domain.findings.phrase import Audience, refs_in
+from ganger.domain.kube.times import rfc3339
+
+
+class ShownQuote(msgspec.Struct, frozen=True, kw_only=True):
+    """What another program said, in its own words."""
+
+    by: str
+    reason: str
+    message: str
+    since: str
+
+
+class ShownFinding(msgspec.Struct, frozen=True, kw_only=True):
+    """A Finding in words. `text` is `summary` and `clauses` as one sentence; `objects` are subjects."""
+
+    stage: Stage
+    code: str
+    status: Effect
+    text: str
+    summary: str
+    clauses: tuple[str, ...]
+    objects: tuple[str, ...]
+    said: ShownQuote | None
+    agrees: bool | None
+
+
+class JobCounts(msgspec.Struct, frozen=True, kw_only=True):
+    """A job and its Pods. `wanted` are those that it wants now; None if its object was not read."""
+
+    kind: str
+    namespace: str
+    name: str
+    wanted: int | None
+    created: int
+    bound: int
+    running: int
+
+
+def shown_finding(finding: Finding, audience: Audience) -> ShownFinding:
+    """`finding` without what `audience` may not see."""
+    summary, clauses = audience.text(finding.summary), tuple(map(audience.text, finding.clauses))
+    refs = (*finding.objects, *refs_in((finding.summary, *finding.clauses)))
+    return ShownFinding(
+        stage=finding.stage,
+        code=finding.code,
+        status=finding.status,
+        text=": ".join(filter(None, (summary, "; ".join(clauses)))),
+        summary=summary,
+        clauses=clauses,
+        objects=tuple(filter(audience.sees, dict.fromkeys(ref.subject for ref in refs))),
+        said=None if finding.said is None else _shown_quote(finding.said),
+        agrees=finding.agrees,
+    )
+
+
+def _shown_quote(said: Quoted) -> ShownQuote:
+    return ShownQuote(by=said.by, reason=said.reason, message=said.message, since=rfc3339(said.since))

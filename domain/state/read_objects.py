@@ -1,0 +1,45 @@
+"""Objects that ganger only reads, such as Jobs, quotas and Events. No decision depends on them."""
+
+from typing import Any, TypeAlias
+
+import msgspec
+
+from ganger.domain.errors import CorruptLog
+from ganger.domain.log.events import ObjectGone, ObjectObserved
+
+
+class ReadObject(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """What the log keeps of an object, as JSON. Copies of a State share it.
+
+    `arrival` is the position of the event that first had it, and `revision` that of the last one.
+    """
+
+    key: str
+    uid: str
+    arrival: int
+    revision: int
+    body: bytes
+
+    @property
+    def manifest(self) -> dict[str, Any]:
+        """A new copy of `body` as plain data."""
+        manifest: dict[str, Any] = msgspec.json.decode(self.body)
+        return manifest
+
+
+ReadObjects: TypeAlias = dict[str, dict[str, ReadObject]]
+"""By kind, such as `Job.batch`, and by key. A kind stays when its last object goes: it was read."""
+
+
+def put_object(objects: ReadObjects, seen: ObjectObserved, position: int) -> None:
+    """Add or replace an object. With another uid it is a new one."""
+    of_kind = objects.setdefault(seen.kind, {})
+    known = of_kind.get(seen.key)
+    arrival = known.arrival if known is not None and known.uid == seen.uid else position
+    of_kind[seen.key] = ReadObject(seen.key, seen.uid, arrival, position, bytes(seen.object))
+
+
+def drop_object(objects: ReadObjects, gone: ObjectGone) -> None:
+    """Raises CorruptLog if the object is not there."""
+    if objects.get(gone.kind, {}).pop(gone.key, None) is None:
+        raise CorruptLog(f"{gone.kind} {gone.key} does not exist")

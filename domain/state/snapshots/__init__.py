@@ -1,0 +1,1 @@
+"""A State as bytes, and back."""

@@ -1,0 +1,1 @@
+"""Jobs: what made Pods, as people know it. Each kind of job has one reader."""

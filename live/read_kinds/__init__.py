@@ -1,0 +1,1 @@
+"""Kinds that ganger only reads. Lists, watches, roles and redaction follow from one declaration each."""

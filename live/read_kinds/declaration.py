@@ -1,0 +1,55 @@
+"""The declaration of a kind that is only read: its names, and the fields that a log keeps."""
+
+import enum
+from collections.abc import Mapping
+from typing import Final, NamedTuple, TypeAlias
+
+from ganger.domain.kube.kinds import Kind
+
+
+class Value(enum.Enum):
+    """What a kept field holds, which says what redaction does with it."""
+
+    PLAIN = enum.auto()
+    """Numbers, times, and words that an API defines. They stay."""
+    NAME = enum.auto()
+    """A name, or a uid, that somebody chose."""
+    TEXT = enum.auto()
+    """A message, in which any word can be a name."""
+    LABELS = enum.auto()
+    SELECTOR = enum.auto()
+    """A LabelSelector."""
+    AMOUNTS = enum.auto()
+    """Quantities by the names of resources."""
+    POD_TEMPLATE = enum.auto()
+    """A PodTemplateSpec, of which only what decides its creation and scheduling is kept."""
+
+
+Fields: TypeAlias = Mapping[str, "Fields | Value"]
+"""The kept fields of an object, or of each item of a list. The key `*` stands for any other key."""
+
+CONDITIONS: Final[Fields] = {
+    **dict.fromkeys(("type", "status", "reason", "lastTransitionTime"), Value.PLAIN),
+    "message": Value.TEXT,
+}
+
+
+def fields(plain: str = "", names: str = "", **others: "Fields | Value") -> Fields:
+    """`fields("suspend parallelism", "queue", template=Value.POD_TEMPLATE)`."""
+    return {**dict.fromkeys(plain.split(), Value.PLAIN), **dict.fromkeys(names.split(), Value.NAME), **others}
+
+
+class ReadKind(NamedTuple):
+    """A kind, and what is `kept` of it besides its metadata. Of its annotations, only the named ones are.
+
+    `kind.versions` are those that were checked against the types of its project. Others are read, too.
+    """
+
+    kind: Kind
+    kept: Fields
+    annotations: tuple[str, ...] = ()
+
+    @property
+    def name(self) -> str:
+        """What the log and the State call it: `Job.batch`, `ResourceQuota`."""
+        return self.kind.qualified

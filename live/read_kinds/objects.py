@@ -1,0 +1,26 @@
+"""The objects of a declared kind in a State."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from ganger.domain.state.state import State
+from ganger.live.read_kinds.declaration import ReadKind
+
+
+def object_of(state: State, kind: ReadKind, key: str) -> dict[str, Any] | None:
+    """The kept fields of an object; None if it does not exist or was not read."""
+    found = state.read_objects.get(kind.name, {}).get(key)
+    return None if found is None else found.manifest
+
+
+def objects_of_kind(state: State, kind: ReadKind, namespace: str = "") -> Iterator[dict[str, Any]]:
+    """The kept fields of all objects of a kind, or of those in one namespace, by key."""
+    found = state.read_objects.get(kind.name, {})
+    prefix = f"{namespace}/" if namespace else ""
+    return (found[key].manifest for key in sorted(key for key in found if key.startswith(prefix)))
+
+
+def is_kind_read(state: State, kind: ReadKind, namespace: str = "") -> bool:
+    """Whether an object of this kind that `state` lacks does not exist. A dump shows that by another one."""
+    listed = (kind.name, "") in state.listed or (kind.name, namespace) in state.listed
+    return listed or kind.name in state.read_objects

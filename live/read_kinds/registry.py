@@ -1,0 +1,8 @@
+"""All kinds that are only read."""
+
+from typing import Final
+
+from ganger.live.jobs.registry import READERS
+from ganger.live.read_kinds.declaration import ReadKind
+
+READ_KINDS: Final[tuple[ReadKind, ...]] = (*(reader.declared for reader in READERS),)

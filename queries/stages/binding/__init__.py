@@ -1,0 +1,1 @@
+"""What Pods wait for between the choice of their nodes and their binding."""

@@ -1,0 +1,58 @@
+"""A Case: one job at one moment, as every check sees it."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+from ganger.domain.findings.finding import Quoted
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.state.state import State
+from ganger.live.jobs.view import JobView
+from ganger.live.jobs.viewing import view_of
+from ganger.live.read_kinds.declaration import ReadKind
+from ganger.live.read_kinds.events import events_about
+from ganger.live.read_kinds.objects import is_kind_read, object_of, objects_of_kind
+from ganger.worker.cluster import Cluster
+
+
+@dataclass(frozen=True)
+class Case:
+    """`ref` in `state`, at `now` in microseconds. Checks only read it. It computes each thing once.
+
+    On a copy of the cluster, `state` has gone on from the position `forked_at` of the log, and `made` has the
+    manifests since. What others said is then about the cluster without the change.
+    """
+
+    cluster: Cluster
+    state: State
+    now: int
+    ref: Ref
+    level: int = 1
+    forked_at: int | None = None
+    made: Mapping[int, Mapping[str, Any]] | None = None
+
+    @cached_property
+    def job(self) -> JobView:
+        return view_of(self.state, self.manifests_at, self.ref)
+
+    def manifests_at(self, positions: Sequence[int]) -> Mapping[int, Mapping[str, Any]]:
+        """The manifests of records of `state`, by their field `manifest`."""
+        made = self.made or {}
+        logged = self.cluster.manifests_at({each for each in positions if each not in made})
+        return {**logged, **{each: made[each] for each in positions if each in made}}
+
+    def get(self, kind: ReadKind, name: str) -> dict[str, Any] | None:
+        """An object in the namespace of the job, or a cluster-wide one; None if the State lacks it."""
+        return object_of(self.state, kind, kind.kind.key_of(self.ref.namespace, name))
+
+    def objects(self, kind: ReadKind) -> Iterator[dict[str, Any]]:
+        """The objects in the namespace of the job, or the cluster-wide ones, by name."""
+        return objects_of_kind(self.state, kind, self.ref.namespace if kind.kind.namespaced else "")
+
+    def has_read(self, kind: ReadKind) -> bool:
+        return is_kind_read(self.state, kind, self.ref.namespace)
+
+    def said(self, uid: str) -> Sequence[Quoted]:
+        """The kept Kubernetes Events about the object of this namespace with `uid`, the newest first."""
+        return events_about(self.state, self.ref.namespace, uid)

@@ -1,0 +1,1 @@
+"""What the controller of a job does with it."""

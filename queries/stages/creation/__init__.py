@@ -1,0 +1,1 @@
+"""Whether the API server lets the Pods of a job be created."""

@@ -1,0 +1,1 @@
+"""Whether a queue of Kueue, Volcano or KAI lets a job go on."""

@@ -1,0 +1,35 @@
+"""All checks, by the names of their modules. Of equally grave findings, the first is the headline."""
+
+from functools import cache
+from importlib import import_module
+from typing import Final
+
+from ganger.domain.findings.finding import Stage
+from ganger.queries.stages.check import Check
+
+_MODULES: Final[dict[Stage, tuple[str, ...]]] = {
+    Stage.CONTROLLER: (
+        #
+    ),
+    Stage.QUEUE: (
+        #
+    ),
+    Stage.CREATION: (
+        #
+    ),
+    Stage.SCHEDULING: (
+        #
+    ),
+    Stage.BINDING: (
+        #
+    ),
+    Stage.STARTUP: (
+        #
+    ),
+}
+
+
+@cache
+def checks_of(stage: Stage) -> tuple[Check, ...]:
+    """The `CHECK` of each module. They are imported late, since most commands need few stages."""
+    return tuple(import_module(f"{__package__}.{stage}.{name}").CHECK for name in _MODULES[stage])

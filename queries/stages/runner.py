@@ -1,0 +1,39 @@
+"""Runs the checks of all stages on a Case."""
+
+from collections.abc import Iterator, Sequence
+
+from ganger.domain.findings.finding import Effect, Finding, Stage
+from ganger.domain.findings.headline import headline_first
+from ganger.domain.kube.wording import plural
+from ganger.live.advising.unread_kinds import how_to_read
+from ganger.queries.stages.case import Case
+from ganger.queries.stages.check import Check
+from ganger.queries.stages.registry import checks_of
+
+
+def findings_of(case: Case) -> list[Finding]:
+    """What all checks find, the headline first."""
+    checks = {stage: [each for each in checks_of(stage) if each.applies(case)] for stage in Stage}
+    every = [check for some in checks.values() for check in some]
+    found = [finding for check in every if not check.is_last_resort for finding in check.run(case)]
+    for check in every:
+        if check.is_last_resort and not any(finding.holds for finding in found):
+            found += check.run(case)
+    for stage, some in checks.items():
+        found += _not_read(case, stage, some)
+    return headline_first(found)
+
+
+def _not_read(case: Case, stage: Stage, checks: Sequence[Check]) -> Iterator[Finding]:
+    """One finding for all kinds that the checks of a stage lack."""
+    unread = list(
+        dict.fromkeys(kind.kind for each in checks for kind in each.reads if not case.has_read(kind))
+    )
+    if unread:
+        kinds = ", ".join(plural(kind.name) for kind in unread)
+        yield Finding(
+            code=f"{stage}.notRead",
+            status=Effect.UNKNOWN,
+            summary=(f"{kinds} were not read",),
+            clauses=((how_to_read(unread),),),
+        )

@@ -1,0 +1,1 @@
+"""Whether the Pods of a job get nodes."""

@@ -1,0 +1,1 @@
+"""Whether the kubelet starts the containers of bound Pods."""
