@@ -1,0 +1,49 @@
+"""The kubectl commands of remedies. They are printed and never run; every word is quoted for a shell.
+
+The kind of a Ref is ambiguous without its API `group`: Volcano has a Job, too.
+"""
+
+import json
+import shlex
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from ganger.domain.findings.phrase import Ref
+
+
+def kubectl(*words: str, namespace: str = "") -> str:
+    """Any command: `kubectl("create", "serviceaccount", name, namespace="team")`."""
+    return shlex.join(("kubectl", *words, *(("-n", namespace) if namespace else ())))
+
+
+def kubectl_on(verb: str, ref: Ref, *options: str, group: str = "") -> str:
+    """A command about one object: `kubectl label node n1 zone=a`."""
+    kind = ".".join(filter(None, (ref.kind.lower(), group)))
+    return kubectl(verb, kind, ref.name, *options, namespace=ref.namespace)
+
+
+def kubectl_delete(ref: Ref, *, group: str = "") -> str:
+    return kubectl_on("delete", ref, group=group)
+
+
+def kubectl_patch(ref: Ref, patch: Mapping[str, Any], *, group: str = "") -> str:
+    """A merge patch: None removes a field, and a list replaces the whole list."""
+    return kubectl_on("patch", ref, "--type=merge", "-p", _compact(patch), group=group)
+
+
+def kubectl_set(ref: Ref, path: Sequence[str | int], value: object, *, group: str = "") -> str:
+    """Set the field at `path`, or remove it with None. Within a list, the field must exist already."""
+    if any(isinstance(step, int) for step in path):
+        pointer = "".join("/" + str(step).replace("~", "~0").replace("/", "~1") for step in path)
+        step = {"op": "remove"} if value is None else {"op": "replace", "value": value}
+        return kubectl_on(
+            "patch", ref, "--type=json", "-p", _compact([{**step, "path": pointer}]), group=group
+        )
+    patch: Any = value
+    for name in reversed(path):
+        patch = {name: patch}
+    return kubectl_patch(ref, patch, group=group)
+
+
+def _compact(patch: object) -> str:
+    return json.dumps(patch, separators=(",", ":"))
