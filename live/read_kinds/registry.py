@@ -4,5 +4,9 @@ from typing import Final
 
 from ganger.live.jobs.registry import READERS
 from ganger.live.read_kinds.declaration import ReadKind
+from ganger.live.read_kinds.policies import POLICY_KINDS
 
-READ_KINDS: Final[tuple[ReadKind, ...]] = (*(reader.declared for reader in READERS),)
+READ_KINDS: Final[tuple[ReadKind, ...]] = (
+    *(reader.declared for reader in READERS),
+    *POLICY_KINDS,
+)

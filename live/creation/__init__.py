@@ -1,0 +1,1 @@
+"""The creation of Pods in an observed cluster: what it adds to them, and the words in which it refuses."""

@@ -1,0 +1,20 @@
+"""A Pod template as the API server of a cluster would store a Pod of it."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from ganger.domain.creation.defaults import with_defaults
+from ganger.domain.state.state import State
+from ganger.live.read_kinds.objects import object_of, objects_of_kind
+from ganger.live.read_kinds.policies import LIMIT_RANGE, RUNTIME_CLASS
+
+
+def as_created(state: State, namespace: str, template: Mapping[str, Any]) -> dict[str, Any]:
+    """`template` with the defaults of LimitRanges, and the overhead and scheduling of its RuntimeClass.
+
+    Raises ValueError if an amount is no quantity.
+    """
+    spec = template.get("spec") or {}
+    runtime_class = object_of(state, RUNTIME_CLASS, spec.get("runtimeClassName") or "")
+    limit_ranges = objects_of_kind(state, LIMIT_RANGE, namespace)
+    return {**template, "spec": with_defaults(spec, limit_ranges, runtime_class)}

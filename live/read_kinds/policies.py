@@ -1,0 +1,62 @@
+"""The kinds that decide whether a Pod may be created, and what is added to it."""
+
+from typing import Final
+
+from ganger.domain.kube.kinds import Kind
+from ganger.live.read_kinds.declaration import ReadKind, Value, fields
+
+RESOURCE_QUOTA: Final = ReadKind(
+    Kind(name="ResourceQuota", versions=("v1",), plural="resourcequotas", short=("quota",)),
+    fields(
+        spec=fields(
+            "scopes",
+            hard=Value.AMOUNTS,
+            scopeSelector=fields(matchExpressions=fields("scopeName operator", "values")),
+        ),
+        status=fields(used=Value.AMOUNTS),
+    ),
+)
+
+_BOUNDS: Final = dict.fromkeys(
+    ("min", "max", "default", "defaultRequest", "maxLimitRequestRatio"), Value.AMOUNTS
+)
+
+LIMIT_RANGE: Final = ReadKind(
+    Kind(name="LimitRange", versions=("v1",), plural="limitranges", short=("limits",)),
+    fields(spec=fields(limits={"type": Value.PLAIN, **_BOUNDS})),
+)
+
+SERVICE_ACCOUNT: Final = ReadKind(
+    Kind(name="ServiceAccount", versions=("v1",), plural="serviceaccounts", short=("sa",)), fields()
+)
+
+RUNTIME_CLASS: Final = ReadKind(
+    Kind(
+        name="RuntimeClass", group="node.k8s.io", versions=("v1",), plural="runtimeclasses", namespaced=False
+    ),
+    fields(
+        overhead=fields(podFixed=Value.AMOUNTS),
+        scheduling=fields(nodeSelector=Value.LABELS, tolerations=fields("operator effect", "key value")),
+    ),
+)
+
+
+def _webhook_configuration(name: str) -> ReadKind:
+    """Only the names of its webhooks and of their Services are kept: no URL and no CA bundle."""
+    group, plural = "admissionregistration.k8s.io", f"{name.lower()}s"
+    return ReadKind(
+        Kind(name=name, group=group, versions=("v1",), plural=plural, namespaced=False),
+        fields(
+            webhooks=fields(
+                "failurePolicy", "name", clientConfig=fields(service=fields("", "namespace name"))
+            )
+        ),
+    )
+
+
+WEBHOOK_CONFIGURATIONS: Final = (
+    _webhook_configuration("MutatingWebhookConfiguration"),
+    _webhook_configuration("ValidatingWebhookConfiguration"),
+)
+
+POLICY_KINDS: Final = (RESOURCE_QUOTA, LIMIT_RANGE, SERVICE_ACCOUNT, RUNTIME_CLASS, *WEBHOOK_CONFIGURATIONS)
