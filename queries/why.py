@@ -14,10 +14,12 @@ from ganger.domain.errors import NotFound, PluginError
 from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt, tells_more
 from ganger.domain.explaining.detail.levels import as_logged, decided_again, eviction_in_detail
 from ganger.domain.explaining.explain import attempt_at, explain, explain_deleted, explain_system_class
-from ganger.domain.explaining.explanation import AppliedRules, Explanation, LogMoment
+from ganger.domain.explaining.explanation import AppliedRules, Explanation, LogMoment, ObjectRef, VerdictKind
 from ganger.domain.explaining.question import Binding, Evicted
 from ganger.domain.explaining.recorded_attempt import RecordedAttempt
-from ganger.domain.kube.kinds import Kind, not_found
+from ganger.domain.findings.phrase import Audience, Ref, sees_all
+from ganger.domain.findings.shown import shown_finding
+from ganger.domain.kube.kinds import Kind, kind_named, not_found
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import number_of, pods_named
 from ganger.domain.log.envelope import decode_line
@@ -27,6 +29,9 @@ from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.queries.lookup.find import found_in, namespaces_with
 from ganger.queries.past.history import BOUND, NODE_DECIDED, attempt_in, newest_of
+from ganger.queries.stages.case import Case
+from ganger.queries.stages.runner import findings_of
+from ganger.queries.stages.started import counts_of, has_started
 from ganger.queries.waiting.wait import WaitInState, wait_in, with_wait
 from ganger.store.chain import StoredEvent
 from ganger.store.tables import ATTEMPT
@@ -46,6 +51,7 @@ def why(
     now: int | None = None,
     level: int = 1,
     budget: SearchBudget | HelpSearch | None = None,
+    sees: Callable[[str], bool] = sees_all,
 ) -> Explanation:
     """Why the object is placed, waits or is deleted, as of `position` (None: the newest).
 
@@ -55,6 +61,62 @@ def why(
     log has no such object up to there, Expired if the log does not reach `position`, and from level 2 on
     PluginError if a plugin of another package is enabled and cannot be used.
     """
+    told = _placed(cluster, kind, key, position, now, level, budget)
+    if told.object.kind not in ("Pod", POD_GROUP, "CompositePodGroup") or told.verdict == "Deleted":
+        return told
+    return _with_findings(_case(cluster, Ref.of(told.object.subject), position, now, level), told, sees)
+
+
+def why_job(
+    cluster: Cluster,
+    ref: Ref,
+    *,
+    position: int | None = None,
+    now: int | None = None,
+    level: int = 1,
+    budget: SearchBudget | HelpSearch | None = None,
+    sees: Callable[[str], bool] = sees_all,
+) -> Explanation:
+    """Why the job `ref` has not started. The arguments are those of `why`."""
+    cluster.read_beginning()
+    case = _case(cluster, ref, position, now, level)
+    if case.record is None:
+        told = Explanation(
+            object=ObjectRef(kind=ref.kind, namespace=ref.namespace, name=ref.name, uid=""),
+            at=LogMoment(position=case.state.position, time=rfc3339_micro(case.now)),
+            verdict=VerdictKind.GATED,
+        )
+    else:
+        kind = kind_named(case.record.subject.partition("/")[0])
+        told = _placed(cluster, kind, case.record.key, position, now, level, budget)
+    return _with_findings(case, told, sees)
+
+
+def _case(cluster: Cluster, ref: Ref, position: int | None, now: int | None, level: int) -> Case:
+    state = _copy_of_present(cluster) if position is None else cluster.state_at(position)
+    at = now if now is not None else cluster.clock.now() if position is None else state.at
+    return Case(cluster, state, at, ref, level)
+
+
+def _with_findings(case: Case, told: Explanation, sees: Callable[[str], bool]) -> Explanation:
+    findings, audience = findings_of(case), Audience(case.ref.namespace, sees)
+    return replace(
+        told,
+        findings=tuple(shown_finding(each, audience) for each in findings),
+        job=counts_of(case) if case.job.parts else None,
+        started=has_started(case, findings),
+    )
+
+
+def _placed(
+    cluster: Cluster,
+    kind: Kind,
+    key: str,
+    position: int | None,
+    now: int | None,
+    level: int,
+    budget: SearchBudget | HelpSearch | None,
+) -> Explanation:
     cluster.read_beginning()
     if cluster.state.observed is not None:
         from ganger.queries.observed_why import why_observed

@@ -3,17 +3,23 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import chain
 from typing import Any
 
+from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import kind_named
+from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.live.advising.scheduler_verdicts import Refusal, refusal_of
 from ganger.live.jobs.view import JobView
 from ganger.live.jobs.viewing import view_of
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.events import events_about
 from ganger.live.read_kinds.objects import is_kind_read, object_of, objects_of_kind
 from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import record_of
 
 
 @dataclass(frozen=True)
@@ -35,6 +41,36 @@ class Case:
     @cached_property
     def job(self) -> JobView:
         return view_of(self.state, self.manifests_at, self.ref)
+
+    @cached_property
+    def record(self) -> Pod | Group | None:
+        """The Pod or group that the answer is about: `ref`, else the first of the job that waits."""
+        state, job = self.state, self.job
+        asked = record_of(state, self.ref.kind, self.ref.key) if not job.parts else None
+        if isinstance(asked, Pod | Group):
+            return asked
+        waiting = (group for group in job.groups if state.entity_with(group.kind, group.key) is not None)
+        return next(chain(waiting, job.pending, job.groups, job.bound, job.pods), None)
+
+    @cached_property
+    def refusal(self) -> Refusal | None:
+        """Why another scheduler or a queue refuses `record`; None if none says so."""
+        if self.record is None or self.state.observed is None or self.forked_at is not None:
+            return None
+        return refusal_of(self.cluster, self.state, self.record)
+
+    @cached_property
+    def placement(self) -> Explanation | None:
+        """The placement analysis of `record`, with its cause and tables; None if it does not wait."""
+        from ganger.queries.observed_why import why_observed
+        from ganger.queries.why import PastCluster
+
+        if self.record is None or not self.job.pending:
+            return None
+        kind, key = kind_named(self.record.subject.partition("/")[0]), self.record.key
+        if self.state.observed is None:
+            return PastCluster(self.cluster, self.state, self.now).why(kind, key)
+        return why_observed(self.cluster, self.state, kind, key, now=self.now, level=self.level, budget=None)
 
     def manifests_at(self, positions: Sequence[int]) -> Mapping[int, Mapping[str, Any]]:
         """The manifests of records of `state`, by their field `manifest`."""

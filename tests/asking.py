@@ -1,0 +1,41 @@
+"""A job among objects that were listed from a cluster: its Case, its findings, and the answer of `why`."""
+
+import gzip
+import json
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from build import Manifest
+from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.explaining.explanation import Explanation
+from ganger.domain.findings.phrase import Ref
+from ganger.queries.stages.case import Case
+from ganger.queries.why import why_job
+from observed import added, observed
+
+REPORTS = Path(__file__).parent / "stages" / "reports"
+
+
+def report(name: str) -> list[Manifest]:
+    """The objects of a folder of `REPORTS`, to be changed by a test."""
+    return json.loads(gzip.decompress((REPORTS / name / "cluster.json.gz").read_bytes()))["items"]
+
+
+@contextmanager
+def case_of(objects: Iterable[Manifest], subject: str) -> Iterator[Case]:
+    """The Case of `subject`, such as `Job/team/train`, at the time of the newest object."""
+    with TemporaryDirectory() as folder, observed(Path(folder), added(*objects), listed=True) as cluster:
+        yield Case(cluster, cluster.state.copy(), cluster.state.at, Ref.of(subject))
+
+
+def answer(objects: Iterable[Manifest], subject: str, *, forks: int = 0) -> Explanation:
+    """What `why` says of `subject`. Remedies are tested if there are `forks` for that."""
+    with case_of(objects, subject) as case:
+        return why_job(case.cluster, case.ref, now=case.now, budget=SearchBudget(forks) if forks else None)
+
+
+def codes(told: Explanation) -> list[tuple[str, str]]:
+    """Code and status of each finding, the headline first."""
+    return [(finding.code, finding.status.value) for finding in told.findings]
