@@ -11,8 +11,8 @@ LABEL = "bold"
 FAINT = "dim"
 SHORT = "red"
 
-_LABEL_WIDTH = 13
-_FACT_WIDTH = 104
+LABEL_WIDTH = 13
+_FACT_WIDTH = 85
 """The width at which the text after a label is wrapped."""
 _GAP = "   "
 
@@ -52,14 +52,15 @@ class TextLines:
         if len(parts) == 1 and isinstance(parts[0], str):
             first, *more = wrap(parts[0], _FACT_WIDTH, break_long_words=False, break_on_hyphens=False) or [""]
             if first:
-                self._fact(label, first)
+                self.labelled(label, first)
             for line in more:
-                self._fact("", line)
+                self.labelled("", line)
         elif any(part if isinstance(part, str) else part[0] for part in parts):
-            self._fact(label, *parts)
+            self.labelled(label, *parts)
 
-    def _fact(self, label: str, *parts: Cell) -> None:
-        self.line("  ", (label.ljust(_LABEL_WIDTH), LABEL), *parts)
+    def labelled(self, label: str, *parts: Cell) -> None:
+        """Add a label and `parts` as one line."""
+        self.line("  ", (label.ljust(LABEL_WIDTH), LABEL), *parts)
 
     def columns(self, rows: Sequence[Sequence[Cell]], *, align: str, indent: int = 2) -> None:
         """Add `rows` with aligned columns; `align` has `<` or `>` for each."""

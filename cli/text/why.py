@@ -1,18 +1,15 @@
-"""An explanation as text: the verdict, Kubernetes' message, then the details."""
+"""An explanation as text: ganger's answer, what others said, then the details."""
 
 from msgspec import UNSET
 from rich.text import Text
 
-from ganger.cli.console import STYLES
 from ganger.cli.text.lines import FAINT, LABEL, SHORT, Cell, TextLines, listed
+from ganger.cli.text.short_answer import add_short_answer, is_in_doubt
 from ganger.cli.text.tree import add_tree
 from ganger.cli.text.why_levels import add_look, add_placements, add_preemption
-from ganger.cli.text.would_help import add_help
 from ganger.domain.explaining.explanation import (
-    FITS_NOW,
     Attempt,
     Brief,
-    Cause,
     Eviction,
     Explanation,
     Figures,
@@ -24,6 +21,7 @@ from ganger.domain.explaining.explanation import (
     at_level,
     title,
 )
+from ganger.domain.explaining.waiting.answer import quotes_of
 from ganger.domain.explaining.waiting.sentences import holder_lines, overtakers_line, tried_when, waiting_line
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.readable_amounts import readable_quantity
@@ -35,32 +33,30 @@ _MOST_NODES = 10
 
 def render_why(explanation: Explanation, *, level: int = 1) -> Text:
     """`explanation` as text, with the details of `level`."""
-    return _page(at_level(explanation, level), level).text()
+    text = _page(at_level(explanation, level), level).text()
+    text.rstrip()
+    return text
 
 
 def _page(explanation: Brief, level: int, *, past: bool = False, indent: int = 0) -> TextLines:
     page = TextLines(indent)
-    verdict = explanation.verdict.value
-    at = f" at position {explanation.at.position}" if past else ""
-    page.line(
-        (explanation.object.title, LABEL),
-        " was " if past else " is ",
-        (verdict, STYLES.get(verdict, LABEL)),
-        at,
-    )
-    page.line("  ", explanation.summary or explanation.note)
-    for gap in explanation.not_watched or ():
-        page.line("  ", ("This may be out of date: ", "yellow"), gap)
+    is_cut = add_short_answer(page, explanation, level=level, past=past)
     if not isinstance(explanation, Explanation):
         return page
-    page.gap()
-    if explanation.cause is not None:
-        _cause(page, explanation, explanation.cause)
-    _status(page, explanation, past=past)
-    _refusal(page, explanation, level)
-    add_help(page, explanation)
-    _places(page, explanation)
-    _capacity(page, explanation)
+    if is_in_doubt(explanation):
+        page.gap()
+        page.fact("More", ("--level 2 shows all of this answer" if is_cut else "", FAINT))
+        _voices(page, explanation)
+        _commands(page, explanation)
+    elif explanation.job is None:
+        page.line("  ", explanation.summary or explanation.note)
+        page.gap()
+        page.fact("Then" if past else "Now", explanation.note if explanation.summary else "")
+    if explanation.job is None or explanation.waiting_since is not None or level > 1:
+        _status(page, explanation, past=past)
+        _refusal(page, explanation, level)
+        _places(page, explanation)
+        _capacity(page, explanation)
     if explanation.before is not None:
         page.gap()
         page.add(_page(explanation.before, level, past=True, indent=indent + 2))
@@ -71,21 +67,35 @@ def _page(explanation: Brief, level: int, *, past: bool = False, indent: int = 0
 
 
 def _voices(page: TextLines, explanation: Explanation) -> None:
-    """For an observed cluster: which scheduler said the message above, and what ganger finds if no other line
-    says it."""
-    if explanation.scheduler is not None:
-        page.fact("Said by", f"{explanation.scheduler.name}, since {explanation.scheduler.since}")
-    agrees = "agreed at that time" if explanation.finding.startswith(FITS_NOW) else "agrees"
-    opinion = {True: agrees, False: "disagrees", None: ""}[explanation.agrees]
-    elsewhere = (explanation.note, None if explanation.cause is None else explanation.cause.text)
-    finding = "" if explanation.finding in elsewhere else explanation.finding
-    page.fact("ganger", "; ".join(filter(None, (opinion, finding))))
+    """What other programs said. A message stays in one line, so that it can be searched for."""
+    quotes = quotes_of(explanation)
+    for quote, opinion in quotes.items():
+        page.fact("Said by", "; ".join(filter(None, (f"{quote.by}, since {quote.since}", opinion))))
+        page.fact("", (quote.message, FAINT))
+    if quotes or explanation.placed:
+        return
+    if explanation.rules is UNSET or explanation.hold is not None:
+        page.fact("Message", (explanation.summary, FAINT))
+    elif explanation.waiting_since is not None:
+        page.fact("Said by", "nothing is known of what its scheduler says")
+
+
+def _commands(page: TextLines, explanation: Explanation) -> None:
+    """The commands that make the changes, each in one line for copying."""
+    for change in explanation.would_help:
+        if change.commands:
+            page.fact("To do so", (f"# {change.change}", FAINT))
+        for command in change.commands:
+            page.labelled("", command)
 
 
 def _status(page: TextLines, explanation: Explanation, *, past: bool) -> None:
-    _voices(page, explanation)
-    if explanation.summary:
-        _clauses(page, "Then" if past else "Now", explanation.note)
+    in_doubt = is_in_doubt(explanation)
+    if (cause := explanation.cause) is not None and (explanation.tree is not None or len(cause.path) > 1):
+        names = " > ".join(subject.rpartition("/")[2] for subject in cause.path)
+        page.fact("Decided by" if explanation.hold is None else "Gated by", names)
+    if in_doubt and not explanation.placed:
+        page.fact("Then" if past else "Now", explanation.note)
     if explanation.entity is not None and explanation.entity != explanation.object.subject:
         queued = title(explanation.entity), waiting_line(explanation)
         page.fact("Queued as", ", ".join(filter(None, queued)))
@@ -94,7 +104,7 @@ def _status(page: TextLines, explanation: Explanation, *, past: bool) -> None:
     for number, holder in enumerate(holder_lines(explanation)):
         page.fact("" if number else "Held by", holder)
     page.fact("Overtaken by", overtakers_line(explanation))
-    if explanation.quorum is not None and not explanation.all_ended:
+    if explanation.quorum is not None and not explanation.all_ended and not (in_doubt and explanation.placed):
         page.fact("Missing", listed(explanation.quorum.missing))
         page.fact("Members" if explanation.quorum.ready is UNSET else "Groups", _members(explanation.quorum))
     if explanation.line is not None:
@@ -212,30 +222,6 @@ def _depths(page: TextLines, explanation: Explanation) -> None:
     ):
         if preemption is not None:
             add_preemption(page, preemption)
-
-
-def _cause(page: TextLines, explanation: Explanation, cause: Cause) -> None:
-    """The cause in ganger's words. In a tree also the group, and the path to it."""
-    if explanation.tree is not None or len(cause.path) > 1:
-        names = " > ".join(subject.rpartition("/")[2] for subject in cause.path)
-        page.fact("Decided by" if explanation.hold is None else "Gated by", names)
-        _clauses(page, "", cause.text)
-    elif cause.text not in explanation.summary and not explanation.waits_for_victims:
-        whose = "" if explanation.group is None else f"{_short(explanation.group)}: "
-        _clauses(page, "Because", f"{whose}{cause.text}")
-
-
-def _clauses(page: TextLines, label: str, text: str) -> None:
-    """The clauses of `text`, each on a line of its own."""
-    first, *more = text.split("; ")
-    page.fact(label, first)
-    for each in more:
-        page.fact("", each)
-
-
-def _short(subject: str) -> str:
-    """A subject without its namespace: `PodGroup trainer`."""
-    return f"{subject.partition('/')[0]} {subject.rpartition('/')[2]}"
 
 
 def _decisive(explanation: Explanation, level: int) -> tuple[Shape, ...]:

@@ -1,0 +1,192 @@
+"""The first lines of `why`: ganger's own answer, made from findings, in twelve lines of 100 columns.
+
+Each finding, and what would help, is a passage. If they do not all fit, they take lines in turns, so that a
+long one cannot push out another. The level 2 cuts nothing.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from textwrap import wrap
+from typing import Final, NamedTuple
+
+from ganger.cli.console import STYLES
+from ganger.cli.text.lines import LABEL, LABEL_WIDTH, TextLines
+from ganger.domain.explaining.explanation import Brief, Explanation, VerdictKind
+from ganger.domain.explaining.waiting.answer import (
+    HOLDING,
+    findings_to_tell,
+    pod_counts,
+    result_of,
+    state_of_job,
+    why_no_help,
+)
+from ganger.domain.findings.finding import Effect
+from ganger.domain.findings.shown import ShownFinding
+
+MOST_LINES: Final = 12
+WIDTH: Final = 100
+
+_TEXT_WIDTH: Final = WIDTH - 2 - LABEL_WIDTH
+_LINES_OF_A_FACT: Final = 3
+_CUT: Final = " …"
+
+_LABELS: Final = {
+    Effect.BLOCKS: ("Also", 0),
+    Effect.WAITS: ("Also", 0),
+    Effect.WOULD_BLOCK: ("After that", 0),
+    Effect.UNKNOWN: ("Cannot tell", 2),
+    Effect.CLEARED: ("After that", 2),
+}
+"""The label of a finding that is not the headline, and the turn in which it gets its first line."""
+
+
+class _Fact(NamedTuple):
+    """A `text` that begins a line. Its `end` stays if it is cut."""
+
+    text: str
+    end: str = ""
+
+    def lines(self, most: int | None = None) -> list[str]:
+        whole = _wrapped(self.text + self.end, _TEXT_WIDTH)
+        if most is None or len(whole) <= most:
+            return whole
+        kept = whole[: most - 1]
+        rest = " ".join(_wrapped(self.text, _TEXT_WIDTH)[most - 1 :])
+        last = _shortened(rest, _TEXT_WIDTH - len(self.end), is_cut=True)
+        return [*kept, last + self.end]
+
+
+class _Passage(NamedTuple):
+    """`facts` under one label. It gets its first line in the turn `turn`, and one more in each later one.
+
+    `shorter` stands for `facts` if these do not fit.
+    """
+
+    label: str
+    facts: Sequence[_Fact]
+    turn: int = 0
+    shorter: Sequence[_Fact] = ()
+
+    @property
+    def size(self) -> int:
+        return sum(len(fact.lines(_LINES_OF_A_FACT)) for fact in self.facts)
+
+    def whole(self) -> list[str]:
+        return [line for fact in self.facts for line in fact.lines()]
+
+    def within(self, most: int) -> list[str]:
+        lines: list[str] = []
+        for fact in self.facts if most >= self.size else self.shorter or self.facts:
+            left = min(most - len(lines), _LINES_OF_A_FACT)
+            if left > 0 and not (lines and fact.end and len(fact.lines()) > left):
+                lines += fact.lines(left)
+        return lines
+
+
+def add_short_answer(page: TextLines, answer: Brief, *, level: int, past: bool) -> bool:
+    """Add the answer to an empty `page`. Returns whether something was cut. `past`: the object is gone."""
+    findings = findings_to_tell(answer)
+    fits = _add_first_line(page, answer, findings, past=past)
+    passages = [_Passage("Out of date?", [_Fact(gap)]) for gap in answer.not_watched or ()]
+    if isinstance(answer, Explanation):
+        passages = [*_passages(answer, findings, summary_is_told=fits, past=past), *passages]
+    elif findings and answer.placed and answer.job is None:
+        passages.insert(0, _Passage("Because", [_Fact(findings[0].text)]))
+    elif answer.job is None:
+        page.line("  ", answer.summary or answer.note)
+    shares = _shares(passages, MOST_LINES - len(page.lines))
+    is_cut, above = False, ""
+    for number, passage in enumerate(passages):
+        lines = passage.whole() if level > 1 else passage.within(shares[number])
+        is_cut |= lines != passage.whole()
+        for line in lines:
+            page.labelled("" if passage.label == above else passage.label, line)
+            above = passage.label
+    return is_cut
+
+
+def _add_first_line(page: TextLines, answer: Brief, findings: Sequence[ShownFinding], *, past: bool) -> bool:
+    """Returns whether it has the summary of the headline."""
+    if answer.job is None:
+        verdict = answer.verdict.value
+        at = f" at position {answer.at.position}" if past else ""
+        verb = " was " if past else " is "
+        page.line((answer.object.title, LABEL), verb, (verdict, STYLES.get(verdict, LABEL)), at)
+        return False
+    name, state = f"{answer.job.kind} {answer.job.namespace}/{answer.job.name}", state_of_job(answer)
+    summary = f": {findings[0].summary}" if findings else ""
+    name = _shortened(name, WIDTH - len(state) - 1)
+    fits = len(f"{name} {state}{summary}") <= WIDTH or not isinstance(answer, Explanation)
+    verdict = VerdictKind.SCHEDULED if answer.started else VerdictKind.UNSCHEDULABLE
+    page.line((name, LABEL), " ", (state, STYLES.get(verdict.value, LABEL)), summary if fits else "")
+    return fits
+
+
+def _passages(
+    answer: Explanation, findings: Sequence[ShownFinding], *, summary_is_told: bool, past: bool
+) -> Iterator[_Passage]:
+    if answer.job is not None:
+        yield _Passage("Pods", [_Fact(pod_counts(answer.job))], turn=-3)
+    if not is_in_doubt(answer):
+        return
+    if not findings:
+        reason = answer.finding or (answer.note if answer.cause is None else answer.cause.text)
+        yield _Passage("Because", [_Fact(reason or "ganger finds no cause")], turn=-2)
+    elif summary_is_told and findings[0].clauses:
+        yield _Passage("Because", [*map(_Fact, findings[0].clauses)], turn=-2)
+    else:
+        yield _passage("Because", findings[0], turn=-2)._replace(shorter=())
+    for finding in sorted(findings[1:], key=lambda each: each.status is Effect.UNKNOWN):
+        label, turn = _LABELS[finding.status]
+        yield _passage(label, finding, turn=turn)
+    if not past and answer.verdict is not VerdictKind.DELETED:
+        yield _Passage("Would help", list(_help(answer)))
+
+
+def is_in_doubt(answer: Brief) -> bool:
+    """Whether there is something to explain: what was asked about waits, or may not run."""
+    if answer.job is not None:
+        return not answer.started
+    has_no_wait = answer.placed or answer.verdict in (VerdictKind.DELETED, VerdictKind.PRESENT)
+    return bool(findings_to_tell(answer)) or not (has_no_wait or answer.object.kind == "Node")
+
+
+def _passage(label: str, finding: ShownFinding, *, turn: int) -> _Passage:
+    """The names and figures are in the clauses, so the summary is the first thing to go."""
+    first, *more = finding.clauses or ("",)
+    facts = [_Fact(": ".join(filter(None, (finding.summary, first)))), *map(_Fact, more)]
+    stands_alone = finding.status in (*HOLDING, Effect.WOULD_BLOCK)
+    return _Passage(label, facts, turn, [*map(_Fact, finding.clauses)] if stands_alone else ())
+
+
+def _help(answer: Explanation) -> Iterator[_Fact]:
+    for change in answer.would_help:
+        result = f" ({result_of(change)})"
+        yield _Fact(change.change + result) if change.remains else _Fact(change.change, result)
+    if not answer.would_help:
+        yield _Fact(why_no_help(answer))
+    if answer.would_help_cut_off:
+        yield _Fact("the search for more reached its time limit; --deadline extends it")
+
+
+def _shares(passages: Sequence[_Passage], lines: int) -> Counter[int]:
+    """How many of `lines` each passage gets, by its index. First lines of turn 0 come first."""
+    claims = sorted(
+        (max(passage.turn + line, 0.5) if line else passage.turn, number)
+        for number, passage in enumerate(passages)
+        for line in range(passage.size)
+    )
+    return Counter(number for _, number in claims[:lines])
+
+
+def _wrapped(text: str, width: int) -> list[str]:
+    return wrap(text, width, break_on_hyphens=False)
+
+
+def _shortened(text: str, width: int, *, is_cut: bool = False) -> str:
+    """`text` in `width` columns, cut between two words if that is possible."""
+    if len(text) <= width and not is_cut:
+        return text
+    room = width - len(_CUT)
+    words = "".join(_wrapped(text, room)[:1])
+    return (words if len(words) * 2 > room else text[:room]).rstrip(" ,:;") + _CUT

@@ -1,0 +1,67 @@
+"""What every view of an answer says first, from its findings."""
+
+from ganger.domain.explaining.explanation import Brief, Explanation, HelpfulChange, VerdictKind
+from ganger.domain.findings.finding import Effect
+from ganger.domain.findings.shown import JobCounts, ShownFinding, ShownQuote
+
+HOLDING = (Effect.BLOCKS, Effect.WAITS)
+"""The effects that keep a job from starting now."""
+
+
+def findings_to_tell(answer: Brief) -> tuple[ShownFinding, ...]:
+    """The findings, the headline first; none if nothing is in the way of what was asked about."""
+    if answer.job is not None:
+        return () if answer.started else answer.findings
+    is_held = any(each.status in HOLDING for each in answer.findings)
+    return answer.findings if is_held or not answer.placed else ()
+
+
+def state_of_job(answer: Brief) -> str:
+    """What follows the name of a job: `has not started`."""
+    if answer.verdict is VerdictKind.DELETED and not answer.started:
+        return "is deleted"
+    return {True: "has started", False: "has not started", None: "may not have started"}[answer.started]
+
+
+def pod_counts(job: JobCounts) -> str:
+    """`4 wanted, 2 created, 2 bound, 2 running`."""
+    wanted = "" if job.wanted is None else f"{job.wanted} wanted, "
+    return f"{wanted}{job.created} created, {job.bound} bound, {job.running} running"
+
+
+def result_of(change: HelpfulChange) -> str:
+    """What the test of a change has shown."""
+    if change.proved:
+        return "tested"
+    return f"not enough: {change.remains}" if change.remains else "not tested"
+
+
+def why_no_help(answer: Explanation) -> str:
+    """What stands in place of the changes that would help, if there are none."""
+    if isinstance(answer.plugin_error, str):
+        return f"not known: {answer.plugin_error}"
+    if answer.would_help_cut_off:
+        return "nothing was found in the time of the search"
+    if answer.findings and answer.findings[0].status is Effect.WAITS:
+        return "nothing was found; time alone may be enough"
+    return "nothing was found"
+
+
+def quotes_of(answer: Explanation) -> dict[ShownQuote, str]:
+    """What other programs said, each message once, with ganger's opinion of it, which may be empty."""
+    said = [(each.said, each.agrees, each.status) for each in findings_to_tell(answer) if each.said]
+    if (own := answer.scheduler) is not None and not answer.placed:
+        quote = ShownQuote(by=own.name, reason=own.reason, message=own.message, since=own.since)
+        said.append((quote, answer.agrees, answer.findings[0].status if answer.findings else Effect.BLOCKS))
+    first: dict[str, tuple[ShownQuote, str]] = {}
+    for quote, agrees, status in said:
+        first.setdefault(quote.message, (quote, _opinion(agrees, status)))
+    return dict(first.values())
+
+
+def _opinion(agrees: bool | None, status: Effect) -> str:
+    if agrees is None:
+        return ""
+    if not agrees:
+        return "ganger disagrees"
+    return "ganger agrees" if status is Effect.BLOCKS else "ganger agreed at that time"
