@@ -19,7 +19,8 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import KindListed
 from ganger.live.audit_logs import AuditLog, is_audit_log, opened_audit_log
 from ganger.live.listed_objects import ListedObject, in_namespace, listed_objects, without_decoding
-from ganger.live.observer import Change, Observation, is_read
+from ganger.live.needed_kinds import is_read
+from ganger.live.observer import Change, Observation
 from ganger.live.saved.limits import MOST_OF_OBJECT
 from ganger.live.saved.messages import LOGS
 from ganger.live.saved.reader import Saved, SavedFile, is_container, read_saved

@@ -12,7 +12,8 @@ from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood, Payload
 from ganger.live.files import Moment, Source
 from ganger.live.kept_objects import whole
-from ganger.live.observer import Observer, turn_of
+from ganger.live.needed_kinds import turn_of
+from ganger.live.observer import Observer
 from ganger.live.one_moment import one_moment
 from ganger.live.same_cluster import check_pods_have_nodes
 from ganger.live.versions.inference import VersionInference

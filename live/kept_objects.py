@@ -340,6 +340,7 @@ class KeptEvent(Kept, kw_only=True):
     reporting_controller: str = ""
     series: EventSeries | None = None
     source: EventSource | None = None
+    type: str = ""
 
     @property
     def about(self) -> Reference:

@@ -14,6 +14,7 @@ from ganger.domain.kube.kinds import (
     STORAGE_CLASS,
 )
 from ganger.live.kept_objects import plain, whole
+from ganger.live.read_kinds.registry import READ_KINDS
 from ganger.live.saved.limits import MOST_OF_OBJECT
 from ganger.live.saved.objects import SavedObject
 
@@ -25,7 +26,9 @@ _EXPORTED: Final = {kind.resource: kind for kind in KINDS} | {
 }
 """Kinds by the names of their lists in an export of kube-scheduler-simulator."""
 
-_OF_CLUSTER: Final = frozenset(kind.name for kind in KINDS if not kind.namespaced)
+_OF_CLUSTER: Final = frozenset(
+    kind.name for kind in (*KINDS, *(each.kind for each in READ_KINDS)) if not kind.namespaced
+)
 
 
 class _Times(msgspec.Struct, rename="camel"):

@@ -21,7 +21,6 @@ from ganger.domain.admission.check_stored import StoredManifests
 from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import (
-    KINDS,
     NODE,
     POD,
     POD_GROUP,
@@ -62,6 +61,7 @@ from ganger.live.kept_objects import (
     whole,
 )
 from ganger.live.memberships import KUBERNETES, Memberships, Naming, also_called, namings_of
+from ganger.live.needed_kinds import DECLARED, EVENTS, OWN
 from ganger.live.observed_manifests import (
     GROUP_KINDS,
     as_written,
@@ -78,6 +78,9 @@ from ganger.live.observed_manifests import (
     without_devices,
 )
 from ganger.live.observed_pods import EncodedPod, status_of
+from ganger.live.read_kinds.event_slots import is_kept
+from ganger.live.read_kinds.keeping import owner_among
+from ganger.live.read_kinds.observing import ReadObserver
 from ganger.live.resized_pods import with_counted_requests
 from ganger.live.verdicts import Verdict, verdicts_of_group, verdicts_of_pod
 from ganger.live.versions.extra_resources import with_extra_resources
@@ -98,8 +101,6 @@ UNREADABLE: Final = (
     ValueError,
 )
 """What reading an object raises that is not what it should be."""
-
-_BY_GROUP: Final = {(kind.group, kind.name): kind for kind in KINDS}
 
 
 class Observation(msgspec.Struct, frozen=True, gc=False):
@@ -128,6 +129,7 @@ class Known(msgspec.Struct, frozen=True, array_like=True, gc=False):
     phase: str = ""
     start_time: str | None = None
     nominated: str | None = None
+    owner: str | None = None
 
 
 class _Gang(NamedTuple):
@@ -143,7 +145,6 @@ class _Gang(NamedTuple):
     groups: Sequence[MadeGroup] = ()
 
 
-_EVENTS: Final = frozenset({("", "Event"), ("events.k8s.io", "Event")})
 _MOST_EARLY: Final = 10_000
 _MOST_EVENTS: Final = 100_000
 
@@ -153,20 +154,6 @@ def deletion_of(name: ObjectName) -> Observation:
     api_group, kind, key = name
     namespace, _, own = key.rpartition("/")
     return Observation("DELETED", api_group, kind, {"metadata": {"name": own, "namespace": namespace}})
-
-
-def is_read(api_group: str, kind: str) -> bool:
-    """Whether objects of this kind say anything about scheduling."""
-    known = (api_group, kind) in _BY_GROUP or (api_group, kind) in _EVENTS
-    return known or adapter_for(api_group, kind) is not None
-
-
-def turn_of(api_group: str, kind: str) -> int:
-    """Where among others of a moment objects of a kind come: Pods name groups, and Events are about all."""
-    if (api_group, kind) in _EVENTS:
-        return len(KINDS) + 1
-    known = _BY_GROUP.get((api_group, kind))
-    return len(KINDS) if known is POD else KINDS.index(known) if known is not None else KINDS.index(POD_GROUP)
 
 
 class Observer:
@@ -198,10 +185,11 @@ class Observer:
         self._unread = journal.open("unread", tuple[str, str, str], bytes)
         """A digest of the error of each object that cannot be read."""
         self._manifests = StoredManifests()
+        self._only_read = ReadObserver(journal, self._parents_of)
 
     def observe(self, seen: Observation, at: int) -> Iterator[Payload]:
         """What `seen` says that was not known, at a time in microseconds."""
-        kind = _BY_GROUP.get((seen.api_group, seen.kind))
+        kind, declared = OWN.get((seen.api_group, seen.kind)), DECLARED.get((seen.api_group, seen.kind))
         try:
             if seen.change == "DELETED":
                 key = yield from self._deleted(seen, kind)
@@ -211,8 +199,10 @@ class Observer:
                 key = yield from self._object(seen, kind, at)
             elif (adapter := adapter_for(seen.api_group, seen.kind)) is not None:
                 key = yield from self._gang(seen, adapter, at)
-            else:
+            elif declared is None:
                 key = yield from self._event(seen, at)
+            if declared is not None:  # it may be a gang, too
+                key = yield from self._only_read.observe(declared, seen.object, seen.version, seen.change)
         except UNREADABLE as error:
             yield from self.refuse(seen, error)
             if kind is RESOURCE_SLICE:
@@ -236,7 +226,8 @@ class Observer:
         """The keys of the objects of a kind that are remembered; some of them twice."""
         for names in (self._unread, self._events):
             yield from (name[2] for name in names if name[:2] == (api_group, kind))
-        if (own := _BY_GROUP.get((api_group, kind))) is not None:
+        yield from self._only_read.keys_of(api_group, kind)
+        if (own := OWN.get((api_group, kind))) is not None:
             foreign = self._gang_with if own in GROUP_KINDS else ()
             made = self._of_workloads if own is POD_GROUP else ()
             keys = (key for each, key in self._known if each == kind)
@@ -250,7 +241,9 @@ class Observer:
         """Only the name is read, so that an object which cannot be read any more goes, too."""
         key = key_in(seen.object) if seen.pod is None else indexable(seen.pod.metadata.key)
         if kind is None:
-            self._events.pop((seen.api_group, seen.kind, key))
+            if (seen.api_group, seen.kind) in EVENTS:
+                self._events.pop((seen.api_group, seen.kind, key))
+                yield from self._only_read.events.drop(key)
             if (adapter := adapter_for(seen.api_group, seen.kind)) is not None:
                 yield from self._drop_gang(adapter.system, key)
         elif kind is POD or kind not in GROUP_KINDS:
@@ -281,7 +274,8 @@ class Observer:
             told = tuple(each for each in told if each.condition != POD_SCHEDULED)
         phase = intern(pod.status.phase or "Pending")
         started = pod.status.start_time and intern(pod.status.start_time)
-        now = Known(uid, digest, told, group, node, pod.spec.priority or 0, phase, started, nominated)
+        owner = owner_among(pod.metadata.owner_references)
+        now = Known(uid, digest, told, group, node, pod.spec.priority or 0, phase, started, nominated, owner)
         if now != known:
             yield from _pod_changes(key, known, now, body)
             self._known[POD.name, key] = now
@@ -294,7 +288,13 @@ class Observer:
             yield PodNominated(pod=key, uid=uid, group=group, node=nominated)
         if self._early:
             yield from self._add_early_event(POD.name, key, at)
+        if node is not None:
+            yield from self._only_read.put_pod(key, pod, seen.object)
         return key
+
+    def _parents_of(self, pod: str) -> tuple[str | None, str | None]:
+        known = self._known.get((POD.name, pod))
+        return (None, None) if known is None else (known.group, known.owner)
 
     def _new_manifest(
         self, source: Source, pod: KeptPod, known: Known | None
@@ -440,6 +440,7 @@ class Observer:
         known = self._known.pop((kind.name, key))
         if kind is POD:
             if known is not None:
+                yield from self._only_read.drop_pod(key)
                 yield PodDeleted(key=key, group=known.group, node=known.node, uid=known.uid)
             yield from self._drop_unnamed(self._members.drop_pod(key))
             yield from self._change_groups(self._of_workloads.drop_pod(key))
@@ -552,6 +553,8 @@ class Observer:
                 self._events[name] = digest
                 self._events.trim(_MOST_EVENTS)
                 yield from self._said_of(event.about, verdict, at)
+        elif is_kept(event):
+            yield from self._only_read.events.put(event, at)
         return key
 
     def _said_of(self, about: Reference, verdict: Verdict, at: int) -> Iterator[Payload]:

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from ganger.live.files import BadSource, Moment, Source
-from ganger.live.observer import turn_of
+from ganger.live.needed_kinds import turn_of
 from ganger.live.same_cluster import check_same_cluster
 
 

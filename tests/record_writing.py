@@ -6,7 +6,8 @@ from typing import Any
 
 from build import START
 from ganger.domain.log.events import Event, Keep
-from ganger.live.observer import Change, Observation, is_read
+from ganger.live.needed_kinds import is_read
+from ganger.live.observer import Change, Observation
 from ganger.live.recording.writer import RecordWriter
 from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock

@@ -1,11 +1,14 @@
 """Objects that ganger only reads, such as Jobs, quotas and Events. No decision depends on them."""
 
-from typing import Any, TypeAlias
+from typing import Any, Final, TypeAlias
 
 import msgspec
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.events import ObjectGone, ObjectObserved
+
+MOST_BYTES: Final = 256 << 10
+"""Of what the log keeps of one object."""
 
 
 class ReadObject(msgspec.Struct, frozen=True, gc=False, array_like=True):

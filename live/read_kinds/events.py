@@ -1,4 +1,8 @@
-"""The Kubernetes Events that a log keeps."""
+"""The Kubernetes Events that a log keeps.
+
+An object has a few slots for Events. The key of a kept Event is made of the object and the slot, so the
+Events about an object are found without a search, and there cannot be more.
+"""
 
 from typing import Final
 
@@ -6,7 +10,6 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.state import State
 from ganger.live.read_kinds.declaration import ReadKind, Value, fields
-from ganger.live.read_kinds.objects import objects_of_kind
 
 KUBE_EVENT: Final = ReadKind(
     Kind(name="Event", versions=("v1",), plural="events"),
@@ -14,9 +17,17 @@ KUBE_EVENT: Final = ReadKind(
 )
 """Kept in one form, whichever API it comes from. Its times are in microseconds."""
 
+SLOTS: Final = range(8)
+
+
+def slot_key(namespace: str, uid: str, slot: int) -> str:
+    """The key of a kept Event about an object. In files that were tidied up, a uid is a key."""
+    return f"{namespace}/{uid.replace('/', '_')}.{slot}"
+
 
 def events_about(state: State, namespace: str, uid: str) -> list[Quoted]:
     """The kept Events about an object, the newest first."""
-    found = (each for each in objects_of_kind(state, KUBE_EVENT, namespace) if each["about"]["uid"] == uid)
+    kept = state.read_objects.get(KUBE_EVENT.name, {})
+    found = [kept[key].manifest for slot in SLOTS if (key := slot_key(namespace, uid, slot)) in kept]
     said = (Quoted(**{name: each[name] for name in Quoted.__struct_fields__}) for each in found)
-    return sorted(said, key=lambda each: -each.last)
+    return sorted(said, key=lambda each: (-each.last, -each.since, each.reason, each.message))

@@ -1,0 +1,149 @@
+"""Chooses the Kubernetes Events that a log keeps, and says when a repetition is worth an event."""
+
+from collections.abc import Callable, Iterator
+from typing import Final, NamedTuple
+
+import msgspec
+
+from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.domain.log.events import ObjectGone, ObjectObserved
+from ganger.live.journal import Journal
+from ganger.live.kept_objects import KeptEvent, Reference
+from ganger.live.observed_manifests import check_name, digest_of
+from ganger.live.read_kinds.events import KUBE_EVENT, SLOTS, slot_key
+from ganger.live.read_kinds.keeping import bounded, kept_text
+
+MOST_OF_REASON: Final = 3
+"""Slots of an object that one reason may take, so that a flood does not push out the others."""
+MOST_OBJECTS: Final = 50_000
+
+_SOONEST_US: Final = 60 * SECOND
+_LATEST_US: Final = 3600 * SECOND
+_LONGEST_WORD: Final = 128
+_AUTOSCALERS: Final = ("cluster-autoscaler", "karpenter")
+_OF_AUTOSCALERS: Final = frozenset({"Nominated", "NotTriggerScaleUp", "TriggeredScaleUp"})
+_OF_CORE: Final = frozenset({"PersistentVolumeClaim", "Pod", "ReplicationController"})
+_OF_SECRETS: Final = ("Certificate", "Secret")
+
+
+class _Slot(NamedTuple):
+    """What the log has of the Event with the key `event`. The names and types are in users' stores."""
+
+    number: int
+    event: str
+    uid: str
+    reason: str
+    digest: bytes
+    since: int
+    last: int
+
+
+def is_kept(event: KeptEvent) -> bool:
+    """Whether `event` is a warning about a Pod, a claim or what may be a job, or is from an autoscaler.
+
+    Any custom resource may be a job. A scheduler's refusal is in the log already, as a verdict.
+    """
+    about = event.about
+    # Kubernetes lets a user write an Event about an object of another namespace.
+    if not about.name or not about.namespace or event.metadata.namespace not in (None, about.namespace):
+        return False
+    if about.kind == "Pod" and (event.reason in _OF_AUTOSCALERS or event.reporter.startswith(_AUTOSCALERS)):
+        return True
+    if event.type != "Warning" or event.reason == "FailedScheduling":
+        return False
+    if about.api_version == "v1":
+        return about.kind in _OF_CORE
+    group = about.api_version.rpartition("/")[0]
+    makes_no_pods = group in ("autoscaling", "policy") or group.endswith(
+        ("networking.k8s.io", "discovery.k8s.io")
+    )
+    return not makes_no_pods and not any(word in about.kind for word in _OF_SECRETS)
+
+
+class EventSlots:
+    """The kept Events of all objects. `subjects_of` gives those whose history has the Events about one."""
+
+    def __init__(self, journal: Journal, subjects_of: Callable[[Reference], tuple[str, ...]]) -> None:
+        self._subjects_of = subjects_of
+        self._slots = journal.open("eventSlots", tuple[str, str], tuple[_Slot, ...])
+        """By namespace and uid of the object."""
+        self._about = journal.open("eventAbout", str, tuple[str, str])
+        """That object, by the key of a kept Event."""
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._about)
+
+    def put(self, event: KeptEvent, at: int) -> Iterator[ObjectObserved | ObjectGone]:
+        """Keep `event`, unless all its slots have newer ones. `at` stands for a time that it lacks."""
+        about, name = event.about, check_name(event.metadata.key)
+        place = about.namespace, about.uid or about.key
+        for each in (slot_key(*place, 0), f"{about.kind}/{about.key}", event.metadata.uid):
+            check_name(each)
+        reason, message = event.reason[:_LONGEST_WORD], kept_text(event.text)
+        first = event.first_time or event.last_time or event.metadata.creation_timestamp
+        since = parse_rfc3339(first) if first else at
+        last = max(since, parse_rfc3339(event.last_time)) if event.last_time else since
+        if self._about.get(name, place) != place:
+            yield from self.drop(name)
+        slots = self._slots.get(place, ())
+        digest = digest_of(ascii((reason, message)).encode())
+        new = _Slot(0, name, event.metadata.uid, reason, digest, since, last)
+        number = _slot_for(new, slots)
+        if number is None:
+            return
+        key = slot_key(*place, number)
+        body = bounded(
+            {
+                "about": {"kind": about.kind, "name": about.name, "uid": place[1]},
+                "by": event.reporter,
+                "last": last,
+                "message": message,
+                "metadata": {"name": key.partition("/")[2], "namespace": about.namespace, "uid": new.uid},
+                "reason": reason,
+                "since": since,
+            }
+        )
+        for replaced in slots:
+            if replaced.number == number and replaced.event != name:
+                self._about.pop(replaced.event)
+        self._slots[place] = (*(each for each in slots if each.number != number), new._replace(number=number))
+        self._about[name] = place
+        subjects = self._subjects_of(about)
+        yield ObjectObserved(
+            about=subjects, key=key, kind=KUBE_EVENT.name, object=msgspec.Raw(body), uid=new.uid
+        )
+        if len(self._slots) > MOST_OBJECTS:
+            for oldest in self._slots[next(iter(self._slots))]:
+                yield from self.drop(oldest.event)
+
+    def drop(self, name: str) -> Iterator[ObjectGone]:
+        """The Event with the key `name` is gone, if it was kept."""
+        place = self._about.pop(name)
+        if place is None:
+            return
+        slots = self._slots[place]
+        gone = next(each for each in slots if each.event == name)
+        if len(slots) > 1:
+            self._slots[place] = tuple(each for each in slots if each is not gone)
+        else:
+            self._slots.pop(place)
+        yield ObjectGone(key=slot_key(*place, gone.number), kind=KUBE_EVENT.name, uid=gone.uid)
+
+
+def _slot_for(new: _Slot, slots: tuple[_Slot, ...]) -> int | None:
+    """The slot that `new` takes; None if the log needs no event for it.
+
+    A repetition is told once the Event is twice as old as when it was told last: after a minute at the
+    soonest, and after an hour at the latest. Other words in the same Event wait for a minute.
+    """
+    if told := next((each for each in slots if each.event == new.event), None):
+        age = told.last - told.since if told.digest == new.digest else 0
+        is_due = new.last - told.last >= min(max(age, _SOONEST_US), _LATEST_US)
+        return told.number if is_due or (told.uid, told.reason) != (new.uid, new.reason) else None
+    rivals = tuple(each for each in slots if each.reason == new.reason)
+    if len(rivals) < MOST_OF_REASON:
+        if len(slots) < len(SLOTS):
+            return min(set(SLOTS).difference(each.number for each in slots))
+        rivals = slots
+    oldest = min((new, *rivals), key=lambda each: (each.last, each.event))
+    return None if oldest is new else oldest.number

@@ -1,0 +1,142 @@
+"""Picks the declared fields of an object.
+
+Nothing is checked but the metadata and the size: a field that another version lacks is left out, and whoever
+reads a value says what is wrong with it. Most changes are of the status alone, so each field at the top is
+picked once for its text.
+"""
+
+import re
+from decimal import Decimal
+from functools import lru_cache
+from sys import intern
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from ganger.domain.log.envelope import canonical
+from ganger.domain.state.read_objects import MOST_BYTES
+from ganger.live.kept_objects import Kept, KeptOwner, Source, plain
+from ganger.live.observed_manifests import check_name
+from ganger.live.read_kinds.declaration import Fields, ReadKind, Value
+from ganger.live.read_kinds.pod_templates import template_fields
+
+LONGEST_TEXT: Final = 2048
+_DEEPEST: Final = 32
+_MOST_DIGITS: Final = 30
+_MOST_CACHED_BYTES: Final = 16 << 10
+_COMMAND: Final = re.compile(r'(?<=exec: )\\*"[^"]*"')
+"""A container runtime quotes the command that it cannot start."""
+
+
+class _ReadMetadata(Kept, kw_only=True):
+    annotations: dict[str, str] | None = None
+    creation_timestamp: str | None = None
+    deletion_timestamp: str | None = None
+    generation: int | None = None
+    labels: dict[str, str] | None = None
+    name: str
+    namespace: str | None = None
+    owner_references: list[KeptOwner] | None = None
+    uid: str = ""
+
+
+class _WithMetadata(Kept, kw_only=True):
+    api_version: str = ""
+    metadata: _ReadMetadata
+
+
+class Picked(NamedTuple):
+    """An object for the log. `owner` is as `owner_among` gives it."""
+
+    key: str
+    uid: str
+    owner: str | None
+    body: bytes
+
+
+_decode: Final = msgspec.json.Decoder(float_hook=Decimal).decode
+_decode_top: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+_decode_heading: Final = msgspec.json.Decoder(_WithMetadata).decode
+_KINDS: Final[dict[int, ReadKind]] = {}
+"""The declarations that the cache knows, by identity: they cannot be hashed."""
+
+
+def picked(declared: ReadKind, source: Source, version: str = "") -> Picked:
+    """What the log keeps of `source`, which was listed in `version` if it names none.
+
+    Raises ValueError if its metadata is wrong, or if it is too large.
+    """
+    text = as_json(source)
+    kind, heading = declared.kind, _decode_heading(text)
+    metadata = heading.metadata
+    if not kind.namespaced:
+        metadata.namespace = None
+    elif not metadata.namespace:
+        raise ValueError("metadata.namespace: Required value")
+    key = check_name(kind.key_of(metadata.namespace, metadata.name))
+    metadata.uid = check_name(metadata.uid or key)
+    written = metadata.annotations or {}
+    metadata.annotations = {name: written[name] for name in declared.annotations if name in written} or None
+    listed_in = f"{kind.group}/{version or kind.version}".lstrip("/")
+    manifest = {"apiVersion": heading.api_version or listed_in, "kind": kind.name, "metadata": metadata}
+    _KINDS[id(declared)] = declared
+    for name, part in _decode_top(text).items():
+        if name not in manifest and (name in declared.kept or "*" in declared.kept):
+            pick = _picked_field if len(part) <= _MOST_CACHED_BYTES else _picked_field.__wrapped__
+            if (kept := pick(id(declared), name, bytes(part))) is not None:
+                manifest[name] = kept
+    return Picked(key, metadata.uid, owner_among(metadata.owner_references), bounded(manifest))
+
+
+def as_json(source: Source) -> bytes | msgspec.Raw:
+    return msgspec.json.encode(plain(source)) if isinstance(source, dict) else source
+
+
+def bounded(manifest: object) -> bytes:
+    """`manifest` as the log has it. Raises ValueError if it is too large."""
+    body = canonical(manifest)
+    if len(body) > MOST_BYTES:
+        raise ValueError(f"Too long: the fields that ganger reads must have at most {MOST_BYTES >> 10} KiB")
+    return body
+
+
+def owner_among(owners: list[KeptOwner] | None) -> str | None:
+    """`Job/train`: the controller, else the first owner. None if there is none."""
+    if not owners:
+        return None
+    owner = next((each for each in owners if each.controller), owners[0])
+    return intern(f"{owner.kind}/{owner.name}")
+
+
+def kept_text(message: str) -> str:
+    """A message, as far as it is kept."""
+    return _COMMAND.sub('"..."', message)[:LONGEST_TEXT]
+
+
+def only(value: Any, kept: Fields | Value, annotations: tuple[str, ...] = (), depth: int = 0) -> Any:
+    """The part of `value` that is `kept`, without null fields. Text in the place of fields is emptied."""
+    if depth > _DEEPEST:
+        raise ValueError(f"Invalid value: must be nested at most {_DEEPEST} deep")
+    if kept is Value.POD_TEMPLATE:
+        kept = template_fields(annotations)
+    if isinstance(value, list):
+        return [only(each, kept, annotations, depth + 1) for each in value]
+    if isinstance(value, dict):
+        found = {}
+        for name, each in value.items():
+            inner = kept if isinstance(kept, Value) else kept.get(name, kept.get("*"))
+            if each is not None and inner is not None:
+                found[name] = only(each, inner, annotations, depth + 1)
+        return found
+    if isinstance(value, str):
+        return kept_text(value) if kept is Value.TEXT else value if isinstance(kept, Value) else ""
+    if isinstance(value, Decimal):
+        return plain(value) if abs(value.adjusted()) < _MOST_DIGITS else str(value)
+    return value
+
+
+@lru_cache(maxsize=512)
+def _picked_field(identity: int, name: str, text: bytes) -> msgspec.Raw | None:
+    declared, value = _KINDS[identity], _decode(text)
+    kept = declared.kept[name if name in declared.kept else "*"]
+    return None if value is None else msgspec.Raw(canonical(only(value, kept, declared.annotations)))

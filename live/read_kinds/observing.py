@@ -1,0 +1,114 @@
+"""The part of an observer for what is only read: declared kinds, the trouble of Pods, and Events."""
+
+from collections.abc import Callable, Generator, Iterator
+from typing import Final, NamedTuple
+
+import msgspec
+
+from ganger.domain.log.events import ObjectGone, ObjectObserved
+from ganger.live.journal import Journal
+from ganger.live.kept_objects import KeptPod, Reference, Source
+from ganger.live.needed_kinds import DECLARED, EVENTS
+from ganger.live.observed_manifests import digest_of, indexable, key_in
+from ganger.live.read_kinds.declaration import ReadKind
+from ganger.live.read_kinds.event_slots import EventSlots
+from ganger.live.read_kinds.keeping import bounded, picked
+from ganger.live.read_kinds.pod_status import POD_STATUS, trouble_in
+
+MOST_OWNERS: Final = 8
+"""Owners can be in a cycle."""
+
+
+class _Told(NamedTuple):
+    """What the log has of an object. The names and types are in users' stores."""
+
+    uid: str
+    digest: bytes
+
+
+class ReadObserver:
+    """Tells differences only. `parents_of` gives the group and the owner of the Pod with a key."""
+
+    def __init__(self, journal: Journal, parents_of: Callable[[str], tuple[str | None, str | None]]) -> None:
+        self._parents_of = parents_of
+        self._told = journal.open("read", tuple[str, str], _Told)
+        """By the name of a declaration, and key."""
+        self._owners = journal.open("owners", str, str)
+        """`Job/train`, by the subject of an object that it owns."""
+        self.events = EventSlots(journal, self._subjects_of)
+
+    def keys_of(self, api_group: str, kind: str) -> Iterator[str]:
+        """The keys of the objects of a kind that are remembered."""
+        if (api_group, kind) in EVENTS:
+            yield from self.events
+        elif (declared := DECLARED.get((api_group, kind))) is not None:
+            name = declared.name
+            yield from (key for each, key in self._told if each == name)
+
+    def observe(
+        self, declared: ReadKind, source: Source, version: str, change: str
+    ) -> Generator[ObjectObserved | ObjectGone, None, str]:
+        """The events for a `change` of an object; its key. Raises as `picked`."""
+        if change == "DELETED":
+            key = key_in(source)
+            yield from self.drop(declared, key)
+            return key
+        key, uid, owner, body = picked(declared, source, version)
+        if self._is_told(declared, key, uid, body):
+            return key
+        yield from self._tell(declared, key, uid, body, self._with_owners(key, owner))
+        if owner is None:
+            self._owners.pop(f"{declared.kind.name}/{key}")
+        else:
+            self._owners[f"{declared.kind.name}/{key}"] = owner
+        return key
+
+    def put_pod(self, key: str, pod: KeptPod, source: Source) -> Iterator[ObjectObserved | ObjectGone]:
+        """The events for the trouble of a Pod."""
+        status, metadata = trouble_in(pod, source), pod.metadata
+        if status is None:
+            yield from self.drop_pod(key)
+            return
+        named = {"name": metadata.name, "namespace": metadata.namespace, "uid": metadata.uid}
+        body = bounded({"metadata": named, "status": status})
+        if not self._is_told(POD_STATUS, key, metadata.uid, body):
+            yield from self._tell(POD_STATUS, key, metadata.uid, body, self._of_pod(key))
+
+    def drop(self, declared: ReadKind, key: str) -> Iterator[ObjectGone]:
+        """An object is gone, if it was there."""
+        if (told := self._told.pop((declared.name, key))) is not None:
+            self._owners.pop(f"{declared.kind.name}/{key}")
+            yield ObjectGone(key=key, kind=declared.name, uid=told.uid)
+
+    def drop_pod(self, key: str) -> Iterator[ObjectGone]:
+        return self.drop(POD_STATUS, key)
+
+    def _is_told(self, declared: ReadKind, key: str, uid: str, body: bytes) -> bool:
+        return self._told.get((declared.name, key)) == (uid, digest_of(body))
+
+    def _tell(
+        self, declared: ReadKind, key: str, uid: str, body: bytes, about: tuple[str, ...]
+    ) -> Iterator[ObjectObserved | ObjectGone]:
+        if (told := self._told.get((declared.name, key))) is not None and told.uid != uid:
+            yield from self.drop(declared, key)
+        self._told[declared.name, key] = _Told(uid, digest_of(body))
+        yield ObjectObserved(about=about, key=key, kind=declared.name, object=msgspec.Raw(body), uid=uid)
+
+    def _subjects_of(self, about: Reference) -> tuple[str, ...]:
+        if about.kind == "Pod":
+            return self._of_pod(about.key)
+        return self._with_owners(about.key, f"{about.kind}/{about.name}")
+
+    def _of_pod(self, key: str) -> tuple[str, ...]:
+        group, owner = self._parents_of(key)
+        return (f"Pod/{key}", *([f"PodGroup/{group}"] if group else []), *self._with_owners(key, owner))
+
+    def _with_owners(self, key: str, first: str | None) -> tuple[str, ...]:
+        """The subjects of `first`, which is in the namespace of `key`, and of its known owners."""
+        namespace = key[: key.find("/") + 1]
+        found: list[str] = []
+        while first is not None and len(found) < MOST_OWNERS:
+            kind, _, name = first.partition("/")
+            found.append(indexable(f"{kind}/{namespace}{name}"))
+            first = self._owners.get(found[-1])
+        return tuple(dict.fromkeys(found))

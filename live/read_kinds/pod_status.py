@@ -1,0 +1,82 @@
+"""The status of a bound Pod, which a log keeps while the Pod is in trouble."""
+
+import re
+from typing import Any, Final
+
+import msgspec
+
+from ganger.domain.kube.kinds import Kind
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.live.kept_objects import KeptPod, Source
+from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
+from ganger.live.read_kinds.keeping import as_json, only
+
+_STATE: Final = fields(
+    running=fields("startedAt"),
+    terminated=fields("exitCode finishedAt reason signal startedAt"),  # its message is the program's output
+    waiting=fields("reason", message=Value.TEXT),
+)
+_CONTAINER: Final = fields("restartCount started", "image name", lastState=_STATE, state=_STATE)
+_STATUS: Final = fields(
+    "phase reason",
+    conditions=CONDITIONS,
+    containerStatuses=_CONTAINER,
+    initContainerStatuses=_CONTAINER,
+    message=Value.TEXT,
+)
+
+POD_STATUS: Final = ReadKind(Kind(name="PodStatus", versions=("v1",), plural="pods"), fields(status=_STATUS))
+"""No API serves this kind. An object has the key and the uid of its Pod."""
+
+_UNDER_WAY: Final = ("", "ContainerCreating", "PodInitializing")
+_SIGNS_WHEN_RUNNING: Final = re.compile(rb'"(?:waiting|terminated)"')
+_SIGNS_WHEN_PENDING: Final = re.compile(rb'ontainerStatuses"')
+
+
+class _WithStatus(msgspec.Struct, gc=False):
+    status: dict[str, Any]
+
+
+_decode: Final = msgspec.json.Decoder(_WithStatus).decode
+
+
+def trouble_of(state: State, pod: Pod) -> dict[str, Any] | None:
+    """The `status` of a bound Pod that has failed, or that something keeps from running; else None.
+
+    Plain pulling and creating is no trouble. An init container that runs is.
+    """
+    found = state.read_objects.get(POD_STATUS.name, {}).get(pod.key)
+    return None if found is None or found.uid != pod.uid else found.manifest["status"]
+
+
+def trouble_in(pod: KeptPod, source: Source) -> dict[str, Any] | None:
+    """What `trouble_of` is to give for `source`, which is `pod`. Most Pods are not decoded for this."""
+    phase = pod.status.phase
+    if not pod.spec.node_name or phase == "Succeeded":
+        return None
+    text = as_json(source)
+    signs = _SIGNS_WHEN_RUNNING if phase == "Running" else _SIGNS_WHEN_PENDING
+    if phase != "Failed" and not signs.search(memoryview(text)):
+        return None
+    status = _decode(text).status
+    if phase != "Failed" and not _is_held(pod, status):
+        return None
+    kept: dict[str, Any] = only(status, _STATUS)
+    return kept
+
+
+def _is_held(pod: KeptPod, status: dict[str, Any]) -> bool:
+    first = status.get("initContainerStatuses") or ()
+    sidecars = {each.name for each in pod.spec.init_containers or () if each.restart_policy == "Always"}
+    for container in (*first, *(status.get("containerStatuses") or ())):
+        state = container.get("state") or {}
+        if ((state.get("waiting") or {}).get("reason") or "") not in _UNDER_WAY:
+            return True
+        if (state.get("terminated") or {}).get("exitCode"):
+            return True
+    return pod.status.phase != "Running" and any(
+        (each.get("state") or {}).get("running") is not None
+        and not (each.get("name") in sidecars and each.get("started"))
+        for each in first
+    )

@@ -1,0 +1,59 @@
+"""The fields of a Pod template that a log keeps: those of a Pod, and what decides whether it is created."""
+
+from functools import cache
+from typing import Any, Final, get_args
+
+import msgspec
+
+from ganger.live.kept_objects import COUNTED_ANNOTATIONS, KeptContainer, KeptPodSpec, KeptVolume
+from ganger.live.read_kinds.declaration import Fields, Value, fields
+
+_PROFILE: Final = fields("type", "localhostProfile")
+
+SECURITY_CONTEXT: Final = fields(
+    "allowPrivilegeEscalation fsGroup privileged procMount readOnlyRootFilesystem runAsGroup runAsNonRoot "
+    "runAsUser supplementalGroups",
+    appArmorProfile=_PROFILE,
+    capabilities=fields("add drop"),
+    seLinuxOptions=fields("type", "level role user"),
+    seccompProfile=_PROFILE,
+    sysctls=fields("name"),
+    windowsOptions=fields("hostProcess"),
+)
+"""Of a Pod or a container: what Pod Security reads."""
+
+FOR_CREATION: Final = fields(
+    "activeDeadlineSeconds hostIPC hostPID hostUsers",
+    "serviceAccount serviceAccountName",
+    os=fields("name"),
+    securityContext=SECURITY_CONTEXT,
+)
+"""The fields of a spec that a template keeps and a Pod does not."""
+
+
+@cache
+def template_fields(annotations: tuple[str, ...]) -> Fields:
+    """Of a PodTemplateSpec with these `annotations`, besides the counted ones. Other volumes keep their type.
+
+    They are picked, not checked, so that the log has a template which is invalid, too.
+    """
+    container = {**_fields_of(KeptContainer), "securityContext": SECURITY_CONTEXT}
+    spec = {
+        **_fields_of(KeptPodSpec),
+        **FOR_CREATION,
+        "containers": container,
+        "initContainers": container,
+        "volumes": {**_fields_of(KeptVolume), "*": {}},
+    }
+    named = dict.fromkeys((*COUNTED_ANNOTATIONS, *annotations), Value.NAME)
+    return fields(metadata=fields(labels=Value.LABELS, annotations=named), spec=spec)
+
+
+def _fields_of(struct: type[msgspec.Struct]) -> Fields:
+    return {field.encode_name: _inner(field.type) or Value.PLAIN for field in msgspec.structs.fields(struct)}
+
+
+def _inner(annotation: Any) -> Fields | None:
+    if isinstance(annotation, type) and issubclass(annotation, msgspec.Struct):
+        return _fields_of(annotation)
+    return next(filter(None, map(_inner, get_args(annotation))), None)
