@@ -162,7 +162,7 @@ def _copy_of_present(cluster: Cluster) -> State:
 
 def search_with(cluster: Cluster, budget: SearchBudget | HelpSearch) -> HelpSearch:
     """The search for what would help in `cluster` that keeps to `budget`."""
-    from ganger.queries.trials.trial import help_for
+    from ganger.queries.trials.help_search import help_for
 
     if isinstance(budget, SearchBudget):
         return lambda state, kind, key, now: help_for(cluster, state, kind, key, now=now, budget=budget)

@@ -24,6 +24,7 @@ from ganger.queries.disagreements.plain_manifests import Manifest
 from ganger.queries.disagreements.smallest_example import smallest_example
 from ganger.queries.times.moments import Moment
 from ganger.queries.trials.second_opinion import SecondOpinion
+from ganger.queries.trials.trial import Trial
 from ganger.worker.cluster import Cluster, first_state
 from ganger.worker.object_views import record_of
 
@@ -182,7 +183,7 @@ def _binding(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str]
     for at in (advice.at - SECOND, advice.at + SECOND):
         other = _state_at_time(cluster, at)
         if (same := other.pods.get(pod.key)) is not None:
-            fold(other, [Event(other.position + 1, other.at, PodDeleted(key=same.key, uid=same.uid))])
+            other = Trial(cluster, other, 0).assume([PodDeleted(key=same.key, uid=same.uid)]).state
         if node in other.node_records and advice_on_binding(other, pod, node, at) is None:
             return None
     return pod.spec.scheduler, f"bound it to {node}"

@@ -11,7 +11,7 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.state import State
 from ganger.queries.bounded_store import BoundedStore
 from ganger.queries.times.moments import Moment
-from ganger.queries.trials.trial import help_for, written_out
+from ganger.queries.trials.help_search import help_for, written_out
 from ganger.queries.why import why
 from ganger.worker.cluster import Cluster
 

@@ -17,8 +17,8 @@ from ganger.domain.kube.kinds import (
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Payload, PersistentVolumeClaimAdded, PodAdded, ResourceClaimAdded
 from ganger.domain.state.state import State
+from ganger.queries.trials.trial import Trial
 from ganger.worker.batch import Batch
-from ganger.worker.cluster import Cluster
 
 
 def number_of_claims(spec: Mapping[str, Any]) -> int:
@@ -33,8 +33,8 @@ class PlannedClaims:
     `left_out` has the ephemeral volumes that cannot be judged, by name, each with a clause that says why.
     """
 
-    def __init__(self, cluster: Cluster, state: State, namespace: str, spec: Mapping[str, Any]) -> None:
-        objects = Batch(state, cluster.manifest_at, now=state.at, new_uid=str)
+    def __init__(self, trial: Trial, namespace: str, spec: Mapping[str, Any]) -> None:
+        state, objects = trial.state, trial.new_batch()
         self.left_out: dict[str, str] = {}
         self._volumes: dict[str, Mapping[str, Any]] = {}
         self._devices: dict[str, Mapping[str, Any]] = {}
@@ -59,7 +59,7 @@ class PlannedClaims:
         else:
             self._volumes[name] = spec
 
-    def with_pod(self, metadata: Mapping[str, Any], spec: Mapping[str, Any], group: str) -> Iterator[Payload]:
+    def with_pod(self, metadata: Mapping[str, Any], spec: Mapping[str, Any], group: str | None) -> Iterator[Payload]:
         """The events that add the claims of one Pod, and then the Pod."""
         pod, uid = metadata["name"], metadata["uid"]
         owner = {"apiVersion": POD.api_version, "kind": POD.name, "name": pod, "uid": uid, "controller": True}

@@ -1,185 +1,217 @@
-"""An observed cluster as it would be if another system let a gang go on that it holds.
+"""A job as it would stand before the scheduler: all Pods that it wants exist, and no queue gates them.
 
-Some systems create the Pods of a gang only then, others keep them from being scheduled with a gate. Whether
-there is room for the gang can be asked all the same.
+Pods without a group are put into one gang. So one decision tells whether there is room for the whole job.
 """
 
-import re
-from collections.abc import Iterator, Mapping, Sequence
-from itertools import count, islice
-from typing import Any, Final
+from collections.abc import Container, Iterator, Mapping, Sequence
+from copy import deepcopy
+from itertools import count
+from typing import Any, Final, NamedTuple
 
-import msgspec
+from msgspec import Raw
 
-from ganger.domain.admission import faults
-from ganger.domain.admission.api_types.core import Pod
-from ganger.domain.admission.api_types.structs import decode
-from ganger.domain.admission.pods import pod_faults, set_defaults
-from ganger.domain.admission.priority import SYSTEM_CLASSES, default_class
-from ganger.domain.errors import BadRequest
-from ganger.domain.kube.kinds import POD
+from ganger.domain.findings.edits import Manifest
+from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.log.envelope import canonical
-from ganger.domain.log.events import Event, Payload, PodGroupUpdated, PodUpdated
-from ganger.domain.state.objects import POD_GROUP, Group
-from ganger.domain.state.reducer import fold
-from ganger.domain.state.state import State
-from ganger.queries.trials.planned_claims import PlannedClaims, number_of_claims
-from ganger.worker.cluster import Cluster
+from ganger.domain.log.events import Payload, PodAdded, PodDeleted, PodGroupAdded, PodGroupUpdated, PodUpdated
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.stored_manifests import SYSTEM
+from ganger.live.foreign.registry import ADAPTERS
+from ganger.live.jobs.reader import PodRole
+from ganger.queries.stages.case import Case
+from ganger.queries.trials.admitted_gangs import pod_with_defaults, priority_of, why_not_made
+from ganger.queries.trials.planned_claims import PlannedClaims
+from ganger.queries.trials.trial import Trial
 
-MOST_PLANNED_PODS: Final = 20_000
-"""A larger gang without Pods is not judged. Each Pod is made in memory, and any user can ask for billions."""
-
-MOST_PLANNED_CLAIMS: Final = 2_000
-"""The same for the claims of these Pods, which take longer to judge."""
-
-_NOT_NEEDED: Final = re.compile(r".*[cC]ontainers\[\d+\]\.(image|name|resources\.limits)")
-"""Fields which a Pod must have, but which do not decide whether it fits."""
+ALL_ROLES: Final = ""
 
 
-def if_admitted(cluster: Cluster, state: State, group: Group) -> State:
-    """`state` with all the Pods that `group` is to have, and none of them gated."""
-    waiting = [
-        state.pods[pod]
-        for leaf in state.leaves_of(group.kind, group.key)
-        for pod in state.members_of(leaf).gated
-    ]
-    if waiting:
-        manifests = cluster.manifests_at({pod.manifest for pod in waiting})
-        return _after(
-            state,
-            [
-                PodUpdated(key=pod.key, group=pod.group, object=_raw(_without_gates(manifests[pod.manifest])))
-                for pod in waiting
-            ],
-        )
-    return _after(state, list(_pods_to_come(cluster, state, group)))
+class QueuePlacing(NamedTuple):
+    """What a queue adds to Pods when it admits them, such as the nodes of a ResourceFlavor."""
+
+    node_selector: Mapping[str, str]
+    tolerations: Sequence[Mapping[str, Any]] = ()
 
 
-def one_by_one(cluster: Cluster, state: State, group: Group) -> State:
-    """`state` with a `group` whose Pods start without waiting for each other."""
-    manifest = cluster.manifest_at(group.manifest)
-    spec = {**manifest["spec"], "schedulingPolicy": {"basic": {}}}
-    return _after(state, [PodGroupUpdated(key=group.key, object=_raw({**manifest, "spec": spec}))])
+class PlannedJob(NamedTuple):
+    """A `trial` on which the Pods that a job wants wait as `entity`. Change only a fork of it.
+
+    `entity` is None if no Pod waits, or if there is a `reason` why its Pods cannot be planned. `roles` has
+    the Pods that exist only on the Trial, by key. `gang` is the key of the PodGroup which exists only there,
+    if any. `left_out` has a clause for each volume that these Pods lack, since it cannot be judged.
+    """
+
+    trial: Trial
+    entity: Entity | None
+    reason: str = ""
+    roles: Mapping[str, PodRole] = {}
+    gang: str | None = None
+    left_out: tuple[str, ...] = ()
+
+    @property
+    def pods(self) -> list[Pod]:
+        """The Pods of `entity`."""
+        return [] if self.entity is None else list(self.trial.state.pending_of(self.entity))
 
 
-def planned_pods(cluster: Cluster, state: State, group: Group) -> tuple[int, int]:
-    """How many Pods a `group` that has none is to have, and their priority, as far as it says."""
-    spec = cluster.manifest_at(group.manifest)["spec"]
-    sets = spec.get("podSets") or ()
-    if not sets:
-        return group.min_count, group.priority
-    return sum(pods["number"] for pods in sets), _priority(state, sets[0]["spec"], spec)
+def planned(case: Case, placings: Mapping[str, QueuePlacing] | None = None) -> PlannedJob:
+    """The job of `case` with all its Pods. `placings` are by the name of a role, or for ALL_ROLES."""
+    return _Planner(case, placings).plan() if placings else case.once(_plainly_planned)
 
 
-def why_not_planned(cluster: Cluster, state: State, group: Group) -> str:
-    """Why the Pods of a PodGroup that has none cannot be made in memory; empty if nothing prevents that."""
-    if not _is_without_pods(state, group):
-        return ""
-    sets = cluster.manifest_at(group.manifest)["spec"].get("podSets")
-    if not sets:
-        return "it does not say what each of its Pods requests"
-    for index, pods in enumerate(sets):
-        if fault := next(_faults(pods), None):
-            return f"it is invalid: spec.podSets[{index}].{fault}"
-        if pods["spec"].get("nodeName"):
-            return "its Pods have a nodeName, so no scheduler places them"
-    number = sum(pods["number"] for pods in sets)
-    if number > MOST_PLANNED_PODS:
-        return f"a gang of more than {MOST_PLANNED_PODS:,} Pods is not judged before its Pods exist"
-    if sum(pods["number"] * number_of_claims(pods["spec"]) for pods in sets) > MOST_PLANNED_CLAIMS:
-        return f"a gang with more than {MOST_PLANNED_CLAIMS:,} claims is not judged before its Pods exist"
-    return "" if number else "it asks for no Pods"
+def _plainly_planned(case: Case) -> PlannedJob:
+    return _Planner(case, {}).plan()
 
 
-def volumes_left_out(cluster: Cluster, state: State, group: Group) -> Iterator[str]:
-    """A clause for each volume that the planned Pods of `group` lack, since it cannot be judged."""
-    for pods in _planned_sets(cluster, state, group):
-        for name, why in PlannedClaims(cluster, state, group.namespace, pods["spec"]).left_out.items():
-            yield f"its ephemeral volume {name} {why}"
+class _Planner:
+    def __init__(self, case: Case, placings: Mapping[str, QueuePlacing]) -> None:
+        self._job, self._placings, self._trial = case.job, placings, case.trial()
+        self._state, self._namespace = case.state, case.ref.namespace
+        self._waiting = [pod for pod in case.job.pending if pod.deletion is None]
+        self._is_job = bool(case.job.parts) and case.job.parts[0].ref == case.ref
+        keys = (key for root in case.job.groups for key in case.state.leaves_of(root.kind, root.key))
+        self._leaves = [case.state.groups[key] for key in keys if key in case.state.groups]
+        self._roles: dict[str, PodRole] = {}
+        self._left_out: dict[str, None] = {}
+
+    def plan(self) -> PlannedJob:
+        roles = [role for role in self._job.missing if role.number] or self._roles_of_gang()
+        sets = [(role, self._set_of(role)) for role in roles if role.template is not None]
+        if reason := self._why_not(roles, sets):
+            return PlannedJob(self._trial, None, reason)
+        number = len(self._waiting) + sum(role.number for role in roles)
+        if not number:
+            return PlannedJob(self._trial, None)
+        priorities = [pod.spec.priority for pod in self._waiting]
+        priorities += [pods["spec"]["priority"] for _, pods in sets]
+        gang = self._new_gang(number, min(priorities))
+        group = gang or (self._leaves[0].key if len(self._leaves) == 1 else None)
+        if gang is None and group is not None:
+            self._trial.assume(self._fitted(self._leaves[0], number, min(priorities)))
+        self._trial.assume(self._released(gang))
+        self._trial.assume(self._made(sets, group))
+        state = self._trial.state
+        first = state.pods[self._waiting[0].key if self._waiting else next(iter(self._roles))]
+        entity = state.entity_of(first)
+        reason = "" if entity else f"its Pods are for the scheduler {first.spec.scheduler}"
+        return PlannedJob(self._trial, entity, reason, self._roles, gang, tuple(self._left_out))
+
+    def _roles_of_gang(self) -> list[PodRole]:
+        """What the only group says of its Pods, if it has none and the job does not tell them."""
+        if len(self._leaves) != 1 or self._job.pods:
+            return []
+        sets = self._trial.manifest_at(self._leaves[0].manifest)["spec"].get("podSets") or ()
+        return [
+            PodRole(
+                each.get("name", ""), each["number"], {"metadata": {"labels": each["labels"]}, "spec": each["spec"]}
+            )
+            for each in sets
+        ]
+
+    def _set_of(self, role: PodRole) -> Manifest:
+        assert role.template is not None
+        template = role.template
+        spec = deepcopy(dict(template.get("spec") or {}))
+        self._release(spec, role.name)
+        of_group = self._trial.manifest_at(self._leaves[0].manifest)["spec"] if self._leaves else {}
+        spec["priority"] = priority_of(self._state, spec, of_group)
+        labels = (template.get("metadata") or {}).get("labels") or {}
+        return {"number": role.number, "labels": labels, "spec": spec}
+
+    def _why_not(self, roles: Sequence[PodRole], sets: Sequence[tuple[PodRole, Manifest]]) -> str:
+        if len(sets) < len(roles) or not (roles or self._job.pods or self._job.wanted == 0):
+            return "it does not say what each of its Pods requests"
+        if not sets:
+            return ""
+        if len(self._leaves) > 1 and self._keeps_groups():
+            return "it is not known which of its groups the missing Pods will join"
+        return why_not_made([(".".join(map(str, role.path[:-1])), pods) for role, pods in sets])
+
+    def _keeps_groups(self) -> bool:
+        """Whether its groups say more than one gang of all Pods would."""
+        if len(self._leaves) == 1:
+            return all(pod.group == self._leaves[0].key for pod in self._waiting)
+        named = {pod.group for pod in self._waiting} - {None, *(leaf.key for leaf in self._leaves)}
+        return bool(named) or any(leaf.parent or leaf.topology_key or leaf.entries for leaf in self._leaves)
+
+    def _needed(self, number: int) -> int:
+        """How many of the `number` Pods without a node must get one."""
+        spare = (self._job.wanted or 0) - (self._job.needed or self._job.wanted or 0)
+        return max(number - spare, 1)
+
+    def _new_gang(self, number: int, priority: int) -> str | None:
+        """Add a gang for all Pods and return its key, unless they are one entity without it."""
+        if not self._is_job or self._keeps_groups() or (number == 1 and not self._leaves):
+            return None
+        name = next(self._free_names(self._state.groups))
+        metadata = {"name": name, "namespace": self._namespace, "uid": self._trial.new_uid()}
+        manifest = {
+            "apiVersion": POD_GROUP.api_version,
+            "kind": POD_GROUP.name,
+            "metadata": {**metadata, "annotations": {SYSTEM: "ganger"}},  # so its Pods need not be alike
+            "spec": {"schedulingPolicy": {"gang": {"minCount": self._needed(number)}}, "priority": priority},
+        }
+        self._trial.assume([PodGroupAdded(key=f"{self._namespace}/{name}", object=Raw(canonical(manifest)))])
+        return f"{self._namespace}/{name}"
+
+    def _fitted(self, group: Group, number: int, priority: int) -> Iterator[Payload]:
+        """The only group, with the priority that it gets from its Pods, and no larger than its job."""
+        bound, minimum = len(self._state.members_of(group.key).bound), group.min_count
+        if self._is_job and group.policy == "basic":
+            minimum = bound + self._needed(number)
+        elif self._is_job and group.foreign and self._job.wanted:
+            minimum = min(minimum, self._job.wanted)
+        priority = priority if group.foreign and not self._job.pods else group.priority
+        if (minimum, priority) != (group.min_count, group.priority):
+            manifest = self._trial.manifest_at(group.manifest)
+            spec = {**manifest["spec"], "priority": priority, "schedulingPolicy": {"gang": {"minCount": minimum}}}
+            yield PodGroupUpdated(key=group.key, object=Raw(canonical({**manifest, "spec": spec})))
+
+    def _released(self, gang: str | None) -> Iterator[Payload]:
+        """The waiting Pods without the gates of queues, and in `gang`."""
+        pods = [pod for pod in self._waiting if gang or self._placings or any(map(_is_of_queue, pod.spec.gates))]
+        manifests = self._trial.manifests_at(pod.manifest for pod in pods)
+        for pod in pods:
+            spec, group = dict(manifests[pod.manifest]["spec"]), gang or pod.group
+            self._release(spec, ALL_ROLES)
+            body = Raw(canonical({**manifests[pod.manifest], "spec": _in_group(spec, group)}))
+            if group == pod.group or self._state.observed is not None:
+                yield PodUpdated(key=pod.key, group=group, object=body)
+            else:  # a simulated Pod cannot change its group
+                yield PodDeleted(key=pod.key, uid=pod.uid, group=pod.group)
+                yield PodAdded(key=pod.key, group=group, object=body)
+
+    def _release(self, spec: Manifest, role: str) -> None:
+        """Change `spec` as a queue does that admits the Pod."""
+        if gates := [each for each in spec.pop("schedulingGates", None) or () if not _is_of_queue(each["name"])]:
+            spec["schedulingGates"] = gates
+        if placing := self._placings.get(role) or self._placings.get(ALL_ROLES):
+            spec["nodeSelector"] = {**(spec.get("nodeSelector") or {}), **placing.node_selector}
+            spec["tolerations"] = [*(spec.get("tolerations") or ()), *placing.tolerations]
+
+    def _made(self, sets: Sequence[tuple[PodRole, Manifest]], group: str | None) -> Iterator[Payload]:
+        """The Pods that the job lacks, with their claims."""
+        names = self._free_names(self._state.pods)
+        for role, pods in sets:
+            spec = _in_group(pod_with_defaults(pods).asked.dump(), group)
+            claims = PlannedClaims(self._trial, self._namespace, pods["spec"])
+            for volume, why in claims.left_out.items():
+                self._left_out[f"its ephemeral volume {volume} {why}"] = None
+            for _ in range(role.number):
+                name, uid = next(names), self._trial.new_uid()
+                self._roles[f"{self._namespace}/{name}"] = role
+                metadata = {"labels": pods["labels"], "name": name, "namespace": self._namespace, "uid": uid}
+                yield from claims.with_pod(metadata, spec, group)
+
+    def _free_names(self, taken: Container[str]) -> Iterator[str]:
+        names = (f"{self._job.ref.name[:200]}-planned-{number}" for number in count())
+        return (name for name in names if f"{self._namespace}/{name}" not in taken)
 
 
-def _planned_sets(cluster: Cluster, state: State, group: Group) -> list[Mapping[str, Any]]:
-    if not _is_without_pods(state, group) or why_not_planned(cluster, state, group):
-        return []
-    return list(cluster.manifest_at(group.manifest)["spec"]["podSets"])
+def _is_of_queue(gate: str) -> bool:
+    return any(system.owns_gate(gate) for system in ADAPTERS)
 
 
-def _is_without_pods(state: State, group: Group) -> bool:
-    return group.kind == POD_GROUP and not state.members_of(group.key).created
-
-
-def _faults(pods: Mapping[str, Any]) -> Iterator[str]:
-    """The errors in a set of Pods. An API server does not validate a template in a custom resource."""
-    if pods["number"] < 0:
-        yield str(faults.not_at_least("count", pods["number"], 0))
-    try:
-        pod = _with_defaults(pods)
-    except BadRequest as error:
-        yield f"template: {error}"
-        return
-    for fault in pod_faults(pod):
-        if not _NOT_NEEDED.fullmatch(fault.field):
-            yield f"template.{fault}"
-
-
-def _with_defaults(pods: Mapping[str, Any]) -> Pod:
-    """One Pod of a set, as an API server completes it. Raises BadRequest for a wrong type."""
-    metadata = {"labels": pods["labels"], "name": "a", "namespace": "a"}
-    pod = decode(Pod, POD, POD.version, {"metadata": metadata, "spec": pods["spec"]})
-    set_defaults(pod)
-    return pod
-
-
-def _pods_to_come(cluster: Cluster, state: State, group: Group) -> Iterator[Payload]:
-    """The Pods of a PodGroup that has none, their claims, and the priority that it gets from them."""
-    sets = _planned_sets(cluster, state, group)
-    if not sets:
-        return
-    manifest = cluster.manifest_at(group.manifest)
-    spec = manifest["spec"]
-    priorities = [_priority(state, pods["spec"], spec) for pods in sets]
-    if priorities[0] != group.priority:
-        yield PodGroupUpdated(
-            key=group.key, object=_raw({**manifest, "spec": {**spec, "priority": priorities[0]}})
-        )
-    numbers = count(1)
-    for pods, priority in zip(sets, priorities, strict=True):
-        template = _with_defaults(pods).asked.dump()
-        claims = PlannedClaims(cluster, state, group.namespace, pods["spec"])
-        for number in islice(numbers, pods["number"]):
-            name = f"member {number}"  # no Pod can be called so
-            metadata = {
-                "labels": pods["labels"],
-                "name": name,
-                "namespace": group.namespace,
-                "uid": f"{group.uid}-{number}",
-            }
-            yield from claims.with_pod(metadata, {**template, "priority": priority}, group.key)
-
-
-def _priority(state: State, pod: Mapping[str, Any], group: Mapping[str, Any]) -> int:
-    """The priority that a Pod will have."""
-    if "priority" in pod:
-        return int(pod["priority"])
-    name = pod.get("priorityClassName") or group.get("priorityClassName")
-    name = name or default_class(state.priority_classes) or ""
-    found = state.priority_classes.get(name) or SYSTEM_CLASSES.get(name)
-    return 0 if found is None else found.value
-
-
-def _without_gates(manifest: dict[str, Any]) -> dict[str, Any]:
-    return {
-        **manifest,
-        "spec": {key: each for key, each in manifest["spec"].items() if key != "schedulingGates"},
-    }
-
-
-def _raw(manifest: dict[str, Any]) -> msgspec.Raw:
-    return msgspec.Raw(canonical(manifest))
-
-
-def _after(state: State, payloads: Sequence[Payload]) -> State:
-    """A copy of `state` in which `payloads` have happened."""
-    first = state.position + 1
-    events = [Event(first + index, state.at, payload) for index, payload in enumerate(payloads)]
-    return fold(state.copy(), events)
+def _in_group(spec: Manifest, group: str | None) -> Manifest:
+    return spec if group is None else {**spec, "schedulingGroup": {"podGroupName": group.partition("/")[2]}}

@@ -12,17 +12,17 @@ from msgspec.structs import replace
 from ganger.domain.explaining.event_summaries import room_on
 from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import AGREES, INCOMPLETE, Event, NodeDeleted, PodAdded, PodAssumed
+from ganger.domain.log.events import AGREES, INCOMPLETE, NodeDeleted, PodAdded, PodAssumed
 from ganger.domain.scheduling.cycle import Decision, decide_for
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.pre_bind import not_ready
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.live.advising.logged_advice import last_advice
 from ganger.live.advising.scheduler_verdicts import Refusal
 from ganger.live.advising.second_scheduler import first_verdict_of_attempt
-from ganger.queries.trials.planned_pods import if_admitted, one_by_one
+from ganger.queries.trials.admitted_gangs import if_admitted, one_by_one
+from ganger.queries.trials.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
@@ -91,10 +91,10 @@ class SecondOpinion:
         entity = self._entity(state)
         group = self._group(state)
         if self.admitted and group is not None:
-            state = if_admitted(self.cluster, state, group)
+            state = if_admitted(Trial(self.cluster, state, 0), group).state
             entity = self._entity(state)
         if entity is not None and entity.hold is not None and self.single and group is not None:
-            state = one_by_one(self.cluster, state, group)
+            state = one_by_one(Trial(self.cluster, state, 0), group).state
             entity = self._entity(state)
         if entity is None or entity.hold is not None:
             return None
@@ -102,8 +102,8 @@ class SecondOpinion:
         decision = decide_for(state, entity, now)
         if decision.attempt.outcome == "scheduled":
             return Opinion(state, state, decision)
-        attempted = Event(state.position + 1, now, decision.attempt)  # alone, so that no Pod is evicted
-        return Opinion(state, fold(state.copy(), [attempted]), decision)
+        attempted = Trial(self.cluster, state, now).assume([decision.attempt])  # alone: no Pod is evicted
+        return Opinion(state, attempted.state, decision)
 
     def refused(self, state: State, refusal: Refusal, *, listed: bool = False) -> bool | None:
         """Whether ganger refuses it, or part of it, on what there was at the `refusal` of a scheduler.
@@ -189,9 +189,7 @@ class SecondOpinion:
         """A list is one moment after the refusal: `state` without the nodes that came in between."""
         later = [node for node in state.node_records.values() if node.created_us > refusal.at]
         gone = [NodeDeleted(key=node.key, uid=node.uid) for node in later]
-        first = state.position + 1
-        events = [Event(first + index, state.at, each) for index, each in enumerate(gone)]
-        return fold(state.copy(), events) if events else state
+        return Trial(self.cluster, state, 0).assume(gone).state
 
     def _entity(self, state: State) -> Entity | None:
         record = record_of(state, *self.subject.split("/", 1))

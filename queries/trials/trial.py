@@ -1,216 +1,191 @@
-"""Tests changes on forks: they are admitted like requests, scheduled in virtual time, and checked in the
-State.
+"""A Trial: a State in memory without a log, on which things are assumed, edited, decided and run.
 
-These forks are States in memory without a log. They cost a tenth of those in `replay.forks`.
+It costs a tenth of a fork of `replay.forking`. Its positions go on from those of the log, which may have other
+events there. So the manifests of its records must be read from the Trial.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from copy import deepcopy
-from functools import cache
-from itertools import count
-from typing import Any, TypeAlias
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from copy import copy
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 from msgspec import UNSET
-from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.changes import as_asked
-from ganger.domain.counterfactuals.goal import Goal, goal_for
+from ganger.domain.counterfactuals.goal import Goal
 from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.counterfactuals.would_help import HelpfulChanges, what_helps
-from ganger.domain.errors import Refused
-from ganger.domain.findings.edits import (
-    ChangeObject,
-    Configure,
-    DeleteObject,
-    Edit,
-    Manifest,
-    PutObject,
-    RecreateObjects,
-    Rewrite,
-)
-from ganger.domain.kube.kinds import kind_named, not_found
+from ganger.domain.findings.edits import ChangeObject, Edit, PutObject
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Added, Event, Payload, PodAdded, PodEvicted, PodUpdated, Updated
-from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.objects import Pod
+from ganger.domain.scheduling.cycle import Decision, decide, decide_for
+from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.queries.lookup.find import owner_of
-from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster
-from ganger.worker.controllers.manager import ControllerManager
-from ganger.worker.kubelet import Kubelet
-from ganger.worker.loop import earliest
-from ganger.worker.object_views import SystemClass, as_stored, visible_of
 
-ManifestAt: TypeAlias = Callable[[int], Mapping[str, Any]]
+if TYPE_CHECKING:
+    from ganger.worker.batch import Batch
 
 LONGEST = 3_600 * SECOND
-"""How long a fork runs at most: longer than any backoff."""
+"""How long a Trial runs at most: longer than any backoff."""
 
 
-def help_for(
-    cluster: Cluster, state: State, kind: str, key: str, *, now: int, budget: SearchBudget
-) -> HelpfulChanges:
-    """Changes that would start the object, which waits in `state` at `now`, within `budget`.
+class Trial:
+    """`state` of `cluster` at `now`, in microseconds. The given State is copied before the first change.
 
-    `state` is not changed; manifests are read from the log of `cluster`.
-    """
-    manifest_at = cache(cluster.manifest_at)
-
-    def stored(of: str, name: str) -> Mapping[str, Any]:
-        record = visible_of(state, of, name)
-        assert record is not None, "the search asks for existing objects only"
-        assert not isinstance(record, SystemClass), (
-            "the search does not ask for PriorityClasses of the system"
-        )
-        return as_stored(record, manifest_at(record.manifest))
-
-    if not state.queue.entities:
-        return HelpfulChanges()
-    image, goal = encode_state(state), goal_for(state, kind, key)
-
-    def fork(edits: Sequence[Edit]) -> tuple[str, ...] | None:
-        budget.spend()
-        return _Fork(image, manifest_at, now, budget).after(edits, goal)
-
-    def workload_of(pod: Pod) -> str | None:
-        return owner_of(manifest_at(pod.manifest)["metadata"])
-
-    return what_helps(state, kind, key, stored=stored, workload_of=workload_of, fork=fork)
-
-
-def written_out(cluster: Cluster, state: State, found: HelpfulChanges, *, now: int) -> HelpfulChanges:
-    """`found` with whole manifests in place of each Rewrite. They can be shown, and refer to no State."""
-    changes = []
-    for tried in found.changes:
-        batch = Batch(state, cluster.manifest_at, now=now, new_uid=_uids().__next__)
-        edits = tuple(plain for edit in tried.candidate.edits for plain in make(batch, edit))
-        changes.append(replace(tried, candidate=replace(tried.candidate, edits=edits)))
-    return found._replace(changes=tuple(changes))
-
-
-def _uids() -> Iterator[str]:
-    return (f"00000000-0000-4000-9000-{number:012x}" for number in count(1))
-
-
-class _Fork:
-    """A State that runs in virtual time. Running Pods do not end by themselves.
-
-    So an object never starts on it only because another Pod has finished.
+    If `state` is that of another Trial, `made` are the manifests which the log does not have.
     """
 
-    def __init__(self, image: bytes, manifest_at: ManifestAt, now: int, budget: SearchBudget) -> None:
-        self._state = decode_state(image)
-        self._now = max(now, self._state.at)
-        self._manifest_at = manifest_at
-        self._budget = budget
-        self._made: dict[int, Mapping[str, Any]] = {}
-        self._evicted: list[str] = []
-        self._uids = _uids()
-        for pod in self._state.pods.values():
-            pod.run_us = None
-        self._kubelet = Kubelet(self._state)
-        self._controllers = ControllerManager(self._state)
+    def __init__(
+        self, cluster: Cluster, state: State, now: int, made: Mapping[int, Mapping[str, Any]] | None = None
+    ) -> None:
+        self.cluster = cluster
+        self.state = state
+        self.now = max(now, state.at)
+        self.made = MadeManifests(made)
+        self._logged: dict[int, Mapping[str, Any]] = {}
+        self._owns_state = False
+        self._uids = 0
 
-    def after(self, edits: Sequence[Edit], goal: Goal) -> tuple[str, ...] | None:
-        """Make `edits` and run until `goal` is reached; return the evicted Pods, None if it is never
-        reached."""
-        batch = self._batch()
-        try:
-            for edit in edits:
-                make(batch, edit)
-        except Refused:
-            return None
+    def fork(self) -> "Trial":
+        """Another Trial that goes on from here."""
+        self._owns_state = False
+        other = copy(self)
+        other.made = MadeManifests(self.made)
+        return other
+
+    def manifests_at(self, positions: Iterable[int]) -> dict[int, Mapping[str, Any]]:
+        """The manifests of records of `state`, by their field `manifest`. They must not be changed."""
+        wanted = set(positions)
+        if unread := {each for each in wanted if each not in self.made and each not in self._logged}:
+            self._logged.update(self.cluster.manifests_at(unread))
+        return {each: self.made[each] if each in self.made else self._logged[each] for each in wanted}
+
+    def manifest_at(self, position: int) -> Mapping[str, Any]:
+        return self.manifests_at((position,))[position]
+
+    def assume(self, payloads: Iterable[Payload]) -> "Trial":
+        """Let `payloads` happen, without admission. Returns this Trial."""
+        self._append(payloads)
+        return self
+
+    def edit(self, edits: Iterable[Edit], *, at_once: bool = False) -> list[Edit]:
+        """Make `edits` like one request of a user. Raises a Refused if one is not admitted.
+
+        Returns edits that do the same without a Rewrite. A job that is deleted or suspended loses its Pods at
+        once. One with another template or size loses those that wait. With `at_once`, no other deletion
+        takes time either.
+        """
+        from ganger.queries.trials.editing import make
+        from ganger.queries.trials.read_edits import read_edit, read_kind_of
+
+        plain: list[Edit] = []
+        batch = self.new_batch()
+        for edit in edits:
+            kind = read_kind_of(edit)
+            if kind is None:
+                plain += make(batch, edit, at_once=at_once)
+                continue
+            self._append(batch.payloads)
+            self._append(read_edit(self.state, self.manifests_at, kind, edit, self.new_uid()))
+            changed = isinstance(edit, ChangeObject) and self.state.read_objects[kind.name][edit.key]
+            plain.append(PutObject(changed.manifest) if changed else edit)
+            batch = self.new_batch()
         self._append(batch.payloads)
-        end = self._now + LONGEST
-        while not goal.reached(self._state):
-            if not self._step():
-                due = self._next_due()
-                if due is None or due > end:
-                    return None
-                self._now = max(self._now, due)
-        return tuple(self._evicted)
+        return plain
 
-    def _step(self) -> bool:
-        """Do the next thing that is due; False if there is none. Nodes and controllers act before the
-        scheduler, as in the worker."""
-        due = self._kubelet.next_due(self._state)
-        if due is not None and due <= self._now:
-            batch = self._batch()
-            self._kubelet.act(self._state, batch, self._now)
-            self._append(batch.payloads)
-            return True
-        if self._controllers.has_work:
-            batch = self._batch()
-            self._controllers.act(self._state, batch)
-            self._append(batch.payloads)
-            return True
-        self._budget.spend()
-        decision = decide(self._state, self._now)
-        if decision is None:
-            return False
-        self._evicted += [payload.pod for payload in decision.payloads if isinstance(payload, PodEvicted)]
-        self._append(decision.payloads)
-        return True
+    def decide(self, entity: Entity) -> Decision:
+        """Try `entity` of `state`, which nothing holds. Nothing changes."""
+        return decide_for(self.state, entity, self.now)
 
-    def _next_due(self) -> int | None:
-        return earliest(self._kubelet.next_due(self._state), self._state.queue.next_due())
+    def run(self, goal: Goal, budget: SearchBudget, *, run_times: bool = False) -> tuple[str, ...] | None:
+        """Run in virtual time until `goal` is reached; return the evicted Pods, None if it never is.
 
-    def _batch(self) -> Batch:
-        return Batch(self._state, self._manifest, now=self._now, new_uid=self._uids.__next__)
+        Without `run_times`, no Pod ends by itself. So nothing starts only because another Pod has finished.
+        Nodes and controllers act before the scheduler, as in the worker. Raises CutOff.
+        """
+        from ganger.worker.controllers.manager import ControllerManager
+        from ganger.worker.kubelet import Kubelet
+        from ganger.worker.loop import earliest
 
-    def _manifest(self, position: int) -> Mapping[str, Any]:
-        return self._made[position] if position in self._made else self._manifest_at(position)
+        state, end = self._own_state(), self.now + LONGEST
+        for pod in () if run_times else state.pods.values():
+            pod.run_us = None
+        kubelet, controllers = Kubelet(state), ControllerManager(state)
+        evicted: list[str] = []
+        while not goal.reached(state):
+            batch, due = self.new_batch(), kubelet.next_due(state)
+            if due is not None and due <= self.now:
+                kubelet.act(state, batch, self.now)
+            elif controllers.has_work:
+                controllers.act(state, batch)
+            else:
+                budget.spend()
+                if (decision := decide(state, self.now)) is None:
+                    due = earliest(due, state.queue.next_due())
+                    if due is None or due > end:
+                        return None
+                    self.now = max(self.now, due)
+                    continue
+                batch.payloads += decision.payloads
+            events = self._append(batch.payloads)
+            for each in batch.payloads:
+                if isinstance(each, PodEvicted):
+                    evicted.append(each.pod)
+                elif not run_times and isinstance(each, PodAdded | PodUpdated) and each.key in state.pods:
+                    state.pods[each.key].run_us = None
+            kubelet.observe(state, events)
+            controllers.observe(state, events)
+        return tuple(evicted)
 
-    def _append(self, payloads: Sequence[Payload]) -> None:
-        first = self._state.position + 1
-        events = [Event(position, self._now, payload) for position, payload in enumerate(payloads, first)]
-        fold(self._state, events)
+    def new_batch(self) -> "Batch":
+        """An empty batch on `state` as it is now."""
+        from ganger.worker.batch import Batch
+
+        return Batch(self.state, self.manifest_at, now=self.now, new_uid=self.new_uid)
+
+    def new_uid(self) -> str:
+        self._uids += 1
+        return f"{self.state.position:08x}-0000-4000-9000-{self._uids:012x}"
+
+    def _own_state(self) -> State:
+        if not self._owns_state:
+            self.state, self._owns_state = self.state.copy(), True
+        return self.state
+
+    def _append(self, payloads: Iterable[Payload]) -> Sequence[Event]:
+        events = [Event(at, self.now, each) for at, each in enumerate(payloads, self.state.position + 1)]
+        if events:
+            fold(self._own_state(), events)
         for event in events:
             payload = event.payload
             if isinstance(payload, Added | Updated | PodAdded | PodUpdated) and payload.object is not UNSET:
-                self._made[event.position] = msgspec.json.decode(payload.object)
-            if isinstance(payload, PodAdded | PodUpdated) and payload.key in self._state.pods:
-                self._state.pods[payload.key].run_us = None
-        self._kubelet.observe(self._state, events)
-        self._controllers.observe(self._state, events)
+                self.made.add(event.position, payload.object)
+        return events
 
 
-def make(batch: Batch, edit: Edit) -> list[Edit]:
-    """Make an edit on `batch` like a request of a user. Raises a Refused if it is not admitted.
+class MadeManifests(Mapping[int, Mapping[str, Any]]):
+    """Manifests by position. Few of them are ever read, so each is decoded only then."""
 
-    Returns edits that do the same without a Rewrite.
-    """
-    match edit:
-        case PutObject(manifest):
-            batch.apply(manifest, namespace=None)
-        case Configure(document):
-            batch.configure(document)
-        case DeleteObject(kind, key):
-            batch.delete(kind_named(kind), key)
-        case ChangeObject(kind, key, rewrite):
-            return [_apply(batch, deepcopy(_stored(batch, kind, key)), rewrite)]
-        case RecreateObjects(pods, others, rewrite):
-            members = [("Pod", key) for key in pods]
-            made = [as_asked(_stored(batch, *each)) for each in (*others, *members)]
-            deletions = [DeleteObject(*each) for each in (*members, *reversed(others))]
-            for deletion in deletions:
-                make(batch, deletion)
-            return [*deletions, *(_apply(batch, manifest, rewrite) for manifest in made)]
-    return [edit]
+    def __init__(self, earlier: Mapping[int, Mapping[str, Any]] | None) -> None:
+        self._all: dict[int, msgspec.Raw | Mapping[str, Any]] = {}
+        self._all.update(earlier._all if isinstance(earlier, MadeManifests) else earlier or {})
 
+    def add(self, position: int, manifest: msgspec.Raw) -> None:
+        self._all[position] = manifest
 
-def _stored(batch: Batch, kind: str, key: str) -> Manifest:
-    stored = batch.get(kind, key)
-    if stored is None:
-        raise not_found(kind_named(kind), key.rpartition("/")[2])
-    return dict(stored)
+    def __getitem__(self, position: int) -> Mapping[str, Any]:
+        found = self._all[position]
+        if not isinstance(found, msgspec.Raw):
+            return found
+        manifest: Mapping[str, Any] = msgspec.json.decode(found)
+        self._all[position] = manifest
+        return manifest
 
+    def __contains__(self, position: object) -> bool:
+        return position in self._all
 
-def _apply(batch: Batch, manifest: Manifest, rewrite: Rewrite) -> PutObject:
-    rewrite(manifest)
-    batch.apply(manifest, namespace=None)
-    return PutObject(manifest)
+    def __iter__(self) -> Iterator[int]:
+        return iter(self._all)
+
+    def __len__(self) -> int:
+        return len(self._all)

@@ -11,7 +11,7 @@ from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_kinds import about_unread, unread_kinds
 from ganger.live.advising.unread_objects import unread_nodes
-from ganger.queries.trials.planned_pods import volumes_left_out, why_not_planned
+from ganger.queries.trials.admitted_gangs import volumes_left_out, why_not_planned
 from ganger.queries.trials.second_opinion import Opinion
 from ganger.worker.cluster import Cluster
 

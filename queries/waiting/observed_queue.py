@@ -20,7 +20,7 @@ from ganger.domain.state.queue import Lane, SortKey
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import is_list
 from ganger.queries.past.gaps import not_watched_at
-from ganger.queries.trials.planned_pods import planned_pods
+from ganger.queries.trials.admitted_gangs import planned_pods
 from ganger.queries.waiting.held_gangs import HeldGang, held_gangs
 from ganger.worker.cluster import Cluster
 
