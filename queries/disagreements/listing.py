@@ -9,10 +9,9 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.explaining.event_summaries import finding_in
 from ganger.domain.explaining.waiting.advice import advice_on_binding
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.events import ALL_ADVICE, DIFFERING_ADVICE, DIFFERS, Advised, Event, PodDeleted
+from ganger.domain.log.events import ALL_ADVICE, DIFFERING_ADVICE, DIFFERS, Advised, PodDeleted
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.live.advising.adviser import finding_digest
 from ganger.live.advising.logged_advice import advice_in

@@ -1,12 +1,14 @@
 """A Case: one job at one moment, as every check sees it."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain
-from typing import Any
+from typing import Any, TypeVar, cast
 
+from ganger.domain.errors import Refused
 from ganger.domain.explaining.explanation import Explanation
+from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named
@@ -18,8 +20,11 @@ from ganger.live.jobs.viewing import view_of
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.events import events_about
 from ganger.live.read_kinds.objects import is_kind_read, object_of, objects_of_kind
+from ganger.queries.trials.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
+
+T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -71,6 +76,34 @@ class Case:
         if self.state.observed is None:
             return PastCluster(self.cluster, self.state, self.now).why(kind, key)
         return why_observed(self.cluster, self.state, kind, key, now=self.now, level=self.level, budget=None)
+
+    def once(self, compute: Callable[["Case"], T]) -> T:
+        """`compute(self)`, for what several checks need. It is computed at the first call."""
+        if compute not in self._computed:
+            self._computed[compute] = compute(self)
+        return cast(T, self._computed[compute])
+
+    @cached_property
+    def _computed(self) -> dict[object, object]:
+        return {}
+
+    def trial(self) -> Trial:
+        """A new Trial that begins at `state`."""
+        return Trial(self.cluster, self.state, self.now, self.made)
+
+    def on(self, trial: Trial) -> "Case":
+        """The same question about `trial`, which began at `state`."""
+        forked_at = self.state.position if self.forked_at is None else self.forked_at
+        return Case(self.cluster, trial.state, trial.now, self.ref, self.level, forked_at, trial.made)
+
+    def after(self, edits: Sequence[Edit]) -> "Case | None":
+        """The same question after `edits`, when what they delete has gone; None if one is refused."""
+        trial = self.trial()
+        try:
+            trial.edit(edits, at_once=True)
+        except Refused:
+            return None
+        return self.on(trial)
 
     def manifests_at(self, positions: Sequence[int]) -> Mapping[int, Mapping[str, Any]]:
         """The manifests of records of `state`, by their field `manifest`."""

@@ -102,7 +102,9 @@ def why_not_made(sets: Sequence[tuple[str, Mapping[str, Any]]]) -> str:
 def volumes_left_out(cluster: Cluster, state: State, group: Group) -> Iterator[str]:
     """A clause for each volume that the planned Pods of `group` lack, since it cannot be judged."""
     for pods in _planned_sets(cluster, state, group):
-        for name, why in PlannedClaims(Trial(cluster, state, 0), group.namespace, pods["spec"]).left_out.items():
+        for name, why in PlannedClaims(
+            Trial(cluster, state, 0), group.namespace, pods["spec"]
+        ).left_out.items():
             yield f"its ephemeral volume {name} {why}"
 
 

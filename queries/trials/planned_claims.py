@@ -59,7 +59,9 @@ class PlannedClaims:
         else:
             self._volumes[name] = spec
 
-    def with_pod(self, metadata: Mapping[str, Any], spec: Mapping[str, Any], group: str | None) -> Iterator[Payload]:
+    def with_pod(
+        self, metadata: Mapping[str, Any], spec: Mapping[str, Any], group: str | None
+    ) -> Iterator[Payload]:
         """The events that add the claims of one Pod, and then the Pod."""
         pod, uid = metadata["name"], metadata["uid"]
         owner = {"apiVersion": POD.api_version, "kind": POD.name, "name": pod, "uid": uid, "controller": True}

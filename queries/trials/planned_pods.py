@@ -17,6 +17,7 @@ from ganger.domain.log.events import Payload, PodAdded, PodDeleted, PodGroupAdde
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.stored_manifests import SYSTEM
+from ganger.live.creation.as_created import as_created
 from ganger.live.foreign.registry import ADAPTERS
 from ganger.live.jobs.reader import PodRole
 from ganger.queries.stages.case import Case
@@ -104,14 +105,16 @@ class _Planner:
         sets = self._trial.manifest_at(self._leaves[0].manifest)["spec"].get("podSets") or ()
         return [
             PodRole(
-                each.get("name", ""), each["number"], {"metadata": {"labels": each["labels"]}, "spec": each["spec"]}
+                each.get("name", ""),
+                each["number"],
+                {"metadata": {"labels": each["labels"]}, "spec": each["spec"]},
             )
             for each in sets
         ]
 
     def _set_of(self, role: PodRole) -> Manifest:
         assert role.template is not None
-        template = role.template
+        template = as_created(self._state, self._namespace, role.template)
         spec = deepcopy(dict(template.get("spec") or {}))
         self._release(spec, role.name)
         of_group = self._trial.manifest_at(self._leaves[0].manifest)["spec"] if self._leaves else {}
@@ -165,12 +168,18 @@ class _Planner:
         priority = priority if group.foreign and not self._job.pods else group.priority
         if (minimum, priority) != (group.min_count, group.priority):
             manifest = self._trial.manifest_at(group.manifest)
-            spec = {**manifest["spec"], "priority": priority, "schedulingPolicy": {"gang": {"minCount": minimum}}}
+            spec = {
+                **manifest["spec"],
+                "priority": priority,
+                "schedulingPolicy": {"gang": {"minCount": minimum}},
+            }
             yield PodGroupUpdated(key=group.key, object=Raw(canonical({**manifest, "spec": spec})))
 
     def _released(self, gang: str | None) -> Iterator[Payload]:
         """The waiting Pods without the gates of queues, and in `gang`."""
-        pods = [pod for pod in self._waiting if gang or self._placings or any(map(_is_of_queue, pod.spec.gates))]
+        pods = [
+            pod for pod in self._waiting if gang or self._placings or any(map(_is_of_queue, pod.spec.gates))
+        ]
         manifests = self._trial.manifests_at(pod.manifest for pod in pods)
         for pod in pods:
             spec, group = dict(manifests[pod.manifest]["spec"]), gang or pod.group
@@ -184,7 +193,9 @@ class _Planner:
 
     def _release(self, spec: Manifest, role: str) -> None:
         """Change `spec` as a queue does that admits the Pod."""
-        if gates := [each for each in spec.pop("schedulingGates", None) or () if not _is_of_queue(each["name"])]:
+        if gates := [
+            each for each in spec.pop("schedulingGates", None) or () if not _is_of_queue(each["name"])
+        ]:
             spec["schedulingGates"] = gates
         if placing := self._placings.get(role) or self._placings.get(ALL_ROLES):
             spec["nodeSelector"] = {**(spec.get("nodeSelector") or {}), **placing.node_selector}

@@ -52,7 +52,10 @@ def read_edit(state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edi
     ref, reader = Ref.of(f"{kind.kind.name}/{key}"), reader_of(kind)
     known = state.read_objects.get(kind.name, {}).get(key)
     if isinstance(edit, PutObject):
-        manifest = {**({} if known is None else {"status": known.manifest.get("status", {})}), **edit.manifest}
+        manifest = {
+            **({} if known is None else {"status": known.manifest.get("status", {})}),
+            **edit.manifest,
+        }
     elif known is None:
         raise not_found(kind.kind, ref.name)
     elif isinstance(edit, ChangeObject):
@@ -64,7 +67,9 @@ def read_edit(state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edi
     uid = uid if known is None else known.uid
     place = {"namespace": ref.namespace} if ref.namespace else {}
     manifest["metadata"] = {**manifest["metadata"], **place, "uid": uid}
-    payloads: list[Payload] = [ObjectObserved(key=key, kind=kind.name, object=Raw(canonical(manifest)), uid=uid)]
+    payloads: list[Payload] = [
+        ObjectObserved(key=key, kind=kind.name, object=Raw(canonical(manifest)), uid=uid)
+    ]
     if reader is not None and known is not None:
         payloads += map(_gone, _outdated(view_of(state, manifests_at, ref), facts_in(reader, manifest)))
     return payloads

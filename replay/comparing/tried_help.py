@@ -20,8 +20,8 @@ from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
 from ganger.queries.past.timeline import ResourceInTime
 from ganger.queries.times.moments import Moment
-from ganger.queries.trials.kept_help import HelpQuestion, KeptAnswers, KeptHelp, change_names
 from ganger.queries.trials.editing import make
+from ganger.queries.trials.kept_help import HelpQuestion, KeptAnswers, KeptHelp, change_names
 from ganger.replay.comparing.whatif import as_wanted
 from ganger.replay.exporting.log_window import end_of_batch
 from ganger.replay.forking.courses import CourseRecorder, JobCourse, StartInFork

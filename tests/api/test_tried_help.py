@@ -13,8 +13,8 @@ from ganger.domain.kube.times import SECOND
 from ganger.live.files import Tally, opened_source
 from ganger.live.following import follow
 from ganger.queries.trials import kept_help
-from ganger.queries.trials.kept_help import MOST_KEPT, KeptAnswers
 from ganger.queries.trials.help_search import help_for
+from ganger.queries.trials.kept_help import MOST_KEPT, KeptAnswers
 from ganger.replay.comparing import tried_help
 from ganger.worker.loop import Worker
 from html_pages import Page
