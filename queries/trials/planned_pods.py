@@ -78,7 +78,10 @@ class _Planner:
 
     def plan(self) -> PlannedJob:
         roles = [role for role in self._job.missing if role.number] or self._roles_of_gang()
-        sets = [(role, self._set_of(role)) for role in roles if role.template is not None]
+        try:
+            sets = [(role, self._set_of(role)) for role in roles if role.template is not None]
+        except ValueError as error:
+            return PlannedJob(self._trial, None, f"it is invalid: {error}")
         if reason := self._why_not(roles, sets):
             return PlannedJob(self._trial, None, reason)
         number = len(self._waiting) + sum(role.number for role in roles)

@@ -1,7 +1,7 @@
 """A Trial: a State in memory without a log, on which things are assumed, edited, decided and run.
 
-It costs a tenth of a fork of `replay.forking`. Its positions go on from those of the log, which may have other
-events there. So the manifests of its records must be read from the Trial.
+It costs a tenth of a fork of `replay.forking`. Its positions go on from those of the log, which may have
+other events there. So the manifests of its records must be read from the Trial.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
