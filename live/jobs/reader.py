@@ -1,10 +1,13 @@
 """What a reader tells of the object of a job. The rest of ganger knows no kind of job."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, NamedTuple
 
 from ganger.domain.findings.finding import Quoted
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.state.objects import Pod
 from ganger.live.read_kinds.declaration import ReadKind
 
 FieldPath = tuple[str | int, ...]
@@ -15,20 +18,24 @@ class PodRole(NamedTuple):
     """A `number` of Pods that are made from one `template`, a PodTemplateSpec.
 
     `path` leads to the template in the object of the job, and is empty if its controller composes it.
+    `marks` are the labels that tell its Pods from those of other roles. The template has them, too.
     """
 
     name: str
     number: int
     template: Mapping[str, Any] | None
     path: FieldPath = ()
+    marks: tuple[tuple[str, str], ...] = ()
 
 
 class JobFacts(NamedTuple):
     """What the object of a job says.
 
     `roles` are the Pods that it wants now, or would want if it were not suspended. `minimum` is how many of
-    them are enough to start; None for all. `suspended` leads to the field which suspends it, if that is set.
-    `succeeded` and `failed` are its final condition.
+    them are enough to start; None for all. `suspended` leads to the field which suspends it, if that is set,
+    and `zero` to a field whose value 0 lets it want no Pod. `succeeded` and `failed` are its final condition.
+    `deadline` is when its controller ends it, in microseconds. `manager` is the controller that it names in
+    place of the usual one. `order` is the rule by which some of its Pods are made only after others.
     """
 
     roles: tuple[PodRole, ...]
@@ -36,13 +43,91 @@ class JobFacts(NamedTuple):
     suspended: FieldPath = ()
     succeeded: Quoted | None = None
     failed: Quoted | None = None
+    zero: FieldPath = ()
+    deadline: int | None = None
+    manager: str = ""
+    order: str = ""
+
+    @property
+    def has_ended(self) -> bool:
+        return self.succeeded is not None or self.failed is not None
+
+
+class JobPart(NamedTuple):
+    """One object of a job, such as a JobSet or one of its Jobs.
+
+    Without `manifest`, it is only known from owner references or Events. Without `facts`, it was not read or
+    not understood, and `problem` says which. With `facts`, a `problem` is a reason to doubt them.
+    """
+
+    ref: Ref
+    uid: str
+    declared: ReadKind | None = None
+    manifest: Mapping[str, Any] | None = None
+    facts: JobFacts | None = None
+    problem: str = ""
+
+
+class JobChild(NamedTuple):
+    """A part that another one has made, with its Pods and those that it lacks. None: that is not known."""
+
+    part: JobPart
+    pods: Sequence[Pod]
+    missing: Sequence[PodRole] | None
 
 
 class JobReader(ABC):
-    """Reads the objects of one kind of job."""
+    """Reads the objects of one kind of job. `controller` is the program that makes their Pods."""
 
     declared: ClassVar[ReadKind]
+    controller: ClassVar[str]
+
+    replaces_succeeded: ClassVar[bool] = False
+    """Whether its controller makes a new Pod for one that has succeeded."""
 
     @abstractmethod
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         """Raises ValueError, with field and rule, if the object is not what its kind says."""
+
+    def current(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
+        """Those of its children that count. The others are history, as are their Pods."""
+        return children
+
+    def missing(
+        self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
+    ) -> Sequence[PodRole] | None:
+        """The Pods that an object which has not ended lacks; None if that is not known.
+
+        `pods` include those of its `children`. Raises ValueError as `facts` does.
+        """
+        done = () if self.replaces_succeeded else (pod for pod in pods if pod.phase == "Succeeded")
+        return unfilled(facts.roles, [*filter(is_active, pods), *done])
+
+
+def is_active(pod: Pod) -> bool:
+    """Whether a controller counts `pod` as one that it has. Source: Kubernetes 1.34, IsPodActive."""
+    return not pod.terminal and pod.deletion is None
+
+
+def unfilled(roles: Sequence[PodRole], pods: Sequence[Pod]) -> list[PodRole]:
+    """What is left of `roles` beside `pods`. A Pod that shows no role takes the first free place."""
+    taken = Counter(_role_of(roles, pod) for pod in pods)
+    left = []
+    for index, role in enumerate(roles):
+        free = max(0, role.number - taken[index])
+        others = min(free, taken[None])
+        taken[None] -= others
+        left.append(role._replace(number=free - others))
+    return left
+
+
+def _role_of(roles: Sequence[PodRole], pod: Pod) -> int | None:
+    """The index of its role: by its labels, else by the last role in its name."""
+    if len(roles) == 1:
+        return 0
+    labels = set(pod.labels)
+    for index, role in enumerate(roles):
+        if role.marks and labels.issuperset(role.marks):
+            return index
+    places = {index: f"{pod.name}-".rfind(f"-{role.name.lower()}-") for index, role in enumerate(roles)}
+    return max((index for index in places if places[index] >= 0), key=places.__getitem__, default=None)

@@ -1,27 +1,13 @@
 """A job as the checks see it: its objects, its Pods and groups, and the Pods that it lacks."""
 
-from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Group, Pod
-from ganger.live.jobs.reader import JobFacts, PodRole
-from ganger.live.read_kinds.declaration import ReadKind
+from ganger.live.jobs.reader import JobPart, PodRole
 
 
-class JobPart(NamedTuple):
-    """One object of a job, such as a JobSet or one of its Jobs.
-
-    Without `manifest`, it is only known from owner references or Events. Without `facts`, it was not read or
-    not understood, and `problem` says which.
-    """
-
-    ref: Ref
-    uid: str
-    declared: ReadKind | None = None
-    manifest: Mapping[str, Any] | None = None
-    facts: JobFacts | None = None
-    problem: str = ""
+__all__ = ["JobPart", "JobView"]
 
 
 class JobView(NamedTuple):
@@ -30,7 +16,8 @@ class JobView(NamedTuple):
     `parts` begin with the object that its user edits; a single Pod has none. `pods` are all that exist, also
     those that have ended. `groups` are the roots of their trees. `wanted` is how many Pods it wants now, and
     `needed` how many of them are enough; both are None if that is not known. `missing` are the wanted Pods
-    that do not exist. Their paths are those in the first of `parts`.
+    that do not exist. Their paths are those in the first of `parts`. A Pod that has failed or is being
+    deleted is missing, too, until it is replaced. A job that has ended lacks none.
     """
 
     ref: Ref

@@ -1,20 +1,134 @@
-"""Puts together the view of what was asked about."""
+"""Puts together the view of what was asked about.
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any, TypeAlias
+A job wants the Pods that it has and those that it lacks. So the surge of a rollout counts, and so do the
+workers that an autoscaler has added.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
 
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
+from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.live.jobs.makers import Makers, ManifestsAt
+from ganger.live.jobs.ownership import JobNode, Ownership, ownership_in
+from ganger.live.jobs.reader import JobChild, JobPart, is_active
+from ganger.live.jobs.registry import READER_OF
 from ganger.live.jobs.view import JobView
+from ganger.live.read_kinds.objects import is_kind_read
 
-ManifestsAt: TypeAlias = Callable[[Sequence[int]], Mapping[int, Mapping[str, Any]]]
 
-
-def view_of(state: State, manifests_at: ManifestsAt, ref: Ref) -> JobView:
-    """The view of a Pod or a group."""
+def view_of(state: State, manifests_at: ManifestsAt, ref: Ref, makers: Makers | None = None) -> JobView:
+    """The view of a job, a group or a Pod. `makers` remember what they have read, also for other States."""
     if ref.kind == POD.name:
         return JobView(ref, pods=(state.pods[ref.key],), wanted=1, needed=1)
-    leaves = set(state.leaves_of(ref.kind, ref.key))
-    pods = tuple(pod for pod in state.pods.values() if pod.group in leaves)
-    return JobView(ref, pods=pods, groups=(state.groups_of(ref.kind)[ref.key],))
+    ownership = ownership_in(state, makers or Makers(manifests_at, {}), ref.namespace)
+    if ref.kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name):
+        return _view_of_group(state, ownership, ref)
+    node = ownership.jobs.get(ref)
+    if node is None:
+        return JobView(ref, parts=(JobPart(ref, "", problem="it does not exist or was not read"),))
+    return _view_of_job(state, node)
+
+
+def root_of(state: State, record: Pod | Group) -> Group | None:
+    """The highest group that `record` is in, or is. None for a Pod whose group does not exist."""
+    group = record if isinstance(record, Group) else state.groups.get(record.group or "")
+    return None if group is None else state.forest.chain(group.kind, group.key).root or group
+
+
+def _view_of_job(state: State, node: JobNode) -> JobView:
+    parts: dict[JobNode, JobPart] = {}
+    top, pods, lacking = _walk(state, node, parts)
+    owned = (record for each in parts for record in each.records if isinstance(record, Group))
+    members = {pod.group: pod for pod in pods}.values()
+    records: list[Pod | Group] = [*members, *owned]
+    groups = {root.subject: root for each in records if (root := root_of(state, each)) is not None}
+    view = JobView(node.ref, tuple(parts.values()), tuple(pods), tuple(groups.values()))
+    if top.facts is None or lacking is None:
+        return view
+    wanted = sum(map(is_active, pods)) + sum(role.number for role in lacking)
+    if top.facts.failed is not None:
+        wanted = sum(role.number for role in top.facts.roles)
+    elif top.facts.succeeded is not None:
+        wanted = 0
+    view = view._replace(wanted=wanted, missing=tuple(lacking))
+    needed = top.facts.minimum or wanted - _spare(state, view)
+    return view._replace(needed=min(wanted, needed))
+
+
+def _walk(state: State, node: JobNode, parts: dict[JobNode, JobPart]) -> JobChild:
+    """`node` with the Pods that it has and lacks. It and the parts below that count are added to `parts`."""
+    part = parts[node] = _part(state, node)
+    reader = READER_OF.get(node.owner.qualified)
+    children = every = [_walk(state, child, parts) for child in node.children]
+    if reader is not None:
+        children = list(reader.current(every))
+        current = {id(child) for child in children}
+        for child_node, child in zip(node.children, every, strict=True):
+            for past in () if id(child) in current else child_node.below():
+                parts.pop(past, None)
+    pods = [each for each in node.records if isinstance(each, Pod)]
+    pods += (pod for child in children for pod in child.pods)
+    if reader is None or part.manifest is None or part.facts is None:
+        return JobChild(part, pods, None)
+    try:
+        missing = () if part.facts.has_ended else reader.missing(part.manifest, part.facts, pods, children)
+    except ValueError as error:
+        parts[node] = part._replace(facts=None, problem=str(error))
+        return JobChild(parts[node], pods, None)
+    return JobChild(part, pods, None if missing is None else [role for role in missing if role.number > 0])
+
+
+def _part(state: State, node: JobNode) -> JobPart:
+    reader = READER_OF.get(node.owner.qualified)
+    if reader is None:
+        return JobPart(node.ref, node.owner.uid, problem="ganger does not read this kind")
+    part = JobPart(node.ref, node.owner.uid, reader.declared)
+    if node.read is None:
+        is_gone = is_kind_read(state, reader.declared, node.ref.namespace)
+        return part._replace(problem="it does not exist or was not saved" if is_gone else "it was not read")
+    manifest = node.read.manifest
+    version = str(manifest.get("apiVersion") or "").rpartition("/")[2]
+    doubt = "its owner references form a cycle" if node.is_in_cycle else ""
+    if version and version not in (known := reader.declared.kind.versions):
+        doubt = f"its version {version} is unknown, and was read as {known[0]}"
+    try:
+        return part._replace(manifest=manifest, facts=reader.facts(manifest), problem=doubt)
+    except ValueError as error:
+        return part._replace(manifest=manifest, problem="; ".join(filter(None, (str(error), doubt))))
+
+
+def _spare(state: State, view: JobView) -> int:
+    """How many of the wanted Pods its gangs can do without.
+
+    A minimum of 1 makes no gang: Volcano gives such a group to every Deployment and Job.
+    """
+    sizes = Counter(pod.group for pod in view.pods if is_active(pod))
+    leaves = [leaf for root in view.groups for leaf in state.leaves_of(root.kind, root.key)]
+    if len(leaves) == 1:
+        sizes[leaves[0]] += sum(role.number for role in view.missing)
+    gangs = (state.groups[leaf] for leaf in leaves if leaf in state.groups)
+    return sum(max(0, sizes[gang.key] - gang.min_count) for gang in gangs if gang.min_count > 1)
+
+
+def _view_of_group(state: State, ownership: Ownership, ref: Ref) -> JobView:
+    """With the parts of the job whose only gang it is."""
+    group = state.groups_of(ref.kind)[ref.key]
+    pods = tuple(
+        pod for leaf in state.leaves_of(ref.kind, ref.key) for pod in ownership.members.get(leaf, ())
+    )
+    records: Sequence[Pod | Group] = pods or (group,)
+    for node in _common_owners(ownership, records):
+        job = _view_of_job(state, node)
+        if job.groups == (group,) and all(pod.group is not None for pod in job.pods if is_active(pod)):
+            return job._replace(ref=ref, pods=pods)
+    return JobView(ref, pods=pods, groups=(group,))
+
+
+def _common_owners(ownership: Ownership, records: Iterable[Pod | Group]) -> list[JobNode]:
+    """The jobs that own all of `records`, the highest first."""
+    nodes = {ownership.node_of.get(record.subject) for record in records}
+    first, *others = ([] if node is None else node.line for node in nodes)
+    return [node for node in reversed(first) if all(node in line for line in others)]

@@ -15,6 +15,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.live.advising.scheduler_verdicts import Refusal, refusal_of
+from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.view import JobView
 from ganger.live.jobs.viewing import view_of
 from ganger.live.read_kinds.declaration import ReadKind
@@ -45,7 +46,8 @@ class Case:
 
     @cached_property
     def job(self) -> JobView:
-        return view_of(self.state, self.manifests_at, self.ref)
+        makers = Makers.of(self.cluster, self.manifests_at, self.forked_at)
+        return view_of(self.state, self.manifests_at, self.ref, makers)
 
     @cached_property
     def record(self) -> Pod | Group | None:

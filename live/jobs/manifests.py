@@ -1,0 +1,127 @@
+"""Reads the fields of a job's manifest. No API server has checked a file, so each value is checked here."""
+
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple, TypeVar
+
+from ganger.domain.findings.finding import Quoted
+from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.live.jobs.reader import FieldPath, PodRole
+
+_T = TypeVar("_T")
+
+_LARGEST: Final = 2**63 - 1
+_TYPES: Final[Mapping[type, str]] = {
+    bool: "true or false",
+    int: "a whole number",
+    str: "a string",
+    list: "a list",
+    dict: "an object",
+}
+
+
+def dotted(path: FieldPath) -> str:
+    """`spec.tasks[0].template`."""
+    return "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path).removeprefix(".")
+
+
+class Section(NamedTuple):
+    """The object at `path` of a manifest. Its methods raise ValueError with field, value and rule."""
+
+    fields: Mapping[str, Any]
+    path: FieldPath = ()
+
+    def at(self, *names: str) -> "Section":
+        """The object below; an empty one if it is left out."""
+        found = self
+        for name in names:
+            found = Section(found._typed(name, dict) or {}, (*found.path, name))
+        return found
+
+    def each(self, name: str) -> list["Section"]:
+        """The objects of a list."""
+        items = self._typed(name, list) or []
+        if not all(isinstance(item, dict) for item in items):
+            raise ValueError(f"{dotted((*self.path, name))}: Invalid value: must be a list of objects")
+        return [Section(item, (*self.path, name, index)) for index, item in enumerate(items)]
+
+    def text(self, name: str) -> str:
+        return self._typed(name, str) or ""
+
+    def number(self, name: str, default: _T) -> int | _T:
+        value = self._typed(name, int)
+        if value is not None and not 0 <= value <= _LARGEST:
+            raise self.invalid(name, "must be at least 0" if value < 0 else "is too large")
+        return default if value is None else value
+
+    def time(self, name: str) -> int | None:
+        """In microseconds."""
+        text = self.text(name)
+        try:
+            return parse_rfc3339(text) if text else None
+        except ValueError:
+            raise self.invalid(name, "must be a time as in RFC 3339") from None
+
+    def if_true(self, name: str) -> FieldPath:
+        """The path of a field if it is true, else an empty one."""
+        return (*self.path, name) if self._typed(name, bool) else ()
+
+    def if_zero(self, name: str) -> FieldPath:
+        """The path of a field if it is 0, else an empty one."""
+        return (*self.path, name) if self.number(name, None) == 0 else ()
+
+    def manager(self, usual: str) -> str:
+        """Its `managedBy`, unless that names the `usual` controller."""
+        named = self.text("managedBy")
+        return "" if named == usual else named
+
+    def deadline(self, start: int | None) -> int | None:
+        """When its `activeDeadlineSeconds` are over."""
+        seconds = self.number("activeDeadlineSeconds", None)
+        return None if start is None or seconds is None else start + seconds * SECOND
+
+    def condition(self, by: str, *types: str) -> Quoted | None:
+        """The first of the `conditions` of these types that is true, as what the program `by` said."""
+        true = {each.text("type"): each for each in self.each("conditions") if each.text("status") == "True"}
+        for name in types:
+            if (found := true.get(name)) is not None:
+                return found.quoted(by, found.text("reason") or name, found.text("message"))
+        return None
+
+    def quoted(self, by: str, reason: str, message: str, time: str = "lastTransitionTime") -> Quoted:
+        """What `by` said at the moment in the field `time`."""
+        since = self.time(time) or 0
+        return Quoted(by=by, reason=reason, message=message, since=since, last=since)
+
+    def role(
+        self,
+        name: str,
+        number: int,
+        marks: Mapping[str, str],
+        labels: Mapping[str, str],
+        field: str = "template",
+    ) -> PodRole:
+        """The Pods of the template in `field`, to which their controller adds `marks` and `labels`."""
+        template = self.at(field)
+        if not template.at("spec").each("containers"):
+            raise ValueError(f"{dotted(template.path)}.spec.containers: Required value")
+        metadata = template.at("metadata")
+        labelled = {**metadata.fields, "labels": {**metadata.at("labels").fields, **labels, **marks}}
+        whole = {**template.fields, "metadata": labelled}
+        return PodRole(name, number, whole, template.path, tuple(marks.items()))
+
+    def invalid(self, name: str, rule: str) -> ValueError:
+        value = self.fields[name]
+        shown = "" if isinstance(value, dict | list) else f"{value!r:.60}: "
+        return ValueError(f"{dotted((*self.path, name))}: Invalid value: {shown}{rule}")
+
+    def _typed(self, name: str, expected: type[_T]) -> _T | None:
+        value = self.fields.get(name)
+        if value is not None and type(value) is not expected:
+            raise self.invalid(name, f"must be {_TYPES[expected]}")
+        return value
+
+
+def sections_of(manifest: Mapping[str, Any]) -> tuple[str, Section, Section]:
+    """The name, the spec and the status of an object."""
+    whole = Section(manifest)
+    return whole.at("metadata").text("name"), whole.at("spec"), whole.at("status")

@@ -1,0 +1,180 @@
+"""Who owns what in one namespace of a State: an index that is built once for each position."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+from weakref import WeakKeyDictionary
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import POD
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.read_objects import ReadObject
+from ganger.domain.state.state import State
+from ganger.live.jobs.makers import Makers
+from ganger.live.jobs.owners import VOLCANO_JOB, Maker, Owner, kind_word, named_above
+from ganger.live.jobs.registry import READER_OF
+
+_DEEPEST: Final = 16
+"""No real job has so many levels."""
+
+
+class JobNode:
+    """A job or a part of one. `read` is its object; without it, only references to it are known.
+
+    `records` are the Pods and groups that it owns directly. `is_in_cycle`: its owners lead back to it.
+    """
+
+    def __init__(self, ref: Ref, owner: Owner, read: ReadObject | None) -> None:
+        self.ref = ref
+        self.owner = owner
+        self.read = read
+        self.parent: JobNode | None = None
+        self.children: list[JobNode] = []
+        self.records: list[Pod | Group] = []
+        self.is_in_cycle = False
+
+    @property
+    def line(self) -> list["JobNode"]:
+        """Itself and all above it."""
+        return [self] if self.parent is None else [self, *self.parent.line]
+
+    def below(self) -> Iterator["JobNode"]:
+        """Itself and all below it."""
+        yield self
+        for child in self.children:
+            yield from child.below()
+
+
+class Ownership:
+    """The jobs of a namespace as trees. `node_of` has the direct owner of each Pod and group, by subject."""
+
+    def __init__(
+        self, namespace: str, read: Mapping[tuple[str, str], ReadObject], made: Mapping[str, "_MadeRecord"]
+    ) -> None:
+        self.node_of: dict[str, JobNode] = {}
+        self.members: dict[str, list[Pod]] = {}
+        """The Pods that name each PodGroup, also those that have ended."""
+        self._namespace = namespace
+        self._read = read
+        self._made = made
+        self._nodes: dict[tuple[str, str, bool], JobNode] = {}
+        for (kind, name), found in sorted(read.items()):
+            self._node(Owner(kind, name, found.uid), Maker((), ()), 0)
+        direct: dict[Maker, JobNode | None] = {}
+        for subject, (record, maker) in made.items():
+            if isinstance(record, Pod) and record.group is not None:
+                self.members.setdefault(record.group, []).append(record)
+            if maker not in direct:
+                direct[maker] = self._owning(maker, 0)
+            if (node := direct[maker]) is not None:
+                node.records.append(record)
+                self.node_of[subject] = node
+        self.jobs: dict[Ref, JobNode] = {}
+        """An object that was read hides what is left of an earlier one with its name."""
+        for node in sorted(self._nodes.values(), key=lambda each: each.read is None):
+            self.jobs.setdefault(node.ref, node)
+        self._made = {}
+
+    def _owning(self, maker: Maker, depth: int) -> JobNode | None:
+        """The job that owns an object. A Pod that owns others, as a Spark driver does, stands for its job."""
+        owner = maker.owners[0] if maker.owners else None
+        if depth > _DEEPEST:
+            return None
+        if owner is not None and owner.qualified != POD.name:
+            return self._node(owner, maker, depth)
+        pod = None if owner is None else self._made.get(f"{POD.name}/{self._namespace}/{owner.name}")
+        if pod is not None and (node := self._owning(pod.maker, depth + 1)) is not None:
+            return node
+        labelled = Maker((), maker.labels)
+        for kind in READER_OF if maker.labels else ():
+            for name in labelled.names(kind_word(kind)):
+                if (kind, name) in self._read:
+                    return self._node(Owner(kind, name), maker, depth)
+        return None
+
+    def _node(self, owner: Owner, below: Maker, depth: int) -> JobNode:
+        """The node of `owner`, with those above it. `below` is the maker of something that it owns."""
+        if "." not in owner.qualified:
+            kinds = (kind for kind in READER_OF if kind.startswith(f"{owner.kind}."))
+            owner = owner._replace(qualified=next(kinds, owner.kind))
+        read = self._read.get((owner.qualified, owner.name))
+        if read is not None and owner.uid and read.uid not in (owner.uid, read.key, ""):
+            read = None
+        key = owner.qualified, owner.name, read is None
+        if key in self._nodes:
+            return self._nodes[key]
+        is_ambiguous = owner.qualified == VOLCANO_JOB and ("Job.batch", owner.name) in self._read
+        ref = Ref(owner.qualified if is_ambiguous else owner.kind, self._namespace, owner.name)
+        node = self._nodes[key] = JobNode(ref, owner._replace(uid=read.uid) if read else owner, read)
+        parent = self._parent(node, below, depth + 1)
+        if parent is not None and node in parent.line:
+            node.is_in_cycle = True
+        elif parent is not None and len(parent.line) < _DEEPEST:
+            node.parent = parent
+            parent.children.append(node)
+        return node
+
+    def _parent(self, node: JobNode, below: Maker, depth: int) -> JobNode | None:
+        if node.read is not None:
+            maker = Maker.of(node.read.manifest["metadata"])
+            return self._owning(maker, depth) if maker.owners else None
+        named = (each for each in named_above(node.owner) if (each.qualified, each.name) in self._read)
+        above = below.above(node.owner) or next(named, None)
+        return None if above is None else self._node(above, below, depth)
+
+
+class _MadeRecord(NamedTuple):
+    record: Pod | Group
+    maker: Maker
+
+
+class _Namespaces:
+    """The records and the objects of jobs in a State, by namespace, and the indexes that were asked for."""
+
+    def __init__(self, state: State) -> None:
+        self.position = state.position
+        self.records: dict[str, list[Pod | Group]] = defaultdict(list)
+        self.read: dict[str, dict[tuple[str, str], ReadObject]] = defaultdict(dict)
+        self.indexes: dict[str, Ownership] = {}
+        records: Sequence[Pod | Group] = [
+            *state.composites.values(),
+            *state.groups.values(),
+            *state.pods.values(),
+        ]
+        for record in records:
+            self.records[record.namespace].append(record)
+        for kind in READER_OF:
+            for found in list(state.read_objects.get(kind, {}).values()):
+                namespace, _, name = found.key.partition("/")
+                self.read[namespace][kind, name] = found
+
+
+_OF_STATE: Final[WeakKeyDictionary[State, _Namespaces]] = WeakKeyDictionary()
+
+
+def ownership_in(state: State, makers: Makers, namespace: str) -> Ownership:
+    """The index of a namespace. Only the manifests of that namespace are read for it."""
+    known = _namespaces(state)
+    if namespace not in known.indexes:
+        made = makers.each(known.records.get(namespace, ()))
+        by_subject = {record.subject: _MadeRecord(record, maker) for record, maker in made}
+        known.indexes[namespace] = Ownership(namespace, known.read.get(namespace, {}), by_subject)
+    return known.indexes[namespace]
+
+
+def records_in(state: State, namespace: str) -> Sequence[Pod | Group]:
+    """The groups and the Pods of a namespace."""
+    return _namespaces(state).records.get(namespace, ())
+
+
+def namespaces_in(state: State) -> list[str]:
+    """The namespaces that have a Pod, a group or the object of a job, sorted."""
+    known = _namespaces(state)
+    return sorted({*known.records, *known.read})
+
+
+def _namespaces(state: State) -> _Namespaces:
+    known = _OF_STATE.get(state)
+    if known is None or known.position != state.position:
+        known = _OF_STATE[state] = _Namespaces(state)
+    return known

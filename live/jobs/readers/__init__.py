@@ -1,0 +1,1 @@
+"""The readers, one module for each project that defines kinds of job."""

@@ -1,0 +1,103 @@
+"""Job and CronJob. Source: Kubernetes 1.34, batch/v1 and the Job controller's manageJob."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from ganger.domain.kube.kinds import Kind
+from ganger.domain.state.objects import Pod
+from ganger.live.jobs.manifests import Section, sections_of
+from ganger.live.jobs.owners import JOB_NAME
+from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, PodRole, is_active
+from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
+
+JOB_SPEC: Final = fields(
+    "parallelism completions completionMode suspend activeDeadlineSeconds backoffLimit podReplacementPolicy",
+    "managedBy",
+    template=Value.POD_TEMPLATE,
+)
+
+
+def pods_at_once(spec: Section, succeeded: int = 0) -> int:
+    """How many Pods a Job wants after so many have succeeded. Without completions, one success is enough."""
+    parallelism, completions = spec.number("parallelism", 1), spec.number("completions", None)
+    if completions is None:
+        return 0 if succeeded else parallelism
+    return max(0, min(parallelism, completions - succeeded))
+
+
+class BatchJobReader(JobReader):
+    declared = ReadKind(
+        Kind(name="Job", group="batch", versions=("v1",), plural="jobs"),
+        fields(spec=JOB_SPEC, status=fields("startTime succeeded failed", conditions=CONDITIONS)),
+    )
+    controller = "job-controller"
+
+    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+        name, spec, status = sections_of(manifest)
+        number = pods_at_once(spec, status.number("succeeded", 0))
+        suspended = spec.if_true("suspend")
+        return JobFacts(
+            (spec.role("main", number, {}, {JOB_NAME: name, "job-name": name}),),
+            suspended=suspended,
+            succeeded=status.condition(self.controller, "Complete", "SuccessCriteriaMet"),
+            failed=status.condition(self.controller, "Failed", "FailureTarget"),
+            zero=spec.if_zero("parallelism"),
+            deadline=None if suspended else spec.deadline(status.time("startTime")),
+            manager=spec.manager("kubernetes.io/job-controller"),
+        )
+
+    def missing(
+        self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
+    ) -> Sequence[PodRole]:
+        """The status counts a Pod late, and still counts it when it is deleted."""
+        _, spec, status = sections_of(manifest)
+        succeeded = max(status.number("succeeded", 0), sum(pod.phase == "Succeeded" for pod in pods))
+        return [facts.roles[0]._replace(number=pods_at_once(spec, succeeded) - sum(map(is_active, pods)))]
+
+
+class CronJobReader(JobReader):
+    """A CronJob is judged by its Jobs that have not ended, else by its last one."""
+
+    declared = ReadKind(
+        Kind(name="CronJob", group="batch", versions=("v1",), plural="cronjobs", short=("cj",)),
+        fields(
+            spec=fields("schedule timeZone suspend", jobTemplate=fields(spec=JOB_SPEC)),
+            status=fields("lastScheduleTime lastSuccessfulTime"),
+        ),
+    )
+    controller = "cronjob-controller"
+
+    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+        _, spec, _ = sections_of(manifest)
+        job = spec.at("jobTemplate", "spec")
+        role = job.role("main", pods_at_once(job), {}, {})
+        return JobFacts((role,), suspended=spec.if_true("suspend"), zero=job.if_zero("parallelism"))
+
+    def current(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
+        return list(filter(_goes_on, children)) or sorted(children, key=_age)[-1:]
+
+    def missing(
+        self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
+    ) -> Sequence[PodRole] | None:
+        if not children:
+            return () if has_last_run_succeeded(manifest) else facts.roles
+        if any(child.missing is None for child in children):
+            return None
+        number = sum(role.number for child in children for role in child.missing or ())
+        return [facts.roles[0]._replace(number=number)]
+
+
+def has_last_run_succeeded(cron_job: Mapping[str, Any]) -> bool:
+    """Whether its status says so. Raises ValueError if a time is none."""
+    status = Section(cron_job).at("status")
+    succeeded = status.time("lastSuccessfulTime")
+    return succeeded is not None and succeeded >= (status.time("lastScheduleTime") or 0)
+
+
+def _goes_on(job: JobChild) -> bool:
+    return any(map(is_active, job.pods)) if job.part.facts is None else not job.part.facts.has_ended
+
+
+def _age(job: JobChild) -> tuple[str, str]:
+    metadata = (job.part.manifest or {}).get("metadata", {})
+    return metadata.get("creationTimestamp") or "", job.part.ref.name

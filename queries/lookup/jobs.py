@@ -1,0 +1,44 @@
+"""The jobs of a State: all of them, the one that has made a Pod, and those with a name."""
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.state import State
+from ganger.live.jobs.makers import Makers
+from ganger.live.jobs.ownership import namespaces_in, ownership_in, records_in
+from ganger.live.jobs.viewing import root_of
+from ganger.worker.cluster import Cluster
+
+
+def job_of(cluster: Cluster, state: State, record: Pod | Group) -> Ref:
+    """The highest owner of `record`; without one, the root of its groups, or else the Pod itself.
+
+    A group without an owner belongs to the job that has made all of its Pods.
+    """
+    ownership = ownership_in(state, Makers.of(cluster), record.namespace)
+    if (node := ownership.node_of.get(record.subject)) is not None:
+        return node.line[-1].ref
+    root = root_of(state, record)
+    if root is None:
+        return Ref.of(record.subject)
+    if (node := ownership.node_of.get(root.subject)) is not None:
+        return node.line[-1].ref
+    if isinstance(record, Group):
+        pods = (
+            pod for leaf in state.leaves_of(root.kind, root.key) for pod in ownership.members.get(leaf, ())
+        )
+        nodes = {ownership.node_of.get(pod.subject) for pod in pods}
+        jobs = {each and each.line[-1].ref for each in nodes}
+        if len(jobs) == 1 and (job := jobs.pop()) is not None:
+            return job
+    return Ref.of(root.subject)
+
+
+def all_jobs(cluster: Cluster, state: State, namespace: str | None) -> list[Ref]:
+    """What `job_of` gives for all Pods and groups, and the jobs that have none. Sorted by key."""
+    found: set[Ref] = set()
+    for place in namespaces_in(state) if namespace is None else [namespace]:
+        ownership = ownership_in(state, Makers.of(cluster), place)
+        found.update(ref for ref, node in ownership.jobs.items() if node.parent is None)
+        unowned = (each for each in records_in(state, place) if each.subject not in ownership.node_of)
+        found.update(job_of(cluster, state, each) for each in unowned)
+    return sorted(found, key=lambda ref: (ref.namespace, ref.name, ref.kind))
