@@ -1,5 +1,5 @@
-"""What every run of the tests has: Hypothesis profiles, and no test of PostgreSQL or in a browser skipped
-unseen in CI.
+"""What every run of the tests has: Hypothesis profiles, and no test of PostgreSQL, in a browser or of a real
+kube-apiserver skipped unseen in CI.
 
 Loaded by `-p plugins` (pyproject.toml). The profile is `ci` where the variable CI is set, else
 `dev`; HYPOTHESIS_PROFILE names another one.
@@ -28,12 +28,12 @@ settings.register_profile(
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE") or ("ci" if IN_CI else "dev"))
 
 
-NEEDED = ("postgres", "browser")
+NEEDED = ("postgres", "browser", "kube-apiserver")
 """Words in the name of a test that CI must run, or in the reason why it was skipped."""
 
 
 class NeededMustRun:
-    """Fails the session if a test of PostgreSQL or in a browser was skipped."""
+    """Fails the session if a test of PostgreSQL, in a browser or of a real kube-apiserver was skipped."""
 
     def __init__(self) -> None:
         self.skipped: list[str] = []

@@ -1,24 +1,33 @@
-"""A real kube-apiserver with its etcd, where the variable KUBEBUILDER_ASSETS names their folder.
+"""A real control plane on the loopback address, where the variable KUBEBUILDER_ASSETS names its programs.
 
-There are no packages of these two for Python. CONTRIBUTING.md says where to get them.
+There are no packages of them for Python. CONTRIBUTING.md says where to get them.
 """
 
+import json
 import os
+import re
 import socket
 import ssl
 import subprocess
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import httpx2
+import pytest
 import trustme
 
 ASSETS = os.environ.get("KUBEBUILDER_ASSETS")
 TIMEOUT_S = 120
+POD_GROUPS_SINCE = 37
+"""The minor version of Kubernetes which first has PodGroups in v1beta1."""
+
+needs_assets = pytest.mark.skipif(
+    not ASSETS, reason="KUBEBUILDER_ASSETS names no folder with kube-apiserver and etcd"
+)
 
 
 class RealApiServer(NamedTuple):
@@ -27,6 +36,10 @@ class RealApiServer(NamedTuple):
     url: str
     cluster: Mapping[str, Any]
     client: httpx2.Client
+
+    @property
+    def serves_pod_groups(self) -> bool:
+        return self.client.get("/apis/scheduling.k8s.io/v1beta1/podgroups").status_code == HTTPStatus.OK
 
     def post(self, path: str, *manifests: Any) -> None:
         """Create objects."""
@@ -49,13 +62,22 @@ def _running(folder: Path, program: str, **options: object) -> Iterator[None]:
         try:
             yield
         finally:
-            process.terminate()
+            process.kill()  # its data is thrown away, and an orderly end waits for open watches
             process.wait(TIMEOUT_S)
 
 
 @contextmanager
-def real_api_server(folder: Path) -> Iterator[RealApiServer]:
-    """A new, empty cluster. With the token `admin` all is allowed; with `reader`, what a role says."""
+def real_api_server(
+    folder: Path, *, controllers: str = "", scheduler: bool = False
+) -> Iterator[RealApiServer]:
+    """A new, empty cluster. With the token `admin` all is allowed; with `reader`, what a role says.
+
+    `controllers` are those that kube-controller-manager runs, as in its flag: `job,resourcequota`, or `*`.
+    Pods need a ServiceAccount only if the controller which makes the default one runs. There is no kubelet,
+    so a new Node has the taint `not-ready` until a test removes it.
+    """
+    has_accounts = not {"*", "serviceaccount"}.isdisjoint(controllers.split(","))
+    gates = {"feature_gates": "GenericWorkload=true"} if _minor_version() >= POD_GROUPS_SINCE else {}
     authority = trustme.CA()
     certificate = authority.issue_cert("127.0.0.1")
     authority.cert_pem.write_to_path(folder / "ca.crt")
@@ -81,12 +103,13 @@ def real_api_server(folder: Path) -> Iterator[RealApiServer]:
             _running(
                 folder,
                 "kube-apiserver",
+                advertise_address="127.0.0.1",
                 authorization_mode="RBAC",
                 bind_address="127.0.0.1",
-                disable_admission_plugins="ServiceAccount",
+                disable_admission_plugins="" if has_accounts else "ServiceAccount",
+                endpoint_reconciler_type="none",
                 etcd_servers=etcd,
-                feature_gates="GenericWorkload=true",
-                runtime_config="scheduling.k8s.io/v1beta1=true",
+                runtime_config="scheduling.k8s.io/v1beta1=true" if gates else "",
                 secure_port=port,
                 service_account_issuer="https://kube.example.com",
                 service_account_key_file=folder / "server.pem",
@@ -95,6 +118,7 @@ def real_api_server(folder: Path) -> Iterator[RealApiServer]:
                 tls_cert_file=folder / "server.pem",
                 tls_private_key_file=folder / "server.pem",
                 token_auth_file=folder / "tokens.csv",
+                **gates,
             )
         )
         url = f"https://127.0.0.1:{port}"
@@ -105,8 +129,46 @@ def real_api_server(folder: Path) -> Iterator[RealApiServer]:
             verify=_trusting(folder / "ca.crt"),
         )
         with client:
-            _wait_for(client)
-            yield RealApiServer(url, {"certificate-authority": str(folder / "ca.crt")}, client)
+            wait_until(lambda: _is_ready(client), "kube-apiserver is ready")
+            server = RealApiServer(url, {"certificate-authority": str(folder / "ca.crt")}, client)
+            common = {
+                "kubeconfig": _kubeconfig(folder, server),
+                "leader_elect": False,
+                "secure_port": 0,
+                **gates,
+            }
+            if controllers:
+                fast = {"kube_api_qps": 1000, "kube_api_burst": 1000}
+                stack.enter_context(
+                    _running(folder, "kube-controller-manager", controllers=controllers, **fast, **common)
+                )
+            if scheduler:
+                stack.enter_context(_running(folder, "kube-scheduler", **common))
+            yield server
+
+
+def _minor_version() -> int:
+    printed = subprocess.check_output([Path(ASSETS or "", "kube-apiserver"), "--version"], text=True)
+    return int(re.findall(r"v1\.(\d+)", printed)[0])
+
+
+def _kubeconfig(folder: Path, server: RealApiServer) -> Path:
+    config = {
+        "clusters": [{"name": "real", "cluster": {"server": server.url, **server.cluster}}],
+        "users": [{"name": "admin", "user": {"token": "admin"}}],
+        "contexts": [{"name": "real", "context": {"cluster": "real", "user": "admin"}}],
+        "current-context": "real",
+    }
+    (folder / "admin.kubeconfig").write_text(json.dumps(config))
+    return folder / "admin.kubeconfig"
+
+
+def wait_until(holds: Callable[[], object], what: str) -> None:
+    """Wait for a program of the control plane."""
+    until = time.monotonic() + TIMEOUT_S
+    while not holds():
+        assert time.monotonic() < until, f"timed out before {what}; the logs are beside ca.crt"
+        time.sleep(0.05)
 
 
 def _trusting(authority: Path) -> ssl.SSLContext:
@@ -115,13 +177,8 @@ def _trusting(authority: Path) -> ssl.SSLContext:
     return context
 
 
-def _wait_for(client: httpx2.Client) -> None:
-    """Wait until the server is ready, and has made the namespace `default`."""
-    until = time.monotonic() + TIMEOUT_S
-    while time.monotonic() < until:
-        with suppress(httpx2.TransportError):
-            answers = [client.get(path) for path in ("/readyz", "/api/v1/namespaces/default")]
-            if all(answer.status_code == HTTPStatus.OK for answer in answers):
-                return
-        time.sleep(0.2)
-    raise AssertionError("kube-apiserver did not become ready; its log is beside its certificate")
+def _is_ready(client: httpx2.Client) -> bool:
+    """Whether the server is ready, and has made the namespace `default`."""
+    with suppress(httpx2.TransportError):
+        return all(client.get(path).is_success for path in ("/readyz", "/api/v1/namespaces/default"))
+    return False

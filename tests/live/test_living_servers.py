@@ -15,13 +15,9 @@ from ganger.live.following import follow
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from real_api_server import ASSETS, RealApiServer, real_api_server
+from real_api_server import RealApiServer, needs_assets, real_api_server
 from scripted_api_server import write_kubeconfig
 from serving import serving
-
-needs_assets = pytest.mark.skipif(
-    not ASSETS, reason="KUBEBUILDER_ASSETS names no folder with kube-apiserver and etcd"
-)
 
 
 class _Server(Protocol):
@@ -54,8 +50,10 @@ def test_what_a_cluster_has_gets_into_a_log(
     monkeypatch.setattr(lists, "PAGE", 2)
     server, kubeconfig = living
     server.post("/api/v1/nodes", *(node(f"n{number}") for number in range(5)))
-    server.post("/apis/scheduling.k8s.io/v1beta1/namespaces/default/podgroups", group("g", minimum=2))
-    server.post("/api/v1/namespaces/default/pods", pod("a", group="g"), pod("b", group="g"))
+    gang = None if isinstance(server, RealApiServer) and not server.serves_pod_groups else "g"
+    if gang:
+        server.post("/apis/scheduling.k8s.io/v1beta1/namespaces/default/podgroups", group(gang, minimum=2))
+    server.post("/api/v1/namespaces/default/pods", pod("a", group=gang), pod("b", group=gang))
     clock = VirtualClock(0)
     cluster = Cluster.open(sqlite_store, "default", clock=clock)
     with open_cluster(kubeconfig=kubeconfig) as source:
@@ -63,8 +61,8 @@ def test_what_a_cluster_has_gets_into_a_log(
         assert follow(cluster, clock, [source]) == []
     assert sorted(cluster.state.nodes.names()) == ["n0", "n1", "n2", "n3", "n4"]
     assert {key: each.group for key, each in cluster.state.pods.items()} == {
-        "default/a": "default/g",
-        "default/b": "default/g",
+        "default/a": gang and "default/g",
+        "default/b": gang and "default/g",
     }
 
 
