@@ -1,0 +1,36 @@
+"""What kube-scheduler and provisioners say while a Pod is bound. Source: kube-scheduler, bindingCycle."""
+
+import re
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from ganger.domain.findings.finding import Quoted
+
+_FAILED: Final = re.compile(
+    r'running (?:Pre)?Bind plugin "([^"]+)"|^[Bb]inding rejected|^node "[^"]+" not found'
+)
+_WEBHOOK: Final = re.compile(r'webhook "([^"]+)"')
+_DENIED: Final = re.compile(r"denied (the )?request|is forbidden")
+
+
+class BindFailure(NamedTuple):
+    """The `plugin` and the `webhook` are empty if none is named. A retry does not help what `is_denied`."""
+
+    plugin: str
+    webhook: str
+    is_denied: bool
+
+
+def bind_failure(message: str) -> BindFailure | None:
+    """None if the message of the condition PodScheduled is not about a binding."""
+    failed, webhook = _FAILED.search(message), _WEBHOOK.search(message)
+    if failed is None:
+        return None
+    return BindFailure(failed[1] or "", webhook[1] if webhook else "", bool(_DENIED.search(message)))
+
+
+def provisioning_failure(events: Sequence[Quoted]) -> Quoted | None:
+    """The failure among the Events of a claim, newest first, unless a success came after it."""
+    results = (each for each in events if each.reason in ("ProvisioningFailed", "ProvisioningSucceeded"))
+    last = next(results, None)
+    return last if last is not None and last.reason == "ProvisioningFailed" else None

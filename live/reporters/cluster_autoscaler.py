@@ -1,0 +1,49 @@
+"""What Cluster Autoscaler says of a Pod. Source: its processors/status/eventing_scale_up_processor.go."""
+
+import re
+from typing import Final
+
+from ganger.domain.findings.finding import Quoted
+from ganger.domain.kube.wording import named
+from ganger.live.reporters.scale_up import ScaleUpAnswer, ScaleUpObstacle
+
+_NAME: Final = "Cluster Autoscaler"
+_GROWS: Final = re.compile(r"\{(\S+) (\d+)->(\d+) \(max: \d+\)\}")
+_INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)")
+_CLOUD: Final = "check the quota and the capacity of the cloud, or add another node group"
+_OBSTACLES: Final = (
+    (
+        "max node group size reached",
+        "a node group is at its maximum size",
+        "raise the node group's maximum size",
+    ),
+    ("max cluster|max total nodes", "the cluster is at its maximum size", "raise the autoscaler's limits"),
+    ("in backoff after failed scale-up", "the last scale-up of a node group failed", _CLOUD),
+    ("not ready for scale-up", "a node group is not ready", "repair the nodes of the node group"),
+    ("taint", "a new node would have a taint that is not tolerated", "tolerate the taint of the node group"),
+    ("volume", "a new node could not have the volumes", "add a node group in the zone of the volumes"),
+    (
+        "node affinity/selector|node selector",
+        "a new node would not match the node selector",
+        "add a node group with these labels",
+    ),
+)
+
+
+def answer_in(event: Quoted) -> ScaleUpAnswer | None:
+    """None if `event` is not from Cluster Autoscaler."""
+    if event.reason == "TriggeredScaleUp":
+        groups = [
+            f"{name.rpartition('/')[2]} from {now} to {then} nodes"
+            for name, now, then in _GROWS.findall(event.message)
+        ]
+        return ScaleUpAnswer(_NAME, event, f"grows node group {named(groups)}" if groups else "adds a node")
+    if event.reason == "FailedScaleUp":
+        return ScaleUpAnswer(_NAME, event, obstacles=(ScaleUpObstacle("its scale-up failed", _CLOUD),))
+    if event.reason != "NotTriggerScaleUp":
+        return None
+    known = [ScaleUpObstacle(*ours) for words, *ours in _OBSTACLES if re.search(words, event.message)]
+    if short := named(sorted(set(_INSUFFICIENT.findall(event.message)))):
+        remedy = f"add a node group with enough {short}, or declare it in the template of an empty group"
+        known.append(ScaleUpObstacle(f"it expects too little {short} on a new node", remedy))
+    return ScaleUpAnswer(_NAME, event, obstacles=tuple(known))

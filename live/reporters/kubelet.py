@@ -1,0 +1,219 @@
+"""What the kubelet says of a Pod, in its status and in Events.
+
+Sources: Kubernetes, pkg/kubelet: events/event.go, images/types.go, kubelet_pods.go, lifecycle/predicate.go.
+"""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from ganger.domain.findings.finding import Quoted
+from ganger.domain.kube.times import parse_rfc3339
+
+KUBELET: Final = "kubelet"
+
+INVALID_IMAGE: Final = "InvalidImageName"
+NEVER_PULL: Final = "ErrImageNeverPull"
+PULL_FAILURES: Final = frozenset(
+    {
+        "ErrImagePull",
+        "ImagePullBackOff",
+        "ImageInspectError",
+        "RegistryUnavailable",
+        "SignatureValidationFailed",
+    }
+)
+IMAGE_FAILURES: Final = PULL_FAILURES | {INVALID_IMAGE, NEVER_PULL}
+CONFIG_ERROR: Final = "CreateContainerConfigError"
+OOM_KILLED: Final = "OOMKilled"
+ATTACH_FAILED: Final = "FailedAttachVolume"
+MOUNT_FAILURES: Final = frozenset({"FailedMount", "FailedMapVolume", ATTACH_FAILED})
+DEVICES_FAILED: Final = "FailedPrepareDynamicResources"
+SANDBOX_FAILURES: Final = frozenset(
+    {"FailedCreatePodSandBox", "FailedCreatePodContainer", "NetworkNotReady", DEVICES_FAILED}
+)
+
+_ON_ITS_WAY: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
+_BACK_OFF: Final = "CrashLoopBackOff"
+_NOT_STARTED: Final = frozenset({"StartError", "ContainerCannotRun"})
+_PAST_SETUP: Final = frozenset({"Pulling", "Pulled", "Created", "Started"})
+_REJECTIONS: Final = re.compile(
+    r"OutOf.+|.*Affinity(Error)?|UnexpectedAdmissionError|SMTAlignmentError|NodePorts"
+)
+_OUT_OF: Final = re.compile(r"OutOf(.+)")
+_NOT_FOUND: Final = re.compile(r'\b(configmap|secret)s? "([^"]+)" not found')
+_NO_KEY: Final = re.compile(r"ouldn't find key (\S+) in (ConfigMap|Secret) [^/\s]+/(\S+)")
+_NO_VOLUME_KEY: Final = re.compile(r"references non-existent (config|secret) key: (\S+)")
+_VOLUME: Final = re.compile(r'for volume "([^"]+)"')
+_NO_HANDLER: Final = re.compile(
+    r'no runtime for "([^"]+)" is configured|RuntimeHandler "([^"]+)" not supported'
+)
+_PULL_CAUSES: Final = (
+    ("access", re.compile(r"unauthorized|denied|forbidden|authoriz|no basic auth", re.IGNORECASE)),
+    ("rate", re.compile(r"toomanyrequests|too many requests|QPS exceeded", re.IGNORECASE)),
+    ("platform", re.compile(r"no match for platform|no matching manifest")),
+    ("name", re.compile(r"not found|manifest unknown")),
+    ("network", re.compile(r"no such host|i/o timeout|connection refused|x509")),
+)
+
+
+class ContainerExit(NamedTuple):
+    """How a run of a container ended. Times are in microseconds, and 0 where they are not known."""
+
+    code: int
+    reason: str
+    message: str
+    began: int
+    ended: int
+
+
+class ContainerReport(NamedTuple):
+    """The status of a container. `waits` is its reason to wait, unless it is merely being pulled or created.
+
+    `failure` is the end of its last run, if that keeps it from running now.
+    """
+
+    name: str
+    image: str
+    is_init: bool
+    is_running: bool
+    restarts: int
+    waits: str
+    message: str
+    failure: ContainerExit | None
+
+    @property
+    def cannot_be_started(self) -> bool:
+        """Whether the runtime or a hook failed, and not the program in the container."""
+        if self.failure is not None and self.failure.reason in _NOT_STARTED:
+            return self.waits in ("", _BACK_OFF, "RunContainerError")
+        return self.waits not in ("", _BACK_OFF, CONFIG_ERROR, *IMAGE_FAILURES)
+
+    @property
+    def has_crashed(self) -> bool:
+        return self.waits in ("", _BACK_OFF) and self.failure is not None and not self.cannot_be_started
+
+
+class MissingConfig(NamedTuple):
+    """A ConfigMap or Secret, or only a `key` of it. `name` is empty where the kubelet does not tell it."""
+
+    kind: str
+    name: str
+    key: str = ""
+
+
+def containers_in(status: Mapping[str, Any]) -> Iterator[ContainerReport]:
+    """The containers in the status of a Pod, in the order in which they start."""
+    for field in ("initContainerStatuses", "containerStatuses"):
+        for each in status.get(field) or ():
+            state = each.get("state") or {}
+            waiting = state.get("waiting") or {}
+            reason = waiting.get("reason") or ""
+            yield ContainerReport(
+                name=each.get("name") or "",
+                image=each.get("image") or "",
+                is_init=field == "initContainerStatuses",
+                is_running="running" in state,
+                restarts=each.get("restartCount") or 0,
+                waits="" if reason in _ON_ITS_WAY else reason,
+                message=waiting.get("message") or "",
+                failure=_failure(each, backs_off=reason == _BACK_OFF),
+            )
+
+
+def _failure(container: Mapping[str, Any], *, backs_off: bool) -> ContainerExit | None:
+    ended = (container.get("lastState" if backs_off else "state") or {}).get("terminated") or {}
+    if not (backs_off or ended.get("exitCode")):
+        return None
+    code = ended.get("exitCode", 0 if ended else -1)
+    times = (_time(ended.get(field)) for field in ("startedAt", "finishedAt"))
+    return ContainerExit(code, ended.get("reason") or "", ended.get("message") or "", *times)
+
+
+def _time(text: str | None) -> int:
+    """0 also for what is no time: the rest of a status is of use without it."""
+    try:
+        return max(parse_rfc3339(text), 0) if text else 0
+    except ValueError:
+        return 0
+
+
+def is_rejection(status: Mapping[str, Any]) -> bool:
+    """Whether the kubelet did not admit the Pod."""
+    if (status.get("message") or "").startswith("Pod was rejected"):
+        return True
+    return _REJECTIONS.fullmatch(status.get("reason") or "") is not None
+
+
+def lacking_resource(reason: str) -> str | None:
+    """`cpu` for the rejection `OutOfcpu`."""
+    found = _OUT_OF.fullmatch(reason)
+    return found[1] if found else None
+
+
+def setup_failure(events: Sequence[Quoted]) -> Quoted | None:
+    """What keeps a Pod without containers from getting its volumes or its sandbox. `events` are newest first.
+
+    The kubelet attaches, mounts, makes the sandbox and pulls, in this order. So an Event of a later step ends
+    the warnings before it.
+    """
+    current = []
+    is_attached = False
+    for event in events:
+        if event.reason in _PAST_SETUP:
+            break
+        is_attached |= event.reason == "SuccessfulAttachVolume"
+        if event.reason in SANDBOX_FAILURES:
+            current.append(event)
+            break
+        if event.reason in MOUNT_FAILURES and not (is_attached and _is_before_mount(event)):
+            current.append(event)
+    return min(current, key=_is_timeout, default=None)
+
+
+def _is_timeout(event: Quoted) -> bool:
+    """The kubelet repeats this summary, which has no cause, between the Events that have one."""
+    return event.message.startswith(("Unable to attach or mount volumes", "Unable to mount volumes"))
+
+
+def _is_before_mount(event: Quoted) -> bool:
+    return event.reason == ATTACH_FAILED or _is_timeout(event)
+
+
+def missing_config(message: str) -> MissingConfig | None:
+    if found := _NO_KEY.search(message):
+        return MissingConfig(found[2], found[3], found[1])
+    if found := _NOT_FOUND.search(message):
+        return MissingConfig("Secret" if found[1] == "secret" else "ConfigMap", found[2])
+    if found := _NO_VOLUME_KEY.search(message):
+        return MissingConfig("Secret" if found[1] == "secret" else "ConfigMap", "", found[2])
+    return None
+
+
+def volume_in(message: str) -> str | None:
+    found = _VOLUME.search(message)
+    return found[1] if found else None
+
+
+def is_attached_elsewhere(message: str) -> bool:
+    return message.startswith("Multi-Attach error")
+
+
+def missing_handler(message: str) -> str | None:
+    """The handler of a RuntimeClass that the container runtime does not have."""
+    found = _NO_HANDLER.search(message)
+    return (found[1] or found[2]) if found else None
+
+
+def is_about_network(event: Quoted) -> bool:
+    return event.reason == "NetworkNotReady" or "network" in event.message
+
+
+def pull_cause(message: str) -> str | None:
+    """`access`, `rate`, `platform`, `name` or `network`; None if the message does not tell."""
+    return next((cause for cause, words in _PULL_CAUSES if words.search(message)), None)
+
+
+def failed_pull(events: Sequence[Quoted], image: str) -> Quoted | None:
+    """The Event with the registry's answer, which the status of a container in back-off can lack."""
+    return next((each for each in events if each.message.startswith(f'Failed to pull image "{image}"')), None)

@@ -1,0 +1,21 @@
+"""What an autoscaler of nodes answers to a Pod that fits nowhere."""
+
+from typing import NamedTuple
+
+from ganger.domain.findings.finding import Quoted
+
+
+class ScaleUpObstacle(NamedTuple):
+    """Why no node is added, and what a user does about it. Both are ganger's words."""
+
+    why: str
+    remedy: str
+
+
+class ScaleUpAnswer(NamedTuple):
+    """`coming` says what the `autoscaler` adds. If that is empty, it adds nothing, for the `obstacles`."""
+
+    autoscaler: str
+    said: Quoted
+    coming: str = ""
+    obstacles: tuple[ScaleUpObstacle, ...] = ()

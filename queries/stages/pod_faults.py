@@ -1,0 +1,67 @@
+"""Checks that look at one Pod at a time. Equal faults of many Pods are one finding."""
+
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.wording import named, number_of
+from ganger.domain.state.objects import Pod
+from ganger.queries.stages.case import Case
+
+
+class PodFault(NamedTuple):
+    """What is wrong with one Pod. Faults with the same `code` and `clauses` are equal.
+
+    `happens` follows "2 of its Pods", and so is the same for one and for many. `names_nodes` adds their nodes.
+    """
+
+    code: str
+    happens: str
+    clauses: tuple[Phrase, ...]
+    remedies: tuple[Remedy, ...] = ()
+    said: Quoted | None = None
+    status: Effect = Effect.BLOCKS
+    names_nodes: bool = False
+
+
+def findings_for(case: Case, faults: Iterable[tuple[Pod, PodFault]]) -> Iterator[Finding]:
+    """One finding for each fault, the most frequent first. Its quote and remedies are those of its first Pod."""
+    equal: dict[object, tuple[PodFault, list[Pod]]] = {}
+    for pod, fault in faults:
+        equal.setdefault((fault.code, fault.clauses), (fault, []))[1].append(pod)
+    for fault, pods in sorted(equal.values(), key=lambda each: -len(each[1])):
+        nodes = sorted({pod.node for pod in pods if pod.node}) if fault.names_nodes else []
+        where = [(f"this is on {number_of(len(nodes), 'node', 'nodes')} {named(nodes)}",)] if nodes else []
+        yield Finding(
+            code=fault.code,
+            status=fault.status,
+            summary=(f"{of_its_pods(case, len(pods))} {fault.happens}",),
+            clauses=(*fault.clauses, *where),
+            objects=tuple(Ref.of(pod.subject) for pod in pods[:3]),
+            said=fault.said,
+            remedies=fault.remedies,
+        )
+
+
+def of_its_pods(case: Case, count: int) -> str:
+    """`2 of its 4 Pods`, `its 4 Pods`, `its Pod`."""
+    total = max(case.job.wanted or len(case.job.pods), count)
+    if count < total:
+        return f"{count} of its {total} Pods"
+    if case.ref.kind == "Pod":
+        return "it"
+    return "its Pod" if count == 1 else f"its {count} Pods"
+
+
+def advice(kind: str, text: str, *commands: str) -> tuple[Remedy, ...]:
+    """A remedy that cannot be tested on a copy of the cluster."""
+    return (Remedy(kind=kind, phrase=(text,), commands=commands),)
+
+
+def unbound_pods(case: Case) -> list[Pod]:
+    """The Pods that are still to be bound, also assumed ones. None if the job has enough bound Pods."""
+    job = case.job
+    if job.needed and len(job.bound) >= job.needed:
+        return []
+    return [pod for pod in job.pods if pod.bound_to is None and not pod.terminal and pod.deletion is None]

@@ -1,0 +1,51 @@
+"""The kubelet did not admit a Pod that the scheduler gave to its node."""
+
+from typing import Final
+
+from ganger.domain.findings.commands import kubectl
+from ganger.live.reporters import kubelet
+from ganger.queries.stages.case import Case
+from ganger.queries.stages.pod_faults import PodFault, advice
+from ganger.queries.stages.startup.stuck_pods import StartupCheck, StuckPod
+
+_DEVICES: Final = (
+    "it could not give the Pod its devices",
+    "check the devices and the device plugin of the node",
+)
+_NUMA: Final = (
+    "its CPU and topology policies cannot be met with what is free",
+    "request whole cores that fit one NUMA node, or loosen the kubelet's policy",
+)
+_MEANINGS: Final = {
+    "UnexpectedAdmissionError": _DEVICES,
+    "TopologyAffinityError": _NUMA,
+    "SMTAlignmentError": _NUMA,
+    "NodeAffinity": ("the labels of the node do not match the Pod", "correct the labels of the node"),
+    "NodePorts": ("a host port is taken", "free the host port"),
+    "Evicted": ("the node is short of memory, disk or process IDs", "relieve the node"),
+}
+
+
+class RejectedByKubelet(StartupCheck):
+    codes = ("startup.rejected",)
+
+    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+        if not kubelet.is_rejection(stuck.status):
+            return None
+        reason = stuck.status.get("reason") or "no reason"
+        meaning, remedy = _MEANINGS.get(reason, ("", "check the kubelet of the node"))
+        if resource := kubelet.lacking_resource(reason):
+            meaning = f"the node had too little {resource} left"
+            remedy = "look for Pods that bypass the scheduler, or for a second scheduler"
+        describe = kubectl("describe", "node", str(stuck.pod.node))
+        return PodFault(
+            self.codes[0],
+            "did not get past the kubelet",
+            ((f"the kubelet gave {reason}", f": {meaning}" if meaning else ""),),
+            advice("repairNode", f"{remedy}, then run the Pods again", describe),
+            stuck.quote(reason, stuck.status.get("message") or ""),
+            names_nodes=True,
+        )
+
+
+CHECK = RejectedByKubelet()
