@@ -1,0 +1,60 @@
+"""Room on the nodes by requests, taints and node selectors alone. Other rules can only make it less."""
+
+from collections import Counter
+from collections.abc import Iterable
+
+import numpy as np
+
+from ganger.domain.kube.resources import PODS
+from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.nodes.node_columns import Whole
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+
+
+class FreeRoom:
+    """What is free on each node. `give` and `take` change it, and leave the State as it is."""
+
+    def __init__(self, state: State, *, is_empty: bool = False) -> None:
+        self._usage = state.nodes.for_cycle()
+        self._is_empty = is_empty
+        self._free: dict[str, Whole] = {}
+        self._rows = {name: row for row, name in enumerate(self._usage.names)}
+
+    def nodes_for(self, pod: Pod) -> list[str]:
+        """The nodes that the taints and selectors allow."""
+        names = self._usage.names
+        return [names[row] for row in np.flatnonzero(eligibility(self._usage, pod.spec.shape).allowed)]
+
+    def give(self, node: str, resource: str, amount: int) -> None:
+        if node in self._rows:
+            self._of(resource)[self._rows[node]] += amount
+
+    def take(self, pods: Iterable[Pod], times: int = 1) -> None:
+        """Count bound `pods` on their nodes; with -1, no longer."""
+        for pod in pods:
+            for resource, amount in ((PODS, 1), *pod.spec.shape.requests):
+                self.give(str(pod.node), resource, -times * int(amount))
+
+    def places(self, pods: Iterable[Pod], only: str | None = None) -> int:
+        """At most how many of `pods` fit, by all resources or by `only` one. Each shape is counted alone."""
+        total = 0
+        for shape, count in Counter(pod.spec.shape for pod in pods).items():
+            fits = np.where(eligibility(self._usage, shape).allowed, count, 0)
+            for resource, amount in ((PODS, 1), *shape.requests):
+                if only in (None, resource):
+                    fits = np.minimum(fits, np.maximum(self._of(resource), 0) // int(amount))
+            total += min(int(fits.sum()), count)
+        return total
+
+    def _of(self, resource: str) -> Whole:
+        """As Python's numbers, since a request can exceed 64 bits."""
+        if resource not in self._free:
+            usage, column = self._usage, self._usage.columns.column.get(resource)
+            if column is None:
+                self._free[resource] = np.zeros(len(usage), dtype=object)
+            else:
+                self._free[resource] = (
+                    usage.allocatable[column] if self._is_empty else usage.free(column)
+                ).astype(object)
+        return self._free[resource]

@@ -1,0 +1,158 @@
+"""A resource that is not merely busy: its devices are unhealthy, or no node has it at all."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from difflib import get_close_matches
+from typing import Final, NamedTuple
+from weakref import WeakKeyDictionary
+
+from ganger.domain.findings.edits import ChangeObject, Manifest
+from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.kube.readable_amounts import scarce_first
+from ganger.domain.kube.resources import amounts_of
+from ganger.domain.kube.wording import named
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.queries.stages.case import Case
+from ganger.queries.stages.check import Check
+from ganger.queries.stages.pod_faults import advice, of_its_pods
+from ganger.queries.stages.scheduling.autoscaler import scale_up_answers
+from ganger.queries.stages.scheduling.free_room import FreeRoom
+from ganger.queries.stages.scheduling.unplaced_pods import unplaced_pods, with_other_spec
+
+_SIMILAR: Final = 0.8
+"""By difflib. `nvidia.com/gpus` is that near to `nvidia.com/gpu`, and `amd.com/gpu` is not."""
+
+_CAPACITIES: Final[WeakKeyDictionary[State, dict[str, tuple[int, dict[str, int]]]]] = WeakKeyDictionary()
+"""By node: the position of its manifest, and its capacity. All jobs in one State ask for the same."""
+
+
+class _Lack(NamedTuple):
+    code: str
+    clauses: tuple[str, ...]
+    remedies: tuple[Remedy, ...]
+
+
+class MissingResource(Check):
+    codes = (
+        "scheduling.devicesUnhealthy",
+        "scheduling.devicePluginGone",
+        "scheduling.resourceMisspelt",
+        "scheduling.resourceAbsent",
+    )
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if not case.state.node_records:
+            return
+        told: set[str] = set()
+        for unplaced in unplaced_pods(case):
+            asked = {name for spec in {pod.spec for pod in unplaced.pods} for name, _ in spec.shape.requests}
+            for resource in sorted(asked - told, key=scarce_first):
+                if "/" not in resource or case.state.devices.class_for(resource) is not None:
+                    continue
+                pods = [pod for pod in unplaced.pods if pod.spec.shape.requested(resource)]
+                lack = self._lack(case, resource, pods)
+                if lack is None or not _holds_job(case, pods) or _is_node_coming(case):
+                    continue
+                told.add(resource)
+                yield Finding(
+                    code=lack.code,
+                    status=unplaced.status,
+                    summary=(f"{of_its_pods(case, len(pods))} cannot get {resource}",),
+                    clauses=tuple((clause,) for clause in lack.clauses),
+                    remedies=lack.remedies,
+                )
+
+    def _lack(self, case: Case, resource: str, pods: Sequence[Pod]) -> _Lack | None:
+        totals = case.state.nodes.totals()
+        is_offered = totals.get(resource, (0, 0))[0] > 0
+        if is_offered and case.state.observed is None:
+            return None  # a simulated device does not fail
+        room = FreeRoom(case.state)
+        before = room.places(pods, resource)
+        if before == len(pods):
+            return None
+        nodes = room.nodes_for(pods[0]) if is_offered else case.state.nodes.names()
+        allocatable = {node: case.state.nodes.facts(node).allocatable.get(resource) for node in nodes}
+        reported = {node: int(amount) for node, amount in allocatable.items() if amount is not None}
+        capacities = _capacities(case, list(reported), resource)
+        unhealthy = {node: lost for node in reported if (lost := capacities[node] - reported[node]) > 0}
+        for node, lost in unhealthy.items():
+            room.give(node, resource, lost)
+        if unhealthy and (not is_offered or room.places(pods, resource) > before):
+            return self._unhealthy(resource, unhealthy, sum(capacities[node] for node in unhealthy))
+        if reported and not any(reported.values()):
+            return self._plugin_gone(resource, list(reported), is_offered=is_offered)
+        if is_offered:
+            return None
+        offered = [
+            name for name, (has, _) in totals.items() if has and not pods[0].spec.shape.requested(name)
+        ]
+        return self._absent(case, resource, pods, offered)
+
+    def _unhealthy(self, resource: str, lost: Mapping[str, int], capacity: int) -> _Lack:
+        def heal(node: Manifest) -> None:
+            node["status"]["allocatable"][resource] = node["status"]["capacity"][resource]
+
+        remedy = Remedy(
+            kind="repairDevices",
+            phrase=(f"repair the devices or restart the device plugin on {named(lost)}",),
+            edits=tuple(ChangeObject("Node", node, heal) for node in lost),
+            subjects=tuple(f"Node/{node}" for node in lost),
+        )
+        clauses = (
+            f"{sum(lost.values())} of {capacity} {resource} are unhealthy on {named(lost)}",
+            "they count as capacity, but are not allocatable",
+        )
+        return _Lack(self.codes[0], clauses, (remedy,))
+
+    def _plugin_gone(self, resource: str, nodes: Sequence[str], *, is_offered: bool) -> _Lack:
+        clauses = (
+            f"no {'suitable ' if is_offered else ''}node has {resource}: its capacity is 0 on {named(nodes)}",
+            "the device plugin is gone there, or finds no device",
+        )
+        remedy = f"restart the device plugin and check the driver, or add a node with {resource}"
+        return _Lack(self.codes[1], clauses, advice("repairDevices", remedy))
+
+    def _absent(self, case: Case, resource: str, pods: Sequence[Pod], offered: Sequence[str]) -> _Lack:
+        by_lower = {name.lower(): name for name in sorted(offered)}
+        near = get_close_matches(resource.lower(), by_lower, 1, _SIMILAR)
+        meant = by_lower[near[0]] if near else None
+
+        def rename(spec: Manifest) -> None:
+            for container in (*(spec.get("containers") or ()), *(spec.get("initContainers") or ())):
+                for part in ("requests", "limits"):
+                    amounts = (container.get("resources") or {}).get(part) or {}
+                    if (amount := amounts.pop(resource, None)) is not None and meant:
+                        amounts[meant] = amount
+
+        absent = f"no node has a resource called {resource}"
+        if meant:
+            remedy = with_other_spec(
+                case, "renameResource", f"with {meant} in place of {resource}", pods, rename
+            )
+            return _Lack(self.codes[2], (absent, f"the nearest name that nodes have is {meant}"), (remedy,))
+        install = advice("addNodes", f"add nodes with {resource}, or install its device plugin")
+        without = with_other_spec(case, "dropRequest", f"without {resource}", pods, rename)
+        return _Lack(self.codes[3], (absent,), (*install, without))
+
+
+def _holds_job(case: Case, pods: Sequence[Pod]) -> bool:
+    """A gang can reach its minimum without some of its Pods."""
+    job = case.job
+    return job.needed is None or job.wanted is None or job.wanted - len(pods) < job.needed
+
+
+def _is_node_coming(case: Case) -> bool:
+    return any(answer.coming for _, answer in scale_up_answers(case))
+
+
+def _capacities(case: Case, nodes: Sequence[str], resource: str) -> dict[str, int]:
+    known = _CAPACITIES.setdefault(case.state, {})
+    positions = {node: case.state.node_records[node].manifest for node in nodes}
+    unread = {position: node for node, position in positions.items() if known.get(node, (0,))[0] != position}
+    for position, manifest in case.manifests_at(list(unread)).items():
+        known[unread[position]] = position, amounts_of((manifest.get("status") or {}).get("capacity") or {})
+    return {node: known[node][1].get(resource, 0) for node in nodes}
+
+
+CHECK = MissingResource()

@@ -1,0 +1,103 @@
+"""A schedulerName that no scheduler serves. A scheduler does not register, so only its work shows it."""
+
+from collections.abc import Iterator
+from difflib import get_close_matches
+from typing import Final
+from weakref import WeakKeyDictionary
+
+from ganger.domain.findings.edits import Manifest
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.kube.ages import duration
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import named
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.live.verdicts import GATED
+from ganger.queries.stages.case import Case
+from ganger.queries.stages.check import Check
+from ganger.queries.stages.pod_faults import advice
+from ganger.queries.stages.scheduling.unplaced_pods import UnplacedPods, unplaced_pods, with_other_spec
+
+_PATIENCE_US: Final = 300 * SECOND
+"""A scheduler that works has said something of some Pod by then."""
+
+_AT_WORK: Final[WeakKeyDictionary[State, tuple[int, frozenset[str]]]] = WeakKeyDictionary()
+"""The schedulers at work, and the position for which that holds. It takes a look at every Pod."""
+
+
+class UnservedScheduler(Check):
+    codes = ("scheduling.noScheduler",)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        told: set[str] = set()
+        for unplaced in unplaced_pods(case):
+            for name in sorted({pod.spec.scheduler for pod in unplaced.pods} - told):
+                if not _is_served(case, name):
+                    told.add(name)
+                    yield self._finding(case, name, unplaced)
+
+    def _finding(self, case: Case, name: str, unplaced: UnplacedPods) -> Finding:
+        pods = [pod for pod in unplaced.pods if pod.spec.scheduler == name]
+        state, status = case.state, unplaced.status
+        if state.observed is None:
+            served = sorted(state.config.scheduler_names)
+            summary = f"no scheduler is called {name}"
+            clauses = [f"schedulerName is {name}, and this cluster has only {named(served)}"]
+        else:
+            served = sorted(_at_work(state) | {DEFAULT_SCHEDULER})
+            waited = case.now - min(pod.created_us for pod in pods)
+            summary = f"no scheduler called {name} seems to run"
+            clauses = [f"schedulerName is {name}, which has bound or refused no Pod that was read"]
+            if unplaced.is_ahead:
+                status, summary = Effect.UNKNOWN, f"nothing shows that a scheduler called {name} runs"
+            elif waited < _PATIENCE_US:
+                status, summary = Effect.WAITS, f"no scheduler called {name} has answered yet"
+                clauses.append(f"after {duration(waited)}, it may be absent or only slow")
+            else:
+                clauses.append(f"it has said nothing of this job for {duration(waited)}")
+        other = next(iter(get_close_matches(name, served, 1, 0.8)), None)
+        other = other or (DEFAULT_SCHEDULER if DEFAULT_SCHEDULER in served else served[0])
+
+        def rename(spec: Manifest) -> None:
+            if spec.get("schedulerName", DEFAULT_SCHEDULER) == name:
+                spec["schedulerName"] = other
+
+        remedies = (
+            with_other_spec(case, "changeScheduler", f"with schedulerName {other}", pods, rename),
+            *advice("startScheduler", f"install or start the scheduler {name}"),
+        )
+        return Finding(
+            code=self.codes[0],
+            status=status,
+            summary=(summary,),
+            clauses=tuple((clause,) for clause in clauses),
+            remedies=() if status is Effect.UNKNOWN else remedies,
+        )
+
+
+def _is_served(case: Case, name: str) -> bool:
+    """Some systems answer in the group of a gang alone."""
+    state = case.state
+    if state.observed is None:
+        return name in state.config.scheduler_names
+    if name == DEFAULT_SCHEDULER or any(group.foreign or group.condition for group in case.job.groups):
+        return True
+    return any(
+        map(_was_tried, (pod for pod in case.job.pods if pod.spec.scheduler == name))
+    ) or name in _at_work(state)
+
+
+def _at_work(state: State) -> frozenset[str]:
+    position, names = _AT_WORK.get(state, (-1, frozenset()))
+    if position != state.position:
+        names = frozenset(pod.spec.scheduler for pod in state.pods.values() if _was_tried(pod))
+        _AT_WORK[state] = state.position, names
+    return names
+
+
+def _was_tried(pod: Pod) -> bool:
+    return pod.node is not None or (pod.condition is not None and pod.condition.reason != GATED)
+
+
+CHECK = UnservedScheduler()
