@@ -18,13 +18,24 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         #
     ),
     Stage.SCHEDULING: (
-        #
+        "scheduler_name",
+        "deadlock",
+        "missing_resource",
+        "autoscaler",
     ),
     Stage.BINDING: (
-        #
+        "claims",
+        "failed",
     ),
     Stage.STARTUP: (
-        #
+        "rejected",
+        "lost_node",
+        "image",
+        "configuration",
+        "mount",
+        "runtime",
+        "crash",
+        "init_waits",
     ),
 }
 
