@@ -553,7 +553,7 @@ class Observer:
                 self._events[name] = digest
                 self._events.trim(_MOST_EVENTS)
                 yield from self._said_of(event.about, verdict, at)
-        elif is_kept(event):
+        elif is_kept(event) or self._only_read.events.ends_warning(event):
             yield from self._only_read.events.put(event, at)
         return key
 

@@ -36,7 +36,7 @@ SANDBOX_FAILURES: Final = frozenset(
 _ON_ITS_WAY: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 _BACK_OFF: Final = "CrashLoopBackOff"
 _NOT_STARTED: Final = frozenset({"StartError", "ContainerCannotRun"})
-_PAST_SETUP: Final = frozenset({"Pulling", "Pulled", "Created", "Started"})
+_PAST_SETUP: Final = frozenset({"Pulling", "Pulled"})
 _REJECTIONS: Final = re.compile(
     r"OutOf.+|.*Affinity(Error)?|UnexpectedAdmissionError|SMTAlignmentError|NodePorts"
 )
@@ -158,15 +158,15 @@ def setup_failure(events: Sequence[Quoted]) -> Quoted | None:
     the warnings before it.
     """
     current = []
-    is_attached = False
+    set_up = max((each.last for each in events if each.reason in _PAST_SETUP), default=-1)
+    attached = max((each.last for each in events if each.reason == "SuccessfulAttachVolume"), default=-1)
     for event in events:
-        if event.reason in _PAST_SETUP:
+        if event.last <= set_up:
             break
-        is_attached |= event.reason == "SuccessfulAttachVolume"
         if event.reason in SANDBOX_FAILURES:
             current.append(event)
             break
-        if event.reason in MOUNT_FAILURES and not (is_attached and _is_before_mount(event)):
+        if event.reason in MOUNT_FAILURES and not (event.last <= attached and _is_before_mount(event)):
             current.append(event)
     return min(current, key=_is_timeout, default=None)
 

@@ -5,6 +5,7 @@ job that could then get all its Pods. The jobs that are left can never complete.
 """
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Final
 from weakref import WeakKeyDictionary
 
@@ -18,7 +19,6 @@ from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.view import JobView
-from ganger.live.jobs.viewing import view_of
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
@@ -102,7 +102,7 @@ def _half_started(case: Case) -> list[JobView]:
             job_of(case.cluster, state, pod) for pod in first if pod and pod.manifest not in (case.made or ())
         }
         views = (
-            view_of(state, case.manifests_at, ref)
+            replace(case, ref=ref).job
             for ref in sorted(refs)
             if ref.kind not in ("Pod", *_SERVICES)
         )

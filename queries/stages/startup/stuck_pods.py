@@ -54,7 +54,7 @@ class StartupCheck(Check):
     """A check of each Pod that has a node and does not run."""
 
     def run(self, case: Case) -> Iterable[Finding]:
-        faults = ((each.pod, self.fault(case, each)) for each in _stuck_pods(case))
+        faults = ((each.pod, self.fault(case, each)) for each in case.once(_stuck_pods))
         return findings_for(case, ((pod, fault) for pod, fault in faults if fault is not None))
 
     @abstractmethod
