@@ -15,7 +15,9 @@ class CandidateChange(msgspec.Struct, frozen=True):
     """A change to be tested: all of `edits` together, in order.
 
     `kind` is the kind of change, `text` an instruction in the imperative. `subjects` are the changed objects;
-    `before` and `after` the value that changes, if there is one.
+    `before` and `after` the value that changes, if there is one. A change of the waiting Pods has
+    `in_template`, the words that come before `the template of Job tune`. A deletion says what each subject
+    `frees`. A change that consists of several has their `parts`.
     """
 
     kind: str
@@ -24,6 +26,9 @@ class CandidateChange(msgspec.Struct, frozen=True):
     subjects: tuple[str, ...] = ()
     before: str | None = None
     after: str | None = None
+    in_template: str = ""
+    frees: tuple[str, ...] = ()
+    parts: tuple["CandidateChange", ...] = ()
 
 
 class TriedChange(msgspec.Struct, frozen=True):
@@ -46,6 +51,7 @@ def together(first: CandidateChange, second: CandidateChange) -> CandidateChange
         text=f"{first.text}, and {second.text}",
         edits=(*first.edits, *second.edits),
         subjects=(*first.subjects, *second.subjects),
+        parts=(*(first.parts or (first,)), *(second.parts or (second,))),
     )
 
 

@@ -136,6 +136,7 @@ def _tolerate(context: SearchContext, taint: Taint) -> CandidateChange:
         ),
         subjects=tuple(pod.subject for pod in pods),
         after=written(taint),
+        in_template=f"add a toleration for {written(taint)} to",
     )
 
 

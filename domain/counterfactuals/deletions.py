@@ -100,22 +100,21 @@ def _remove(context: SearchContext, units: Sequence[_Unit]) -> CandidateChange:
     for unit in units:
         edits += [DeleteObject("Pod", pod.key) for pod in unit.pods]
         edits += [DeleteObject(group.kind, group.key) for group in reversed(context.groups_as(unit.subject))]
-    described = [_described(unit) for unit in units]
+    described = [title(unit.subject) + _frees(unit) for unit in units]
     return CandidateChange(
         kind="delete",
         text=f"delete {named(described)}",
         edits=tuple(edits),
         subjects=tuple(unit.subject for unit in units),
+        frees=tuple(map(_frees, units)),
     )
 
 
-def _described(unit: _Unit) -> str:
-    if unit.subject.startswith("Pod/"):
-        what = title(unit.subject)
-    else:
-        what = f"{title(unit.subject)} with its {so_many(len(unit.pods), 'Pod')}"
+def _frees(unit: _Unit) -> str:
+    """What follows the name of `unit`: ` with its 2 Pods (priority 0, 8 cpu)`."""
+    pods = "" if unit.subject.startswith("Pod/") else f" with its {so_many(len(unit.pods), 'Pod')}"
     shown = sorted(unit.held, key=scarce_first)[:_SHOWN_RESOURCES]
     held = unit.claimed + [f"{readable(name, unit.held[name])} {name}" for name in shown]
     if not held:
         held = [f"{unit.running} {PODS}"]
-    return f"{what} (priority {unit.priority}, {', '.join(held)})"
+    return f"{pods} (priority {unit.priority}, {', '.join(held)})"

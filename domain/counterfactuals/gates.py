@@ -41,6 +41,7 @@ def _ungate(context: SearchContext) -> CandidateChange | None:
         edits=tuple(ChangeObject("Pod", pod.key, _open) for pod in gated),
         subjects=tuple(pod.subject for pod in gated),
         before=", ".join(gates),
+        in_template=f"remove the scheduling {which} {named(gates)} from",
     )
 
 

@@ -105,6 +105,9 @@ def _raise(context: SearchContext, classes: Sequence[_Class], rank: int) -> Cand
         subjects=(context.entity.name,),
         before=str(context.entity.priority),
         after=str(chosen.value),
+        in_template=f"set a higher priority, such as {example}, in"
+        if chosen.value != context.entity.priority
+        else f"set preemptionPolicy {PREEMPT_LOWER} (from {source}) in",
     )
 
 

@@ -69,6 +69,7 @@ def _without_rules(context: SearchContext) -> Iterator[tuple[CandidateChange, tu
                 edits=(context.recreated_pods(pods, rule.drop),),
                 subjects=tuple(pod.subject for pod in pods),
                 before=rule.name,
+                in_template=f"remove the {rule.name} from",
             )
             yield candidate, (context.recreated_pods(pods, unchanged),)
 

@@ -81,6 +81,7 @@ def _lower(
         subjects=tuple(pod.subject for pod in pods),
         before=f"{before} {resource}",
         after=f"{after} {resource}",
+        in_template=f"lower the request for {resource} from {before} to {after} in",
     )
 
 

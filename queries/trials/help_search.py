@@ -1,6 +1,6 @@
 """The search for changes that would start a Pod or a group. Each is tested on a Trial."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from msgspec.structs import replace
@@ -26,8 +26,14 @@ def help_for(
     return help_on(Trial(cluster, state, now), kind, key, budget)
 
 
-def help_on(trial: Trial, kind: str, key: str, budget: SearchBudget) -> HelpfulChanges:
-    """Changes that would start the object, which waits on `trial`. That stays as it is."""
+def help_on(
+    trial: Trial, kind: str, key: str, budget: SearchBudget, *, job: Collection[str] = ()
+) -> HelpfulChanges:
+    """Changes that would start the object, which waits on `trial`. That stays as it is.
+
+    `job` has the keys of all Pods of its job, if that was asked about. No change takes them away, and their
+    controller lets them go when they are made anew.
+    """
     state = trial.state
 
     def stored(of: str, name: str) -> Mapping[str, Any]:
@@ -46,13 +52,13 @@ def help_on(trial: Trial, kind: str, key: str, budget: SearchBudget) -> HelpfulC
         budget.spend()
         changed = trial.fork()
         try:
-            changed.edit(edits)
+            changed.edit(edits, at_once=bool(job))
         except Refused:
             return None
         return changed.run(goal, budget)
 
     def workload_of(pod: Pod) -> str | None:
-        return owner_of(trial.manifest_at(pod.manifest)["metadata"])
+        return f"{kind}/{key}" if pod.key in job else owner_of(trial.manifest_at(pod.manifest)["metadata"])
 
     return what_helps(state, kind, key, stored=stored, workload_of=workload_of, fork=fork)
 

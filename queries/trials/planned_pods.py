@@ -61,6 +61,11 @@ def planned(case: Case, placings: Mapping[str, QueuePlacing] | None = None) -> P
     return _Planner(case, placings).plan() if placings else case.once(_plainly_planned)
 
 
+def is_about_job(case: Case) -> bool:
+    """Whether a job was asked about, and not one of its Pods or groups."""
+    return bool(case.job.parts) and case.job.parts[0].ref == case.ref
+
+
 def _plainly_planned(case: Case) -> PlannedJob:
     return _Planner(case, {}).plan()
 
@@ -70,7 +75,7 @@ class _Planner:
         self._job, self._placings, self._trial = case.job, placings, case.trial()
         self._state, self._namespace = case.state, case.ref.namespace
         self._waiting = [pod for pod in case.job.pending if pod.deletion is None]
-        self._is_job = bool(case.job.parts) and case.job.parts[0].ref == case.ref
+        self._is_job = is_about_job(case)
         keys = (key for root in case.job.groups for key in case.state.leaves_of(root.kind, root.key))
         self._leaves = [case.state.groups[key] for key in keys if key in case.state.groups]
         self._roles: dict[str, PodRole] = {}

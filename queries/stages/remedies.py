@@ -1,0 +1,146 @@
+"""Tests the remedies that checks propose, and adds those of the search for the scheduling stage."""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import NamedTuple, Protocol
+
+from msgspec.structs import replace
+
+from ganger.domain.counterfactuals.search_budget import CutOff, SearchBudget
+from ganger.domain.explaining.explanation import HelpfulChange
+from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.phrase import Audience, Ref, refs_in
+from ganger.queries.stages.case import Case
+from ganger.queries.stages.runner import findings_of
+
+
+class Remedied(NamedTuple):
+    """`findings` with tested remedies. `cut_off`: the budget ended before all was tried."""
+
+    findings: list[Finding]
+    cut_off: bool = False
+
+    @property
+    def remedies(self) -> list[Remedy]:
+        """The remedies of all findings, those that are proved first."""
+        every = (remedy for finding in self.findings for remedy in finding.remedies)
+        return sorted(every, key=lambda remedy: not remedy.proved)
+
+
+class HelpKeeper(Protocol):
+    """Has a budget of its own, and may know the result from before."""
+
+    def kept(self, case: Case, find: Callable[[SearchBudget], Remedied]) -> Remedied: ...
+
+
+def with_remedies(
+    case: Case, findings: Sequence[Finding], budget: SearchBudget | HelpKeeper | None
+) -> Remedied:
+    """`findings` with what would help. Without a `budget`, nothing is tested or searched.
+
+    A remedy is `proved` only if no stage still blocks after it. Otherwise it says what `remains`.
+    """
+    if budget is None:
+        return Remedied(list(findings))
+    if isinstance(budget, SearchBudget):
+        return _RemedyTests(case, findings, budget).run()
+    return budget.kept(case, lambda own: _RemedyTests(case, findings, own).run())
+
+
+def helpful_changes(remedies: Iterable[Remedy], audience: Audience) -> tuple[HelpfulChange, ...]:
+    """`remedies` as `wouldHelp` has them, without what `audience` may not see."""
+    return tuple(_shown(remedy, audience) for remedy in remedies)
+
+
+def _shown(remedy: Remedy, audience: Audience) -> HelpfulChange:
+    named = (*remedy.subjects, *(ref.subject for ref in refs_in([remedy.phrase])))
+    return HelpfulChange(
+        change=audience.text(remedy.phrase),
+        proved=remedy.proved,
+        kind=remedy.kind,
+        subjects=tuple(filter(audience.sees, remedy.subjects)),
+        before=remedy.before,
+        after=remedy.after,
+        evicts=tuple(key for key in remedy.evicts if audience.sees(f"Pod/{key}")),
+        commands=remedy.commands if all(map(audience.sees, named)) else (),
+        remains=audience.text(remedy.remains),
+    )
+
+
+class _RemedyTests:
+    def __init__(self, case: Case, findings: Sequence[Finding], budget: SearchBudget) -> None:
+        self._case, self._findings, self._budget = case, list(findings), budget
+        self._cut_off = False
+
+    def run(self) -> Remedied:
+        findings = [
+            replace(each, remedies=tuple(map(self._tested, each.remedies))) for each in self._findings
+        ]
+        index = next((index for index, each in enumerate(findings) if _is_for_search(each)), None)
+        if index is not None:
+            known = {(each.kind, each.subjects) for finding in findings for each in finding.remedies}
+            found = (each for each in self._searched() if (each.kind, each.subjects) not in known)
+            findings[index] = replace(findings[index], remedies=(*findings[index].remedies, *found))
+        return Remedied(findings, self._cut_off)
+
+    def _tested(self, remedy: Remedy) -> Remedy:
+        if not remedy.edits:
+            return remedy
+        try:
+            self._budget.spend()
+        except CutOff:
+            self._cut_off = True
+            return remedy
+        after = self._case.after(remedy.edits)
+        return remedy if after is None else _judged(remedy, findings_of(after))
+
+    def _searched(self) -> Iterator[Remedy]:
+        from ganger.queries.trials.help_search import help_on
+        from ganger.queries.trials.job_remedies import remedy_of
+        from ganger.queries.trials.planned_pods import is_about_job, planned
+
+        case, plan = self._case, planned(self._case)
+        if plan.entity is None:
+            return
+        own = {*plan.roles, *(pod.key for pod in case.job.pods)} if is_about_job(case) else set()
+        goal = Ref.of(plan.entity.name) if own else case.ref
+        trial = plan.trial.fork()
+        if case.state.observed is not None and plan.entity.hold is None:
+            attempt = trial.decide(plan.entity).attempt
+            if attempt.outcome == "scheduled":
+                return
+            trial.assume([attempt])  # so it waits for what ganger finds, not for what another scheduler said
+        found = help_on(trial, goal.kind, goal.key, self._budget, job=own)
+        self._cut_off |= found.cut_off
+        for tried in found.changes:
+            if (remedy := remedy_of(case, plan, tried)) is not None:
+                yield self._through_other_stages(remedy, is_job=bool(own))
+
+    def _through_other_stages(self, remedy: Remedy, *, is_job: bool) -> Remedy:
+        """The search has shown that the Pods are placed. Its few results are all judged, whatever is left of
+        the budget."""
+        others = [each for each in self._findings if each.stage is not Stage.SCHEDULING]
+        needs_checks = is_job or sum(each.needs_change for each in self._findings) > 1
+        after = self._case.after(remedy.edits) if needs_checks else None
+        if after is None:
+            return _judged(remedy, others)
+        left = findings_of(after)
+        if remedy.evicts:  # no check waits for the victims to end
+            left = [each for each in left if each.stage is not Stage.SCHEDULING]
+        return _judged(remedy, left)
+
+
+def _is_for_search(finding: Finding) -> bool:
+    return finding.stage is Stage.SCHEDULING and (finding.needs_change or finding.holds)
+
+
+def _judged(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
+    """`remedy`, after which the checks find `left`. It is no proof if ganger cannot tell whether Pods fit."""
+    unsure = (
+        each
+        for each in left
+        if each.status is Effect.UNKNOWN
+        and each.stage is Stage.SCHEDULING
+        and not each.code.endswith(".notRead")
+    )
+    remains = next((each for each in left if each.needs_change), None) or next(unsure, None)
+    return replace(remedy, proved=remains is None, remains=() if remains is None else remains.summary)
