@@ -7,6 +7,14 @@ from typing import Final, Literal, NamedTuple
 from ganger.api.pages.words import amount_with_unit, length_of_time, name_of, unit, with_gpus
 from ganger.domain.explaining.explanation import Cause, CauseKind, Explanation, VerdictKind
 from ganger.domain.explaining.topology_domains import kind_of_domain
+from ganger.domain.explaining.waiting.answer import (
+    findings_to_tell,
+    pod_counts,
+    reason_without_findings,
+    state_of_job,
+)
+from ganger.domain.findings.finding import Effect, Stage
+from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.readable_amounts import readable, readable_quantity, scarce_first
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
@@ -29,14 +37,16 @@ _LEADS: Final[dict[VerdictKind, tuple[Tone, str]]] = {
     VerdictKind.DELETED: ("plain", ""),
     VerdictKind.PRESENT: ("plain", ""),
 }
+_REFUSED: Final = (VerdictKind.UNSCHEDULABLE, VerdictKind.PARTLY_SCHEDULED)
 
 
 class Headline(NamedTuple):
-    """`lead` is the state in a few words, `text` the reason in clauses, separated by `; `."""
+    """`lead` is the state in a few words, `text` the reason, and `clauses` say more."""
 
     tone: Tone
     lead: str
     text: str
+    clauses: tuple[str, ...] = ()
 
 
 class KeyFigure(NamedTuple):
@@ -48,37 +58,50 @@ class KeyFigure(NamedTuple):
 
 
 def headline_of(answer: Explanation, phases: Counter[str] | None = None) -> Headline:
-    """The sentence for an object. `phases` counts its Pods.
-
-    A message of Kubernetes is the headline only where ganger says nothing itself.
-    """
+    """The first finding as a sentence, or else the state of the object. `phases` counts its Pods."""
+    findings = findings_to_tell(answer)
+    if answer.job is not None:
+        lead = state_of_job(answer).capitalize()
+        if not findings:
+            return Headline("good" if answer.started else "held", lead, pod_counts(answer.job))
+        return Headline(tone_of(findings[0].status), lead, findings[0].summary, findings[0].clauses)
     if answer.object.kind == "Node":
         return Headline("plain", "", answer.summary or answer.note)
     if (before := answer.before) is not None and before.verdict is VerdictKind.UNSCHEDULABLE:
-        return Headline("bad", "Could not start", f"{headline_of(before).text}; {answer.note}")
+        then = headline_of(before)
+        return Headline("bad", "Could not start", then.text, (*then.clauses, answer.note))
     if phases and phases.keys() <= set(TERMINAL_PHASES):
         return _ended(phases)
-    tone, lead = _LEADS[answer.verdict]
-    if answer.waits_for_victims:
-        return Headline(tone, lead, answer.note)
-    if answer.verdict is VerdictKind.WAITING_ON_PREEMPTION:
-        tone, lead = _LEADS[VerdictKind.UNSCHEDULABLE]
-    if answer.cause is not None:
-        own, path = answer.object, answer.cause.path
-        if len(path) > 1 and path[-1] != own.subject:
-            lead += f" because of {name_of(path[-1], own.namespace)}"
-        return Headline(tone, lead, _in_one_domain(answer, answer.cause) or answer.cause.text)
-    if answer.verdict is VerdictKind.PARTLY_SCHEDULED:
-        return Headline("held", "Some Pods wait", answer.note)
-    if answer.verdict is VerdictKind.GATED:
-        return Headline(tone, lead, answer.note or answer.summary)
-    if answer.evicted is not None:
-        tone, lead = "bad", "Preempted"
-    return Headline(tone, lead, answer.summary or answer.note)
+    if findings:
+        return _of_finding(answer, findings[0])
+    tone, lead = ("bad", "Preempted") if answer.evicted is not None else _LEADS[answer.verdict]
+    return Headline(tone, lead, reason_without_findings(answer))
+
+
+def tone_of(status: Effect) -> Tone:
+    return "bad" if status is Effect.BLOCKS else "good" if status is Effect.CLEARED else "held"
+
+
+def _of_finding(answer: Explanation, finding: ShownFinding) -> Headline:
+    tone, lead = tone_of(finding.status), _LEADS[answer.verdict][1]
+    if answer.placed:
+        return Headline(tone, "Does not run", finding.summary, finding.clauses)
+    if answer.verdict is VerdictKind.WAITING_ON_PREEMPTION and not answer.waits_for_victims:
+        lead = _LEADS[VerdictKind.UNSCHEDULABLE][1]
+    elif answer.verdict in _REFUSED and finding.status is not Effect.BLOCKS:
+        lead = "Cannot tell" if finding.status is Effect.UNKNOWN else "Waits"
+    first, *more = finding.clauses or (finding.summary,)
+    if (cause := answer.cause) is not None and finding.stage is Stage.SCHEDULING:
+        if len(cause.path) > 1 and cause.path[-1] != answer.object.subject:
+            lead += f" because of {name_of(cause.path[-1], answer.object.namespace)}"
+        first = _in_one_domain(answer, cause) or first
+    elif finding.clauses:
+        first, more = finding.summary, list(finding.clauses)
+    return Headline(tone, lead, first, tuple(more))
 
 
 def _in_one_domain(answer: Explanation, cause: Cause) -> str:
-    """`cause` with plain words for `0/12 racks fit: …`; empty unless the best rack has too little."""
+    """Plain words for `0/12 racks fit: …`; empty unless the best rack has too little."""
     best = next(
         (
             each
@@ -93,7 +116,7 @@ def _in_one_domain(answer: Explanation, cause: Cause) -> str:
         return ""
     needs = f"it needs {amount_with_unit(best.asked, best.resource)} in one {kind_of_domain(best.key)}"
     has = f"the best that it may use, {best.domain}, has {readable_quantity(best.resource, best.free)} free"
-    return "; ".join((f"{needs}, and {has}", *cause.text.split("; ")[1:]))
+    return f"{needs}, and {has}"
 
 
 def _ended(phases: Counter[str]) -> Headline:

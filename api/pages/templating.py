@@ -10,7 +10,9 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
 from ganger.api.pages import words
+from ganger.api.pages.stages import stages_of
 from ganger.domain.explaining.explanation import title
+from ganger.domain.explaining.waiting import answer
 from ganger.domain.explaining.waiting.sentences import tried_when, waiting_line
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN
@@ -53,8 +55,14 @@ _environment = Environment(
     trim_blocks=True,
     lstrip_blocks=True,
 )
-_environment.globals["scripts"] = SCRIPTS
+_environment.globals |= {"scripts": SCRIPTS, "labels": answer.LABELS}
 _environment.filters |= {
+    "findings": answer.findings_to_tell,
+    "no_help": answer.why_no_help,
+    "pod_counts": answer.pod_counts,
+    "quotes": answer.quotes_of,
+    "result": answer.result_of,
+    "stages": stages_of,
     "subject": title,
     "time": words.time_element,
     "length_of_time": words.length_of_time,

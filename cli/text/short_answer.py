@@ -14,8 +14,11 @@ from ganger.cli.text.lines import LABEL, LABEL_WIDTH, TextLines
 from ganger.domain.explaining.explanation import Brief, Explanation, VerdictKind
 from ganger.domain.explaining.waiting.answer import (
     HOLDING,
+    LABELS,
     findings_to_tell,
+    is_in_doubt,
     pod_counts,
+    reason_without_findings,
     result_of,
     state_of_job,
     why_no_help,
@@ -29,15 +32,8 @@ WIDTH: Final = 100
 _TEXT_WIDTH: Final = WIDTH - 2 - LABEL_WIDTH
 _LINES_OF_A_FACT: Final = 3
 _CUT: Final = " …"
-
-_LABELS: Final = {
-    Effect.BLOCKS: ("Also", 0),
-    Effect.WAITS: ("Also", 0),
-    Effect.WOULD_BLOCK: ("After that", 0),
-    Effect.UNKNOWN: ("Cannot tell", 2),
-    Effect.CLEARED: ("After that", 2),
-}
-"""The label of a finding that is not the headline, and the turn in which it gets its first line."""
+_LATE: Final = (Effect.UNKNOWN, Effect.CLEARED)
+"""Findings that get a line only when those which keep the job from starting have two."""
 
 
 class _Fact(NamedTuple):
@@ -130,25 +126,15 @@ def _passages(
     if not is_in_doubt(answer):
         return
     if not findings:
-        reason = answer.finding or (answer.note if answer.cause is None else answer.cause.text)
-        yield _Passage("Because", [_Fact(reason or "ganger finds no cause")], turn=-2)
+        yield _Passage("Because", [_Fact(reason_without_findings(answer))], turn=-2)
     elif summary_is_told and findings[0].clauses:
         yield _Passage("Because", [*map(_Fact, findings[0].clauses)], turn=-2)
     else:
         yield _passage("Because", findings[0], turn=-2)._replace(shorter=())
     for finding in sorted(findings[1:], key=lambda each: each.status is Effect.UNKNOWN):
-        label, turn = _LABELS[finding.status]
-        yield _passage(label, finding, turn=turn)
+        yield _passage(LABELS[finding.status], finding, turn=2 if finding.status in _LATE else 0)
     if not past and answer.verdict is not VerdictKind.DELETED:
         yield _Passage("Would help", list(_help(answer)))
-
-
-def is_in_doubt(answer: Brief) -> bool:
-    """Whether there is something to explain: what was asked about waits, or may not run."""
-    if answer.job is not None:
-        return not answer.started
-    has_no_wait = answer.placed or answer.verdict in (VerdictKind.DELETED, VerdictKind.PRESENT)
-    return bool(findings_to_tell(answer)) or not (has_no_wait or answer.object.kind == "Node")
 
 
 def _passage(label: str, finding: ShownFinding, *, turn: int) -> _Passage:

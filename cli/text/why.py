@@ -4,7 +4,7 @@ from msgspec import UNSET
 from rich.text import Text
 
 from ganger.cli.text.lines import FAINT, LABEL, SHORT, Cell, TextLines, listed
-from ganger.cli.text.short_answer import add_short_answer, is_in_doubt
+from ganger.cli.text.short_answer import add_short_answer
 from ganger.cli.text.tree import add_tree
 from ganger.cli.text.why_levels import add_look, add_placements, add_preemption
 from ganger.domain.explaining.explanation import (
@@ -21,7 +21,7 @@ from ganger.domain.explaining.explanation import (
     at_level,
     title,
 )
-from ganger.domain.explaining.waiting.answer import quotes_of
+from ganger.domain.explaining.waiting.answer import is_in_doubt, quotes_of
 from ganger.domain.explaining.waiting.sentences import holder_lines, overtakers_line, tried_when, waiting_line
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.readable_amounts import readable_quantity

@@ -1,11 +1,22 @@
 """What every view of an answer says first, from its findings."""
 
+from typing import Final
+
 from ganger.domain.explaining.explanation import Brief, Explanation, HelpfulChange, VerdictKind
 from ganger.domain.findings.finding import Effect
 from ganger.domain.findings.shown import JobCounts, ShownFinding, ShownQuote
 
-HOLDING = (Effect.BLOCKS, Effect.WAITS)
+HOLDING: Final = (Effect.BLOCKS, Effect.WAITS)
 """The effects that keep a job from starting now."""
+
+LABELS: Final = {
+    Effect.BLOCKS: "Also",
+    Effect.WAITS: "Also",
+    Effect.WOULD_BLOCK: "After that",
+    Effect.CLEARED: "After that",
+    Effect.UNKNOWN: "Cannot tell",
+}
+"""What stands before a finding that is not the headline."""
 
 
 def findings_to_tell(answer: Brief) -> tuple[ShownFinding, ...]:
@@ -14,6 +25,23 @@ def findings_to_tell(answer: Brief) -> tuple[ShownFinding, ...]:
         return () if answer.started else answer.findings
     is_held = any(each.status in HOLDING for each in answer.findings)
     return answer.findings if is_held or not answer.placed else ()
+
+
+def reason_without_findings(answer: Explanation) -> str:
+    """The reason in an answer that has no findings, as that of an older server."""
+    if answer.cause is not None and not answer.waits_for_victims:
+        return answer.cause.text
+    if is_in_doubt(answer):
+        return answer.finding or answer.note or answer.summary or "ganger finds no cause"
+    return answer.summary or answer.note
+
+
+def is_in_doubt(answer: Brief) -> bool:
+    """Whether there is something to explain: what was asked about waits, or may not run."""
+    if answer.job is not None:
+        return not answer.started
+    has_no_wait = answer.placed or answer.verdict in (VerdictKind.DELETED, VerdictKind.PRESENT)
+    return bool(findings_to_tell(answer)) or not (has_no_wait or answer.object.kind == "Node")
 
 
 def state_of_job(answer: Brief) -> str:

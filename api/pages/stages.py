@@ -1,0 +1,42 @@
+"""The stages of a start as a row, with what was found at each."""
+
+from typing import Final, NamedTuple
+
+from ganger.api.pages.headline import Tone, tone_of
+from ganger.domain.explaining.explanation import Explanation
+from ganger.domain.explaining.waiting.answer import findings_to_tell
+from ganger.domain.findings.finding import Effect, Stage
+
+_STATES: Final = {
+    Effect.BLOCKS: "blocks",
+    Effect.WAITS: "waits",
+    Effect.WOULD_BLOCK: "would block",
+    Effect.UNKNOWN: "cannot tell",
+    Effect.CLEARED: "clear",
+}
+
+
+class StageInRow(NamedTuple):
+    stage: Stage
+    state: str
+    tone: Tone
+    is_headline: bool = False
+
+
+def stages_of(answer: Explanation) -> list[StageInRow]:
+    """All stages in order, each with its gravest finding; none if there is nothing to tell."""
+    findings = findings_to_tell(answer)
+    if not findings:
+        return []
+    gravest = {finding.stage: finding.status for finding in reversed(findings)}
+    row, is_reached = [], True
+    for stage in Stage:
+        is_headline, status = stage is findings[0].stage, gravest.get(stage)
+        if status is not None:
+            row.append(StageInRow(stage, _STATES[status], tone_of(status), is_headline))
+        elif is_reached:
+            row.append(StageInRow(stage, _STATES[Effect.CLEARED], "good"))
+        else:
+            row.append(StageInRow(stage, "not reached", "plain"))
+        is_reached &= not is_headline
+    return row
