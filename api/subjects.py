@@ -4,7 +4,7 @@ from fastapi import Request
 
 from ganger.api.auth.access import access_of
 from ganger.api.auth.rights import right_to_see
-from ganger.api.tenants.names import is_attachment, is_volume, namespace_of
+from ganger.api.tenants.names import is_restricted, is_volume, namespace_of
 from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.kube.kinds import Kind, kind_named
 
@@ -37,6 +37,6 @@ def subject_of(request: Request, text: str, field: str = "entity") -> str:
     access, namespace = access_of(request), namespace_of(subject)
     if namespace is not None and not access.sees_all:
         access.require(right_to_see(namespace))
-    if is_volume(subject) or is_attachment(subject):
+    if is_volume(subject) or is_restricted(subject):
         access.require(right_to_see())
     return subject

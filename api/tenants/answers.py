@@ -21,7 +21,7 @@ from ganger.api.auth.rights import ResourceRight
 from ganger.api.cluster_prefix import KEY
 from ganger.api.errors import status_reply
 from ganger.api.tenants.common_words import WORD
-from ganger.api.tenants.names import NameIndex, is_attachment, is_volume, namespace_of
+from ganger.api.tenants.names import NameIndex, is_restricted, is_volume, namespace_of
 from ganger.api.tenants.records import filtered
 from ganger.api.tenants.texts import RefusalFilter, TextFilter, in_plain_words
 from ganger.domain.errors import Forbidden, GangerError
@@ -82,7 +82,7 @@ def sight_of(request: Mapping[str, Any]) -> Callable[[str], bool]:
     access = access_of(request)
 
     def sees(subject: str) -> bool:
-        if is_volume(subject) or is_attachment(subject):
+        if is_volume(subject) or is_restricted(subject):
             return access.sees_all
         home = namespace_of(subject)
         return home is None or access.sees(home)

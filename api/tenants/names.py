@@ -12,12 +12,16 @@ import msgspec
 from ganger.api.tenants.common_words import WORD, may_be_name
 from ganger.api.tenants.limited_words import LimitedWords
 from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
-from ganger.domain.log.events import VerdictObserved
+from ganger.domain.log.events import ObjectObserved, VerdictObserved
+from ganger.live.read_kinds.policies import WEBHOOK_CONFIGURATIONS
 from ganger.store.log import EventLog
 
 _NOTHING: Final = msgspec.Raw(b"")
 _FREE_TEXT: Final = re.compile(rb'"(?:message|reason)":("(?:[^"\\]++|\\.)*+")')
 _NUMBER_AS_NAME: Final = re.compile(r'"name":"(\d+)"')
+_RESTRICTED: Final = tuple(
+    f"{kind.name}/" for kind in (VOLUME_ATTACHMENT, *(each.kind for each in WEBHOOK_CONFIGURATIONS))
+)
 
 
 class _NamingManifest(msgspec.Struct):
@@ -51,9 +55,12 @@ def is_volume(subject: str) -> bool:
     return subject.startswith(f"{PERSISTENT_VOLUME.name}/")
 
 
-def is_attachment(subject: str) -> bool:
-    """A VolumeAttachment names a volume, but not the namespace which uses that."""
-    return subject.startswith(f"{VOLUME_ATTACHMENT.name}/")
+def is_restricted(subject: str) -> bool:
+    """Whether the object is only for users who see all namespaces, since it can tell of any of them.
+
+    A VolumeAttachment names a volume, and the configuration of a webhook names a Service.
+    """
+    return subject.startswith(_RESTRICTED)
 
 
 class _NamespaceWords:
@@ -153,10 +160,15 @@ class NameIndex:
         if home is not None and event.type == VerdictObserved.__name__:
             self._words_of(home).add_free_text(line, self._position)
         # An attachment has no namespace, but the name of its volume must stay in that of the claim.
-        if (manifest := event.payload.object) is None or is_attachment(event.subjects[0]):
+        if (manifest := event.payload.object) is None or is_restricted(event.subjects[0]):
             return
         if home is None:
             self._shared.add(_words_in(manifest.metadata, manifest.spec, manifest.status), self._position)
+        elif event.type == ObjectObserved.__name__:
+            # Of these kinds only declared fields are kept. So only a message can tell of other namespaces.
+            own = _words_in(manifest.metadata, manifest.spec, _FREE_TEXT.sub(b"", bytes(manifest.status)))
+            self._words_of(home).own.add(own, self._position)
+            self._words_of(home).add_free_text(line, self._position)
         else:
             # The words of its status are not its own: there a scheduler can name objects of other namespaces.
             self._words_of(home).own.add(_words_in(manifest.metadata, manifest.spec), self._position)
@@ -171,7 +183,7 @@ def _claiming_namespace(event: _NamingLine) -> str | None:
     return (msgspec.json.decode(volume.spec).get("claimRef") or {}).get("namespace") or None
 
 
-def _words_in(*parts: msgspec.Raw) -> Iterator[str]:
+def _words_in(*parts: msgspec.Raw | bytes) -> Iterator[str]:
     """Without most numbers, since each event has a new resourceVersion."""
     text = b" ".join(parts).decode()
     return chain(_NUMBER_AS_NAME.findall(text), (word for word in WORD.findall(text) if not word.isdecimal()))

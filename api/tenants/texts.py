@@ -18,7 +18,7 @@ from functools import cache
 from typing import Final
 
 from ganger.api.tenants.common_words import WORD, is_common, may_be_name
-from ganger.api.tenants.names import NameIndex, is_attachment, namespace_of
+from ganger.api.tenants.names import NameIndex, is_restricted, namespace_of
 from ganger.domain.kube.wording import HIDDEN
 
 HIDDEN_KEY: Final = f"{HIDDEN}/{HIDDEN}"
@@ -42,8 +42,6 @@ _UID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _BEFORE_ANY_UID: Final = "Preempted by "  # in a simulated cluster, a manifest can give any text as its uid
 
 _NAMESAKES = re.compile(r"; found in namespaces? [^;]*")
-_ATTACHMENTS = re.compile(rf"(?<=uses VolumeAttachment ){WORD.pattern}(?:, {WORD.pattern})*")
-_SELECTOR = re.compile(rf"({re.escape(HIDDEN)} on \S+ must not run in the same \S+ as) Pods with [^;]*")
 _ONE = re.compile(rf"\b({_KIND}|{_KIND_IN_TEXT})[ /]{re.escape(HIDDEN_KEY)}")
 _SEVERAL = re.compile(rf"\bPods {re.escape(HIDDEN_KEY)}(?:, {re.escape(HIDDEN_KEY)})*")
 
@@ -73,7 +71,7 @@ class TextFilter:
 
     def hides(self, text: str) -> bool:
         """Whether `text` is the subject or the key of an object which the user may not see."""
-        if is_attachment(text):
+        if is_restricted(text):
             return True
         namespace = self.namespace_in(text)
         return not all(map(self.sees, self._index.claimants_of(text) if namespace is None else [namespace]))
@@ -90,8 +88,8 @@ class TextFilter:
 
     def _sentences(self, text: str) -> str:
         text = _KEY_IN_TEXT.sub(self._key, _PATH.sub(self._path, _NAMESAKES.sub("", text)))
-        text = WORD.sub(self._word, _ATTACHMENTS.sub(HIDDEN, text))
-        return in_plain_words(_SELECTOR.sub(r"\1 this Pod", text)) if HIDDEN in text else text
+        text = WORD.sub(self._word, text)
+        return in_plain_words(text) if HIDDEN in text else text
 
     def _path(self, found: re.Match[str]) -> str:
         return (

@@ -102,7 +102,7 @@ def _row(node: TreeNode, always: _AlwaysShown, depth: int) -> list[Cell]:
     what = "Pod" if node.group.startswith(f"{POD_GROUP}/") else "group"
     needs = f"{node.min_count} {what}{'' if node.min_count == 1 else 's'}"
     had = "" if node.placeable is None else str(node.placeable)
-    domain = f"{node.domain}: " if node.domain and not node.reason.startswith("0/") else ""
+    domain = f"{node.domain}: " if node.domain and not node.refused_domains else ""
     closed = node.children and depth and not always.includes(node)
     held = f" ({len(node.children)} below)" if closed else ""
     return [

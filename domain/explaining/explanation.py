@@ -186,7 +186,8 @@ class TreeNode(ExplanationPart, frozen=True, kw_only=True):
 
     `min_count`, `created` and `scheduled` are as in Quorum. `placeable` counts the waiting members that fit
     in the last attempt, None if no attempt was refused. `domain` is the value of the label `topology_key`
-    that the attempt chose, or that its findings are about.
+    that the attempt chose, or that its findings are about. `refused_domains` counts the domains that were
+    tried if it fitted in none.
     """
 
     group: str
@@ -200,6 +201,7 @@ class TreeNode(ExplanationPart, frozen=True, kw_only=True):
     placeable: int | None = None
     topology_key: str | None = None
     domain: str | None = None
+    refused_domains: int = 0
     children: "tuple[TreeNode, ...]" = ()
 
 

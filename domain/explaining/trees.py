@@ -98,6 +98,7 @@ def _node(
         placeable=None if tried is None else _placeable(tried),
         topology_key=group.topology_key,
         domain=None if own is None else own.domain,
+        refused_domains=0 if tried is None or tried.status not in REFUSED_BY else len(tried.placements),
         children=children,
     )
 

@@ -19,6 +19,7 @@ from ganger.domain.kube.wording import named, number_of
 from ganger.domain.log.events import ResourceFinding, ShapeFinding
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_columns import Mask, Whole
+from ganger.domain.nodes.plugins.plugin import NodeTrait
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.scheduling.nominated_nodes import reserving, usage_with_nominated
 from ganger.domain.scheduling.pod_rules import shaped
@@ -34,7 +35,7 @@ _PLURALS = {"is": "are", "has": "have", "lacks": "lack", "does": "do"}
 
 
 class NearNode(NamedTuple):
-    """A node with the one thing that is in the way there: `text` follows its name, as in `is cordoned`.
+    """A node with the one thing that is in the way there.
 
     If that is a `resource`, `pods` are the Pods that use it, the largest first. There are none if the whole
     node has too little.
@@ -42,7 +43,7 @@ class NearNode(NamedTuple):
 
     node: str
     kind: CauseKind
-    text: str
+    trait: NodeTrait
     resource: str | None = None
     pods: tuple[Pod, ...] = ()
 
@@ -164,10 +165,10 @@ class Suitability:
         filters = [each for each in NODE_FILTERS if self._usage.profile.filters_by(each.name)]
         for row in np.flatnonzero(~self.allowed & (self.places > 0))[:_MOST].tolist():
             node = self._usage.columns.facts[row]
-            said = [(each.cause, text) for each in filters if (text := each.obstacle(node, self._shape))]
+            said = [(each.cause, found) for each in filters if (found := each.obstacle(node, self._shape))]
             if len(said) == 1:
-                ((cause, text),) = said
-                yield NearNode(node.name, CauseKind(cause), text)
+                ((cause, trait),) = said
+                yield NearNode(node.name, CauseKind(cause), trait)
 
     def _short_of_one_resource(self) -> Iterator[NearNode]:
         """The nodes that have at least half of what the Pod requests of one resource, and enough of all
@@ -186,12 +187,12 @@ class Suitability:
         pods = self._users(node.name, resource)
         if whole < asked or not pods:
             has, _ = readable_pair(resource, free, asked)
-            return NearNode(node.name, CauseKind.RESOURCES, f"has only {has} {resource}", resource)
+            return NearNode(node.name, CauseKind.RESOURCES, NodeTrait("has", f"only {has} {resource}"), resource)
         has, of = readable_pair(resource, free, whole)
         users = f"{number_of(len(pods), 'Pod', 'Pods')} {named(str(pod.key) for pod in pods)}"
         used = readable(resource, sum(pod.spec.shape.requested(resource) for pod in pods))
-        text = f"has {has} of {of} {resource} free, {users} {number_of(len(pods), 'uses', 'use')} {used}"
-        return NearNode(node.name, CauseKind.RESOURCES, text, resource, pods)
+        text = f"{has} of {of} {resource} free, {users} {number_of(len(pods), 'uses', 'use')} {used}"
+        return NearNode(node.name, CauseKind.RESOURCES, NodeTrait("has", text), resource, pods)
 
     def _users(self, node: str, resource: str) -> tuple[Pod, ...]:
         users = [pod for pod in self._on_nodes.get(node, ()) if pod.spec.shape.requested(resource)]
@@ -224,16 +225,16 @@ def suitability(state: State, shape: ShapeFinding) -> Suitability | None:
 
 def clauses(near: Iterable[NearNode], *, most: int = 4) -> list[str]:
     """What is in the way on nearly suitable nodes: `n[1-3] are cordoned`. Of many, the first ones."""
-    alike: dict[str, list[str]] = {}
+    alike: dict[NodeTrait, list[str]] = {}
     for each in near:
-        alike.setdefault(each.text, []).append(each.node)
-    texts = [_clause(sorted(nodes), text) for text, nodes in list(alike.items())[:most]]
+        alike.setdefault(each.trait, []).append(each.node)
+    texts = [_clause(sorted(nodes), trait) for trait, nodes in list(alike.items())[:most]]
     left = sum(map(len, list(alike.values())[most:]))
     return (
         [*texts, f"{left} more {number_of(left, 'node is', 'nodes are')} nearly suitable"] if left else texts
     )
 
 
-def _clause(nodes: Sequence[str], text: str) -> str:
-    verb, _, rest = text.partition(" ")
+def _clause(nodes: Sequence[str], trait: NodeTrait) -> str:
+    verb, rest = trait
     return f"{named(compressed(nodes))} {verb if len(nodes) == 1 else _PLURALS[verb]} {rest}"

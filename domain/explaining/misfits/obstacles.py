@@ -7,6 +7,12 @@ from collections.abc import Iterator
 
 from ganger.domain.explaining.devices.obstacles import device_obstacles
 from ganger.domain.explaining.volumes.obstacles import volume_obstacles
+from ganger.domain.kube.node_selectors import selector_text
+from ganger.domain.explaining.explanation import Explanation
+from ganger.domain.findings.phrase import Phrase, Private, Ref
+from ganger.domain.kube.kinds import VOLUME_ATTACHMENT
+from ganger.domain.kube.wording import HIDDEN, named
+from ganger.domain.nodes.plugins.inter_pod_affinity import InterPodAffinity, repelling
 from ganger.domain.log.events import ShapeFinding
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, PodOnNode
 from ganger.domain.nodes.plugins.registry import filter_named
@@ -30,9 +36,31 @@ def of_filter(state: State, found: ShapeFinding, name: str) -> tuple[str, ...]:
     if plugin is None or pod is None:
         return ()
     ((_, shape),) = shaped(state, [pod])
+    return tuple(plugin.explain(shape, _cluster_facts(state)))
+
+
+def private_clauses(state: State, told: Explanation) -> Iterator[Phrase]:
+    """The details of a cause that not every reader may see, and that its texts therefore lack."""
+    if told.cause is None:
+        return
+    refs = map(Ref.of, told.cause.objects)
+    if left := [ref for ref in refs if ref.kind == VOLUME_ATTACHMENT.name]:
+        yield ("not in use: VolumeAttachment ", Private(left[0], named(ref.name for ref in left), HIDDEN))
+    for refused in told.shapes:
+        pod = state.pods.get(f"{told.object.namespace}/{refused.pods[0]}")
+        if pod is None or all(reason.filter != InterPodAffinity.name for reason in refused.nodes):
+            continue
+        ((_, shape),) = shaped(state, [pod])
+        found = None if shape.peer is None else repelling(shape.peer, _cluster_facts(state))
+        if found is not None and (other := Ref.of(f"Pod/{found[0].pod}")).namespace != pod.namespace:
+            selected = Private(other, f"Pods with {selector_text(found[1].selector)}", "this Pod")
+            yield ("the anti-affinity of ", other, " selects ", selected)
+            return
+
+
+def _cluster_facts(state: State) -> ClusterFacts:
     nodes = [state.nodes.facts(name) for name in sorted(state.node_records)]
-    cluster = ClusterFacts(nodes, _pods_with_rules(state), state.nodes.pods_on_nodes.namespaces)
-    return tuple(plugin.explain(shape, cluster))
+    return ClusterFacts(nodes, _pods_with_rules(state), state.nodes.pods_on_nodes.namespaces)
 
 
 def _pods_with_rules(state: State) -> Iterator[PodOnNode]:

@@ -63,6 +63,6 @@ def limits_reached(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle
         yield ClaimObstacle(f"{limit}, {needs}", subjects)
         if names := [name for volume, name in left.items() if volume.driver == driver]:
             yield ClaimObstacle(
-                f"no Pod on {node} uses VolumeAttachment {named(names)}",
+                f"no Pod on {node} uses {len(names)} of its VolumeAttachments",
                 tuple(f"VolumeAttachment/{name}" for name in names),
             )

@@ -12,7 +12,8 @@ from ganger.domain.kube.pod_affinity import PodTerm, near
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Mask, Rows
 from ganger.domain.nodes.plugins.normalise import mapped
-from ganger.domain.nodes.plugins.plugin import ClusterFacts, TopologyFilter
+from ganger.domain.kube.pod_affinity import Peer
+from ganger.domain.nodes.plugins.plugin import ClusterFacts, PodOnNode, TopologyFilter
 from ganger.domain.nodes.plugins.score_plugin import Points, TopologyScore
 from ganger.domain.nodes.topology_counts import DomainCounts, TopologyCounts
 from ganger.domain.nodes.verdict import Verdict
@@ -40,12 +41,11 @@ class InterPodAffinity(TopologyFilter, TopologyScore):
             yield from (
                 f"it must not run in the same {_others(term)}" for term in peer.terms.anti_affinity[:_MOST]
             )
-        labels = {node.name: node.labels for node in cluster.nodes}
-        for pod in cluster.pods_with_rules:
-            for term in () if pod.peer.terms is None else pod.peer.terms.anti_affinity:
-                if term.topology_key in labels.get(pod.node, ()) and near(term, peer, cluster.namespaces):
-                    yield f"Pod {pod.pod} on {pod.node} must not run in the same {_others(term)}"
-                    return
+        if (found := repelling(peer, cluster)) is not None:
+            pod, term = found
+            # This text is for all readers, and a selector can have the names of its own namespace.
+            whom = _others(term) if pod.peer.namespace == peer.namespace else f"{term.topology_key} as this Pod"
+            yield f"Pod {pod.pod} on {pod.node} must not run in the same {whom}"
 
     def verdict(self, counts: TopologyCounts, size: int) -> Verdict:
         """The nodes that are ruled out by the affinity and anti-affinity that are required, in that order,
@@ -91,6 +91,16 @@ def _score(liked: Points, least: int, most: int) -> Points:
     if most == least:
         return np.zeros_like(liked)
     return (100 * ((liked - least) / (most - least))).astype(np.int64)
+
+
+def repelling(peer: Peer, cluster: ClusterFacts) -> tuple[PodOnNode, PodTerm] | None:
+    """The first Pod on a node that has an anti-affinity to `peer`, with that term."""
+    labels = {node.name: node.labels for node in cluster.nodes}
+    for pod in cluster.pods_with_rules:
+        for term in () if pod.peer.terms is None else pod.peer.terms.anti_affinity:
+            if term.topology_key in labels.get(pod.node, ()) and near(term, peer, cluster.namespaces):
+                return pod, term
+    return None
 
 
 def _others(term: PodTerm) -> str:

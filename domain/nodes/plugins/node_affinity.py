@@ -14,7 +14,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import named, number_of
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
 from ganger.domain.nodes.node_selection import matching, with_label
-from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter
+from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter, NodeTrait
 from ganger.domain.nodes.plugins.score_plugin import FactsScore, Points
 
 _MOST = 3
@@ -36,14 +36,14 @@ class NodeAffinity(NodeFilter, FactsScore):
                 return True
         return shape.required is not None and not _any_matching(NodeColumns((node,)), shape.required)[0]
 
-    def obstacle(self, node: NodeFacts, shape: PodShape) -> str:
+    def obstacle(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
         """The first selected label that it does not have, or that it meets no required term."""
         for key, value in shape.node_selector:
             if key not in node.labels:
-                return f"lacks the label {key}={value}"
+                return NodeTrait("lacks", f"the label {key}={value}")
             if node.labels[key] != value:
-                return f"has the label {key}={node.labels[key]}, not {value}"
-        return "does not match its node affinity" if self.rules_out(node, shape) else ""
+                return NodeTrait("has", f"the label {key}={node.labels[key]}, not {value}")
+        return NodeTrait("does", "not match its node affinity") if self.rules_out(node, shape) else None
 
     def refused(self, columns: NodeColumns, shape: PodShape) -> Mask:
         """As `rules_out`, for all nodes."""

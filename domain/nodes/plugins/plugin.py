@@ -7,7 +7,7 @@ Other packages can have filters, too (docs/plugins.md): subclasses of NodeFilter
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, ClassVar, NamedTuple
+from typing import TYPE_CHECKING, ClassVar, Literal, NamedTuple
 
 import numpy as np
 
@@ -36,6 +36,16 @@ class ClusterFacts(NamedTuple):
     nodes: Sequence[NodeFacts]
     pods_with_rules: Iterable[PodOnNode] = ()
     namespaces: Mapping[str, Mapping[str, str]] = {}
+
+
+class NodeTrait(NamedTuple):
+    """What is in the way on a node. It follows the node's name, as in `is cordoned`."""
+
+    verb: Literal["is", "has", "lacks", "does"]
+    rest: str
+
+    def __str__(self) -> str:
+        return f"{self.verb} {self.rest}"
 
 
 class Filter(ABC):
@@ -85,9 +95,9 @@ class NodeFilter(Filter):
     def rules_out(self, node: NodeFacts, shape: PodShape) -> bool:
         """Whether `node` is refused for Pods of `shape`. Equal arguments must give equal answers."""
 
-    def obstacle(self, node: NodeFacts, shape: PodShape) -> str:
-        """What is in the way on `node`, to follow its name: `is cordoned`; empty if nothing is."""
-        return f"is {self.node_is or f'refused by {self.name}'}" if self.rules_out(node, shape) else ""
+    def obstacle(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
+        """What is in the way on `node`; None if nothing is."""
+        return NodeTrait("is", self.node_is or f"refused by {self.name}") if self.rules_out(node, shape) else None
 
     def refused(self, columns: NodeColumns, shape: PodShape) -> Mask:
         """The nodes that `rules_out` refuses; a filter can have a faster way for all nodes at once."""

@@ -13,15 +13,15 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, PREFER_NO_SCHEDULE, Taint, tolerated, written
 from ganger.domain.kube.wording import named
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
-from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter
+from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter, NodeTrait
 from ganger.domain.nodes.plugins.score_plugin import FactsScore, Points
 
 _MOST = 3
 
 _CORDON = "node.kubernetes.io/unschedulable"
 _NOT_READY = {
-    "node.kubernetes.io/not-ready": "is not ready",
-    "node.kubernetes.io/unreachable": "is not ready (its kubelet does not answer)",
+    "node.kubernetes.io/not-ready": "not ready",
+    "node.kubernetes.io/unreachable": "not ready (its kubelet does not answer)",
 }
 
 
@@ -38,7 +38,7 @@ class TaintToleration(NodeFilter, FactsScore):
         """Whether `node` has a NoSchedule or NoExecute taint that the Pod does not tolerate."""
         return bool(node.taints) and _repelled(node.taints, shape)
 
-    def obstacle(self, node: NodeFacts, shape: PodShape) -> str:
+    def obstacle(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
         """The taints that it does not tolerate. That of a cordon is left to the filter for cordoned nodes."""
         keys = {
             taint.key: taint
@@ -49,9 +49,9 @@ class TaintToleration(NodeFilter, FactsScore):
         }
         for key, text in _NOT_READY.items():
             if keys.keys() == {key}:
-                return text
+                return NodeTrait("is", text)
         what = "the taint" if len(keys) == 1 else "the taints"
-        return f"has {what} {named(map(written, keys.values()))}" if keys else ""
+        return NodeTrait("has", f"{what} {named(map(written, keys.values()))}") if keys else None
 
     def refused(self, columns: NodeColumns, shape: PodShape) -> Mask:
         """As `rules_out`, for all nodes."""
