@@ -170,7 +170,7 @@ class _DeviceRefusal:
                     answer = self._cycle.filter(demand, node)
                     if not (answer.reasons or answer.error):
                         own = isinstance(plugin, NodeFilter) and plugin.obstacle(node, self._turn.shape)
-                        alike.setdefault(own or f"is ruled out: {reason}", []).append(node.name)
+                        alike.setdefault(str(own or f"is ruled out: {reason}"), []).append(node.name)
         for text, names in alike.items():
             has = number_of(len(names), "has the devices, but", "have the devices, but each")
             yield ClaimObstacle(f"{named(compressed(sorted(names)))} {has} {text}", (f"Node/{min(names)}",))

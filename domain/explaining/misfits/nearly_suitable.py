@@ -187,7 +187,9 @@ class Suitability:
         pods = self._users(node.name, resource)
         if whole < asked or not pods:
             has, _ = readable_pair(resource, free, asked)
-            return NearNode(node.name, CauseKind.RESOURCES, NodeTrait("has", f"only {has} {resource}"), resource)
+            return NearNode(
+                node.name, CauseKind.RESOURCES, NodeTrait("has", f"only {has} {resource}"), resource
+            )
         has, of = readable_pair(resource, free, whole)
         users = f"{number_of(len(pods), 'Pod', 'Pods')} {named(str(pod.key) for pod in pods)}"
         used = readable(resource, sum(pod.spec.shape.requested(resource) for pod in pods))

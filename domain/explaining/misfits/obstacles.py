@@ -6,14 +6,14 @@ Each filter plugin has its own sentences.
 from collections.abc import Iterator
 
 from ganger.domain.explaining.devices.obstacles import device_obstacles
-from ganger.domain.explaining.volumes.obstacles import volume_obstacles
-from ganger.domain.kube.node_selectors import selector_text
 from ganger.domain.explaining.explanation import Explanation
+from ganger.domain.explaining.volumes.obstacles import volume_obstacles
 from ganger.domain.findings.phrase import Phrase, Private, Ref
 from ganger.domain.kube.kinds import VOLUME_ATTACHMENT
+from ganger.domain.kube.node_selectors import selector_text
 from ganger.domain.kube.wording import HIDDEN, named
-from ganger.domain.nodes.plugins.inter_pod_affinity import InterPodAffinity, repelling
 from ganger.domain.log.events import ShapeFinding
+from ganger.domain.nodes.plugins.inter_pod_affinity import InterPodAffinity, repelling
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, PodOnNode
 from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.scheduling.pod_rules import shaped

@@ -89,7 +89,7 @@ def _refusal(evaluation: Evaluation, row: int, node: NodeFacts, shape: PodShape)
     reason, name = next(iter(said.items()))
     plugin = filter_named(name)
     obstacle = plugin.obstacle(node, shape) if isinstance(plugin, NodeFilter) else None
-    return RoomOnNode(NodeFit.RULED_OUT, reason=obstacle or reason)
+    return RoomOnNode(NodeFit.RULED_OUT, reason=str(obstacle or reason))
 
 
 def _outside(state: State, needed: NeededPods) -> Iterator[tuple[str, str]]:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
 from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes, about
-from ganger.domain.kube.wording import named, so_many
+from ganger.domain.kube.wording import so_many
 from ganger.domain.nodes.plugins.claims.node_volume_limits import (
     attached,
     lacks_driver,

@@ -8,11 +8,10 @@ from collections.abc import Callable, Iterable, Iterator
 import numpy as np
 
 from ganger.domain.kube.node_selectors import selector_text
-from ganger.domain.kube.pod_affinity import PodTerm, near
+from ganger.domain.kube.pod_affinity import Peer, PodTerm, near
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Mask, Rows
 from ganger.domain.nodes.plugins.normalise import mapped
-from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, PodOnNode, TopologyFilter
 from ganger.domain.nodes.plugins.score_plugin import Points, TopologyScore
 from ganger.domain.nodes.topology_counts import DomainCounts, TopologyCounts
@@ -44,7 +43,9 @@ class InterPodAffinity(TopologyFilter, TopologyScore):
         if (found := repelling(peer, cluster)) is not None:
             pod, term = found
             # This text is for all readers, and a selector can have the names of its own namespace.
-            whom = _others(term) if pod.peer.namespace == peer.namespace else f"{term.topology_key} as this Pod"
+            whom = (
+                _others(term) if pod.peer.namespace == peer.namespace else f"{term.topology_key} as this Pod"
+            )
             yield f"Pod {pod.pod} on {pod.node} must not run in the same {whom}"
 
     def verdict(self, counts: TopologyCounts, size: int) -> Verdict:

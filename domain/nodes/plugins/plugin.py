@@ -97,7 +97,11 @@ class NodeFilter(Filter):
 
     def obstacle(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
         """What is in the way on `node`; None if nothing is."""
-        return NodeTrait("is", self.node_is or f"refused by {self.name}") if self.rules_out(node, shape) else None
+        return (
+            NodeTrait("is", self.node_is or f"refused by {self.name}")
+            if self.rules_out(node, shape)
+            else None
+        )
 
     def refused(self, columns: NodeColumns, shape: PodShape) -> Mask:
         """The nodes that `rules_out` refuses; a filter can have a faster way for all nodes at once."""
