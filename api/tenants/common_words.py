@@ -80,6 +80,6 @@ def may_be_name(found: re.Match[str]) -> bool:
 
 def is_common(word: str) -> bool:
     """Words such as `Insufficient` and `minCount` are common, too: names have no capital letters."""
-    if word in _OF_MESSAGES or _FIGURE.fullmatch(word):
+    if word.lower() in _OF_MESSAGES or _FIGURE.fullmatch(word):
         return True
     return word.isascii() and word.isalpha() and (not word.islower() or known_kind(word) is not None)

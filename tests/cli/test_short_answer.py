@@ -1,0 +1,131 @@
+"""The first lines of `why`, for findings of any number and length."""
+
+import msgspec
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from ganger.cli.text.why import render_why
+from ganger.domain.explaining.explanation import (
+    Explanation,
+    HelpfulChange,
+    LogMoment,
+    ObjectRef,
+    SchedulerVerdict,
+    VerdictKind,
+)
+from ganger.domain.findings.finding import Effect, Finding, Quoted
+from ganger.domain.findings.phrase import Audience
+from ganger.domain.findings.shown import JobCounts, shown_finding
+
+JOB = JobCounts(kind="Job", namespace="team", name="train", wanted=4, created=2, bound=2, running=2)
+SAID = Quoted(by="job-controller", reason="FailedCreate", message="exceeded quota: cap", since=0, last=0)
+
+
+def finding(status, summary, *clauses, code="creation.quotaExceeded", **more):
+    parts = tuple((each,) for each in clauses)
+    return shown_finding(
+        Finding(code=code, status=status, summary=(summary,), clauses=parts, **more), Audience()
+    )
+
+
+def change(text, **more):
+    return HelpfulChange(**{"change": text, "proved": True, "kind": "quota", "subjects": (), **more})
+
+
+def lines(*findings, level=1, **fields):
+    fields = {"job": JOB, "started": False, "verdict": VerdictKind.GATED, **fields}
+    told = Explanation(
+        object=ObjectRef(kind="Pod", namespace="team", name="train-0", uid=""),
+        at=LogMoment(position=1, time="2026-01-01T00:00:00Z"),
+        findings=findings,
+        **fields,
+    )
+    as_from_a_server = msgspec.json.decode(msgspec.json.encode(told), type=Explanation)
+    return render_why(as_from_a_server, level=level).plain.splitlines()
+
+
+def ours(*findings, **fields):
+    every = [*lines(*findings, **fields), ""]
+    return every[: every.index("")]
+
+
+QUOTA = finding(
+    Effect.BLOCKS,
+    "2 of its 4 Pods cannot be created",
+    "ResourceQuota cap allows 8 nvidia.com/gpu, and all are in use",
+    "4 by this job, 4 by Job eval",
+    said=SAID,
+    agrees=True,
+)
+
+
+def test_our_answer_comes_first_and_the_message_once_below():
+    room = finding(Effect.CLEARED, "there is room on the nodes for both", code="scheduling.room")
+    changes = (change("raise the quota to 12", commands=("kubectl patch …",)), change("wait for Job eval"))
+    scheduler = SchedulerVerdict(name="other", reason="", message=SAID.message, since="")
+    assert lines(QUOTA, room, would_help=changes, scheduler=scheduler) == [
+        "Job team/train has not started: 2 of its 4 Pods cannot be created",
+        "  Pods         4 wanted, 2 created, 2 bound, 2 running",
+        "  Because      ResourceQuota cap allows 8 nvidia.com/gpu, and all are in use",
+        "               4 by this job, 4 by Job eval",
+        "  After that   there is room on the nodes for both",
+        "  Would help   raise the quota to 12 (tested)",
+        "               wait for Job eval (tested)",
+        "",
+        "  Said by      job-controller, since 1970-01-01T00:00:00Z; ganger agrees",
+        "               exceeded quota: cap",
+        "  To do so     # raise the quota to 12",
+        "               kubectl patch …",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        ({}, "nothing was found"),
+        ({"would_help": (change("x", proved=False),)}, "x (not tested)"),
+        ({"would_help": (change("x", proved=False, remains="no room"),)}, "x (not enough: no room)"),
+        ({"plugin_error": "it is missing"}, "not known: it is missing"),
+    ],
+)
+def test_it_says_what_is_known_of_help(fields, expected):
+    assert ours(QUOTA, **fields)[-1] == f"  Would help   {expected}"
+
+
+def test_a_job_that_has_started_takes_two_lines():
+    unknown = finding(Effect.UNKNOWN, "ResourceQuotas were not read")
+    assert lines(unknown, started=True, verdict=VerdictKind.SCHEDULED) == [
+        "Job team/train has started",
+        "  Pods         4 wanted, 2 created, 2 bound, 2 running",
+    ]
+
+
+@pytest.mark.parametrize("level", [0, 1])
+def test_a_bound_pod_keeps_its_first_line_and_the_next_says_why_it_does_not_run(level):
+    image = finding(Effect.BLOCKS, "it cannot start", "tiny:1 cannot be pulled", code="startup.image")
+    assert lines(image, job=None, verdict=VerdictKind.SCHEDULED, level=level)[:2] == [
+        "Pod team/train-0 is Scheduled",
+        "  Because      it cannot start: tiny:1 cannot be pulled",
+    ]
+
+
+TEXTS = st.lists(st.sampled_from(["a", "node", "x" * 40, "y" * 130]), min_size=1, max_size=30).map(" ".join)
+
+
+@settings(max_examples=40, deadline=None)
+@given(st.lists(st.lists(TEXTS, min_size=1, max_size=4), min_size=1, max_size=7), st.lists(TEXTS, max_size=5))
+def test_each_cause_has_a_line_of_the_twelve_and_level_2_cuts_nothing(causes, helps):
+    findings = [
+        finding(Effect.BLOCKS, "it waits", f"cause-{number} {first}", *more)
+        for number, (first, *more) in enumerate(causes)
+    ]
+    fields = {"would_help": tuple(map(change, helps))}
+    short = ours(*findings, **fields)
+    assert len(short) <= 12
+    assert max(map(len, short)) <= 100
+    wanted = ["Because", "Would help", "(tested)" if helps else "nothing"]
+    assert all(each in " ".join(short) for each in (*wanted, *(f"cause-{n}" for n in range(len(causes)))))
+    whole = "".join(ours(*findings, level=2, **fields)).replace(" ", "")
+    clauses = (clause for each in findings for clause in each.clauses)
+    assert all(text.replace(" ", "") in whole for text in (*helps, *clauses))
