@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 import click
 from msgspec import UnsetType
+from msgspec.structs import replace
 
 from ganger.cli import options
 from ganger.cli.console import note, print_json, print_table
@@ -29,12 +30,21 @@ WIDE_HEADERS = ("HELD BY", "OVERTAKEN BY")
 
 
 @click.command()
+@click.option("-n", "--namespace", type=options.NamespaceName(), help="Print only this namespace.")
+@click.option("-A", "--all-namespaces", is_flag=True, help="Print all namespaces. This is the default.")
 @options.output_option("json", "wide")
 @options.at_option
 @options.server_option
 @options.observed_options("-f")
 @pass_settings
-def command(settings: Settings, output: str | None, at: str | None, server: str | None) -> None:
+def command(
+    settings: Settings,
+    namespace: str | None,
+    all_namespaces: bool,
+    output: str | None,
+    at: str | None,
+    server: str | None,
+) -> None:
     """Print the scheduling queue, in the order of the next attempts.
 
     The queues are: active, tried next; backoff, retried after a waiting time; unschedulable, retried
@@ -46,6 +56,9 @@ def command(settings: Settings, output: str | None, at: str | None, server: str 
     started first.
     """
     line = _line(settings, server=server, at=at, wide=output == "wide")
+    only = namespace if options.is_given("namespace") and not all_namespaces else None
+    if only is not None:
+        line = replace(line, waiters=tuple(each for each in line.waiters if each.entity.split("/")[1] == only))
     for gap in line.not_watched or ():
         note(f"This may be out of date: {gap}")
     if output == "json":
@@ -58,7 +71,7 @@ def command(settings: Settings, output: str | None, at: str | None, server: str 
         else:
             print_table(HEADERS, rows)
     else:
-        note("The queue is empty.")
+        note("The queue is empty." if only is None else f"Nothing waits in namespace {only}.")
 
 
 def _line(settings: Settings, *, server: str | None, at: str | None, wide: bool) -> QueueListing:
