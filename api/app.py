@@ -30,6 +30,7 @@ from ganger.api.routers import (
     log,
     node_map,
     objects,
+    overview,
     queue,
     replay,
     state,
@@ -91,6 +92,7 @@ def create_app(
     own = (
         history.router,
         why.router,
+        overview.router,
         node_map.router,
         queue.router,
         config.router,

@@ -21,7 +21,9 @@ from ganger.domain.explaining.node_map.parts import NodeMap
 from ganger.domain.explaining.queue_listing import QueueListing
 from ganger.domain.log.envelope import Envelope
 from ganger.queries.disagreements.listing import DisagreementList
+from ganger.queries.overview_items import UnstartedJobs
 from ganger.queries.past.timeline import Timeline
+from ganger.queries.story.items import StoryPage
 from ganger.replay.comparing.tried_help import TriedHelp
 from ganger.replay.comparing.whatif import WhatIf
 from ganger.replay.replay import ReplayResult
@@ -172,10 +174,12 @@ _ANSWERS: Final = (
     State,
     StateDifference,
     Status,
+    StoryPage,
     Timeline,
     DisagreementList,
     NodeMap,
     TriedHelp,
+    UnstartedJobs,
     WhatIf,
 )
 

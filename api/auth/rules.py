@@ -32,7 +32,7 @@ QUESTIONS_BY_POST: Final = frozenset({f"{_OWN}/whatif", f"{_OWN}/replay"})
 
 READER_PATHS: Final = (
     _PAGES.path,
-    *(f"{_OWN}/{name}" for name in "queue timeline attempts diff log config".split()),
+    *(f"{_OWN}/{name}" for name in "queue timeline attempts diff log config why".split()),
 )
 """The non-resource URLs for readers of single namespaces. Their answers name only what the user sees."""
 
@@ -54,6 +54,7 @@ def access_rules() -> Mapping[str, AccessRule]:
             for place in (_IN_NAMESPACE, "{kind}/{name}")
             for subresource in ("why", "history", "map", "whatif")
         },
+        f"GET {_OWN}/why": _overview,
         f"GET {_OWN}/log/head": log,
         f"GET {_OWN}/log/{{position}}": log,
         f"GET {_OWN}/attempts/{{position}}": _always(PathRight("get", f"{_OWN}/attempts")),
@@ -103,6 +104,11 @@ def _list_or_watch(kind: Kind, request: Request) -> list[Right]:
 def _subresources(names: Sequence[str], request: Request) -> list[Right]:
     kind = kind_in_path(request.path_params["kind"], namespaced="namespace" in request.path_params)
     return _on(kind, "get", request, names)
+
+
+def _overview(request: Request) -> list[Right]:
+    """An empty list for a namespace that the user does not see would say that all is well there."""
+    return [PathRight("get", f"{_OWN}/why"), *map(right_to_see, request.query_params.getlist("namespace"))]
 
 
 def _list_page(request: Request) -> list[Right]:

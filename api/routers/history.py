@@ -1,35 +1,55 @@
 """The history of an object."""
 
+from collections import deque
 from collections.abc import Sequence
-from typing import Annotated, Any
+from itertools import islice
+from typing import Annotated, Any, Literal
 
-from fastapi import APIRouter, Header, Query
+from fastapi import APIRouter, Header, Query, Request
 from fastapi.responses import Response
 from pydantic import BaseModel, Field
 
 from ganger.api.clusters import Existing
+from ganger.api.concurrency_limits import SlotRoute, Slots, slots_of
 from ganger.api.errors import bad_value
 from ganger.api.queries import check_reached, time
-from ganger.api.replies import bytes_reply, items_body
+from ganger.api.replies import bytes_reply, items_body, json_reply
 from ganger.api.schemas import LogPage, answers
 from ganger.api.subjects import kind_in_path
-from ganger.domain.kube.kinds import Kind, not_found
-from ganger.queries.past.history import events_of
+from ganger.api.tenants.answers import sight_of
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.log.events import PAYLOADS
+from ganger.queries.story.excerpt import Edge, Excerpt
+from ganger.queries.story.items import StoryPage
 from ganger.queries.times.moments import FORMS
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
-router = APIRouter(prefix="/ganger/v1", tags=["ganger"])
+
+class StoryRoute(SlotRoute):
+    """A route that is slow only for a story, which needs past States."""
+
+    def slots(self, request: Request) -> Slots | None:
+        return slots_of(request).questions if "view" in request.query_params else None
+
+
+router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=StoryRoute)
 
 
 class HistoryQuery(BaseModel):
     """The parameters of a history."""
 
     after: int = Field(0, ge=0, description="only events after this position")
+    before: int | None = Field(None, ge=1, description="only events before this position")
     limit: int = Field(100, ge=1, le=10_000, description="at most so many")
     since: str | None = Field(None, description=f"from this moment on: {FORMS}")
     until: str | None = Field(None, description=f"up to and with this moment: {FORMS}")
     at: str | None = Field(None, description="the same as `until`")
+    type: list[str] = Field([], description="only events of this type, such as `GroupAttempted`; repeatable")
+    order: Literal["oldest", "newest"] = Field("oldest", description="which come first")
+    view: Literal["story"] | None = Field(
+        None, description="`story`: few items, with findings for rejections"
+    )
 
 
 History = Annotated[HistoryQuery, Query()]
@@ -40,38 +60,54 @@ Known = Annotated[
 
 _HISTORY: dict[str, Any] = {
     "summary": "History of an object",
-    "responses": answers(LogPage, 400, 404, 410)
+    "responses": answers(LogPage | StoryPage, 400, 404, 410, 429)
     | {304: {"description": "Not changed since the ETag of the client"}},
 }
 
 
 @router.get("/namespaces/{namespace}/{kind}/{name}/history", **_HISTORY)
 def history(
-    served: Existing, namespace: str, kind: str, name: str, query: History, known: Known = None
+    request: Request,
+    served: Existing,
+    namespace: str,
+    kind: str,
+    name: str,
+    query: History,
+    known: Known = None,
 ) -> Response:
-    """All events and attempts of an object, oldest first. Deleted objects keep their history."""
+    """All events and attempts of an object, or of a whole job. Deleted objects keep their history."""
     found = kind_in_path(kind, namespaced=True)
-    return _history(served.cluster, found, found.key_of(namespace, name), query, known)
+    return _history(request, served.cluster, Ref(found.name, namespace, name), query, known)
 
 
 @router.get("/{kind}/{name}/history", **_HISTORY)
 def history_cluster_wide(
-    served: Existing, kind: str, name: str, query: History, known: Known = None
+    request: Request, served: Existing, kind: str, name: str, query: History, known: Known = None
 ) -> Response:
     """The same for nodes and other kinds that are in no namespace."""
-    return _history(served.cluster, kind_in_path(kind, namespaced=False), name, query, known)
+    return _history(
+        request, served.cluster, Ref(kind_in_path(kind, namespaced=False).name, "", name), query, known
+    )
 
 
-def _history(cluster: Cluster, kind: Kind, key: str, query: HistoryQuery, known: str | None) -> Response:
-    after = query.after
-    check_reached(cluster, after, "after")
-    since, until = time(cluster, "since", query.since), _until(cluster, query)
-    if since is not None:
-        after = max(after, cluster.log.position_at(since - 1))
-    last = None if until is None else cluster.log.position_at(until)
-    events = list(events_of(cluster.log, kind, key, after=after, until=last, limit=query.limit + 1))
-    if not events and next(cluster.log.history(f"{kind.name}/{key}", limit=1), None) is None:
-        raise not_found(kind, key.rpartition("/")[2])
+def _history(
+    request: Request, cluster: Cluster, ref: Ref, query: HistoryQuery, known: str | None
+) -> Response:
+    excerpt = _excerpt(cluster, ref, query)
+    if query.view == "story":
+        from ganger.queries.story.story import story_of  # it loads all that explains a refusal
+
+        story = story_of(
+            excerpt,
+            after=query.after,
+            before=query.before,
+            limit=query.limit,
+            types=query.type,
+            newest_first=query.order == "newest",
+            sees=sight_of(request.scope),
+        )
+        return json_reply(story)
+    events = _events(excerpt, query)
     page, more = events[: query.limit], len(events) > query.limit
     tag = _tag(page, more=more)
     if _is_known(known, tag):
@@ -81,13 +117,26 @@ def _history(cluster: Cluster, kind: Kind, key: str, query: HistoryQuery, known:
     return reply
 
 
-def _until(cluster: Cluster, query: HistoryQuery) -> int | None:
-    """The end of the history: `until` or `at`. Raises as `moment`."""
-    if query.at is None:
-        return time(cluster, "until", query.until)
-    if query.until is not None:
+def _excerpt(cluster: Cluster, ref: Ref, query: HistoryQuery) -> Excerpt:
+    """Raises BadRequest, Expired for the future, and NotFound if the log never had the object."""
+    check_reached(cluster, query.after, "after")
+    for each in query.type:
+        if each not in PAYLOADS:
+            raise bad_value("type", each, f"must be one of {', '.join(sorted(PAYLOADS))}")
+    if query.at is not None and query.until is not None:
         raise bad_value("at", query.at, "cannot be used together with until")
-    return time(cluster, "at", query.at)
+    field, end = ("until", query.until) if query.at is None else ("at", query.at)
+    since = Edge.of(query.since, time(cluster, "since", query.since))
+    return Excerpt(cluster, ref, since, Edge.of(end, time(cluster, field, end))).existing()
+
+
+def _events(excerpt: Excerpt, query: HistoryQuery) -> list[StoredEvent]:
+    """The events of a page, and the first one of the next page."""
+    count, is_newest = query.limit + 1, query.order == "newest"
+    needed = None if is_newest or query.type else count
+    events = excerpt.events(after=query.after, before=query.before, limit=needed)
+    asked = (each for each in events if not query.type or each.type in query.type)
+    return list(reversed(deque(asked, count)) if is_newest else islice(asked, count))
 
 
 def _is_known(known: str | None, tag: str) -> bool:
@@ -96,7 +145,7 @@ def _is_known(known: str | None, tag: str) -> bool:
 
 
 def _tag(page: Sequence[StoredEvent], *, more: bool) -> str:
-    """An ETag: where the page begins, and the hash of its last event, which depends on all earlier events."""
+    """An ETag: where the page begins, and the hash of its newest event, which covers all earlier ones."""
     if not page:
         return '"0"'
-    return f'"{page[0].position}-{page[-1].hash.hex()}-{more:d}"'
+    return f'"{page[0].position}-{max(page[0], page[-1]).hash.hex()}-{more:d}"'

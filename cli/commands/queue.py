@@ -58,7 +58,9 @@ def command(
     line = _line(settings, server=server, at=at, wide=output == "wide")
     only = namespace if options.is_given("namespace") and not all_namespaces else None
     if only is not None:
-        line = replace(line, waiters=tuple(each for each in line.waiters if each.entity.split("/")[1] == only))
+        line = replace(
+            line, waiters=tuple(each for each in line.waiters if each.entity.split("/")[1] == only)
+        )
     for gap in line.not_watched or ():
         note(f"This may be out of date: {gap}")
     if output == "json":

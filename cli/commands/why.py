@@ -20,8 +20,9 @@ def _check_level(context: click.Context, parameter: click.Parameter, level: int)
 
 
 @click.command()
-@click.argument("words", metavar="[KIND/]NAME", nargs=-1, required=True, type=options.KindName())
+@click.argument("words", metavar="[[KIND/]NAME]", nargs=-1, type=options.KindName())
 @options.namespace_option
+@click.option("-A", "--all-namespaces", is_flag=True, help="Without a name: ask about all namespaces.")
 @click.option(
     "--level",
     type=int,
@@ -47,6 +48,7 @@ def command(
     settings: Settings,
     words: tuple[str, ...],
     namespace: str,
+    all_namespaces: bool,
     level: int,
     deadline: float,
     output: str | None,
@@ -58,8 +60,18 @@ def command(
     KIND can also be what made the Pods: job/llama, pytorchjob/llama, jobset/llama, deployment/web. Without a
     kind, any part of a name will do if only one object has it.
 
+    Without a name, it lists the jobs that have not started, by cause. Exit code 1: there is one.
+
     Exit code 0: it is scheduled; 1: it is not; 2: it never existed.
     """
+    if not words:
+        from ganger.cli.overview import print_overview
+
+        return print_overview(
+            settings, None if all_namespaces else namespace, at=at, server=server, output=output
+        )
+    if all_namespaces:
+        raise click.UsageError("give either a name or -A, not both")
     from ganger.cli.text.why import render_why
 
     wanted = deadline if level else 0.0

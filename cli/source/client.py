@@ -30,8 +30,10 @@ from ganger.domain.log.upcasters import CURRENT
 from ganger.live.api_server.proxies import proxy_for
 from ganger.live.http_client.transport import NoAnswer, NoWay, Transport, body_of
 from ganger.live.http_client.urls import parse_url
+from ganger.queries.overview_items import UnstartedJobs
 from ganger.queries.past.history import Entry, entries
 from ganger.queries.past.timeline import Timeline
+from ganger.queries.story.items import StoryItem, StoryPage
 from ganger.replay.comparing.whatif import WhatIf
 from ganger.store.chain import StoredEvent
 
@@ -47,7 +49,7 @@ _TABLE = f"{_JSON};as=Table;v=v1;g=meta.k8s.io"
 _WARNING = re.compile(r'\d{3} \S+ "((?:[^"\\]|\\.)*)"')
 
 Body = TypeVar("Body")
-Query = Mapping[str, str | None]
+Query = Mapping[str, str | Sequence[str] | None]
 
 
 class Client:
@@ -98,7 +100,7 @@ class Client:
 
     def _answer(self, method: str, path: str, query: Query, body: bytes | None, accept: str) -> bytes:
         given = {name: value for name, value in query.items() if value is not None}
-        target = path + (f"?{urlencode(given)}" if given else "")
+        target = path + (f"?{urlencode(given, doseq=True)}" if given else "")
         headers = [("Accept", accept), *self._token, *([("Content-Type", _JSON)] if body else [])]
         patience_s = PATIENCE_S
         while True:
@@ -146,6 +148,10 @@ class Client:
         path = f"{_own_path(kind, namespace, name)}/why"
         return self.read(path, Explanation, at=at, level=str(level), deadline=f"{deadline:g}")
 
+    def overview(self, namespace: str | None, *, at: str | None) -> UnstartedJobs:
+        """The jobs that have not started, in `namespace` or in all. Raises FromServer."""
+        return self.read(f"{_OWN}/why", UnstartedJobs, namespace=namespace, at=at)
+
     def queue(self, *, at: str | None, wide: bool) -> QueueListing:
         """The queue, now or as of `at`. Raises FromServer."""
         return self.read(f"{_OWN}/queue", QueueListing, at=at, wide="true" if wide else None)
@@ -180,6 +186,22 @@ class Client:
             f"{kind.name}/{kind.key_of(namespace, name)}",
             self._event_at,
         )
+
+    def story(
+        self, kind: Kind, namespace: str, name: str, query: Query, *, newest_first: bool, limit: int | None
+    ) -> StoryPage:
+        """The story of an object, read page by page, up to `limit` items. Raises FromServer."""
+        path = f"{_own_path(kind, namespace, name)}/history"
+        order, cursor = ("newest", "before") if newest_first else ("oldest", "after")
+        asked = {**query, "view": "story", "order": order}
+        items: list[StoryItem] = []
+        while True:
+            asked["limit"] = str(PAGE if limit is None else min(PAGE, limit - len(items)))
+            page = self.request("GET", path, StoryPage, asked)
+            items += page.items
+            if page.next is None or len(items) == limit:
+                return StoryPage(items=tuple(items), next=page.next)
+            asked[cursor] = str(page.next)
 
     def _events(self, path: str, **query: str | None) -> Iterator[StoredEvent]:
         after: int | None = 0

@@ -1,4 +1,4 @@
-"""The history of an object as text: one line for each event, oldest first."""
+"""The history of an object as text: one line for each event, or for each item of its story."""
 
 from collections.abc import Iterable
 
@@ -8,6 +8,7 @@ from ganger.cli.console import STYLES
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines
 from ganger.domain.kube.times import in_seconds
 from ganger.queries.past.history import Entry
+from ganger.queries.story.items import StoryItem
 
 
 def render_history(entries: Iterable[Entry], *, wide: bool = False) -> Text:
@@ -17,6 +18,18 @@ def render_history(entries: Iterable[Entry], *, wide: bool = False) -> Text:
     rows += [_row(entry, wide=wide) for entry in entries]
     page = TextLines()
     page.columns(rows, align="><<<><" if wide else "><<<", indent=0)
+    return page.text()
+
+
+def render_story(items: Iterable[StoryItem], *, wide: bool = False) -> Text:
+    """`items` as text, each with its findings below it; `wide` adds microseconds."""
+    rows: list[list[Cell]] = [[(head, LABEL) for head in ("POSITION", "TIME", "EVENTS", "WHAT HAPPENED")]]
+    for item in items:
+        time = item.time if wide else in_seconds(item.time)
+        rows.append([str(item.position), (time, FAINT), str(item.count), _summary(item.text)])
+        rows += (["", "", "", f"  {each.code} ({each.status}): {each.text}"] for each in item.findings or ())
+    page = TextLines()
+    page.columns(rows, align="><><", indent=0)
     return page.text()
 
 

@@ -46,6 +46,7 @@ rules:
       - /ganger/v1/log
       - /ganger/v1/queue
       - /ganger/v1/timeline
+      - /ganger/v1/why
     verbs: [get]
 ---
 # For a ClusterRoleBinding, for readers of all namespaces. These requests change nothing, but can take much cpu.

@@ -176,11 +176,16 @@ def _facts(payload: ev.Added | ev.Updated, manifest: msgspec.Raw) -> str:
 
 
 def _attempted(attempt: ev.GroupAttempted, subject: str, findings: ev.GroupAttempted) -> str:
-    text = f"attempt {attempt.number}: {OUTCOMES.get(attempt.outcome, attempt.outcome)}"
+    again = "" if attempt.same_as is None else f" (same result as at position {attempt.same_as})"
+    return f"attempt {attempt.number}: {result_of(attempt, subject, findings, again)}"
+
+
+def result_of(attempt: ev.GroupAttempted, subject: str, findings: ev.GroupAttempted, again: str = "") -> str:
+    """The outcome of an attempt, and its message for `subject`. `again` follows that of a refusal."""
+    text = OUTCOMES.get(attempt.outcome, attempt.outcome)
     if attempt.outcome == "scheduled":
         placed = sum(group.placed for group in findings.groups)
         return f"{text}, {placed} placed" if findings.groups else text
-    again = "" if attempt.same_as is None else f" (same result as at position {attempt.same_as})"
     if not findings.groups:
         return f"{text}: {findings.shapes[0].message}{again}" if findings.shapes else text + again
     message = next((group.message for group in findings.groups if group.group == subject), None)

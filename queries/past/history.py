@@ -23,6 +23,8 @@ from ganger.domain.log.events import (
     BindingFailed,
     Event,
     GroupAttempted,
+    ObjectGone,
+    ObjectObserved,
     Payload,
     PodAdded,
     PodAssumed,
@@ -86,7 +88,7 @@ def history(
     """
     subject = f"{kind.name}/{key}"
     cluster.read_beginning()
-    gaps = () if cluster.state.observed is None else _gap_entries(cluster, subject, since, until)
+    gaps = () if cluster.state.observed is None else gap_entries(cluster, subject, since, until)
     later_gaps = [entry for entry in gaps if entry.position > after]
     if since is not None:
         after = max(after, cluster.log.position_at(since - 1))
@@ -96,13 +98,13 @@ def history(
     yield from islice(heapq.merge(own, later_gaps, key=lambda entry: entry.position), limit)
 
 
-def _gap_entries(cluster: Cluster, subject: str, since: int | None, until: int | None) -> Iterator[Entry]:
+def gap_entries(cluster: Cluster, subject: str, since: int | None, until: int | None) -> Iterator[Entry]:
     """The gaps in the life of `subject` between two times. Each is at the first event about it."""
     first = next(cluster.log.history(subject, limit=1), None)
     if first is None:
         return
     last = next(cluster.log.history(subject, limit=1, newest_first=True))
-    if last.type == f"{subject.partition('/')[0]}Deleted":
+    if last.type in (f"{subject.partition('/')[0]}Deleted", ObjectGone.__name__):
         until = min(last.at, until or last.at)
     since = max(first.at - _CATCHING_UP_US, since or 0)
     for stored, gaps in groupby(gaps_between(cluster.log, since, until), key=lambda each: each.first):
@@ -118,7 +120,16 @@ def entries(events: Iterable[StoredEvent], subject: str, event_at: Callable[[int
     findings: dict[int, GroupAttempted] = {}
     pods: dict[str, msgspec.Raw] = {}
     said: dict[tuple[str, str], tuple[str, str]] = {}
+    changes = None
     for stored in events:
+        if stored.type in (ObjectObserved.__name__, ObjectGone.__name__):
+            from ganger.queries.past.read_changes import ReadChanges  # it loads the readers of all jobs
+
+            changes = changes or ReadChanges(subject)
+            change = changes.of(CURRENT.event(stored.type, stored.line).payload)
+            assert change is not None
+            yield msgspec.structs.replace(_entry(stored, subject, event_at, {}, {}), summary=change.text)
+            continue
         if stored.type == VerdictObserved.__name__:
             verdict = CURRENT.event(stored.type, stored.line).payload
             assert isinstance(verdict, VerdictObserved)

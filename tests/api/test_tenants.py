@@ -49,6 +49,7 @@ VARIANTS = {
     "change": ["delete", "priority"],
     "from": ["1"],
     "limit": ["1"],
+    "view": ["story"],
 }
 """Values for the query parameters which change what an answer has."""
 

@@ -359,3 +359,21 @@ def test_groups_of_other_versions_are_applied_to_a_server(server: str, ganger: G
     file = Path(__file__).parent / "versions" / f"{name}.json"
     ganger("apply", "--server", server, "-f", str(file))
     assert "train" in ganger("get", "podgroups", "--server", server).out
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        "why",
+        "why -A --at 12",
+        "history podgroup/trainer --story",
+        "history podgroup/big --story --order newest --limit 2 -o json",
+        "history podgroup/trainer --story --type PodAdded --type PodBound --since 5",
+        "history podgroup/trainer --type PodBound --order newest --limit 1",
+    ],
+)
+def test_the_story_and_the_list_of_jobs_are_the_same(ganger, server, words):
+    local = ganger(*words.split())
+    remote = ganger(*words.split(), "--server", server)
+    assert local.code < 2
+    assert (remote.code, remote.out) == (local.code, local.out)

@@ -1,0 +1,97 @@
+"""All jobs of a State that have not started, with their findings. No remedy is searched for."""
+
+from collections import Counter
+from collections.abc import Callable, Iterator
+
+from msgspec import UNSET
+
+from ganger.domain.explaining.explanation import LogMoment, ObjectRef
+from ganger.domain.findings.phrase import Audience, Ref, sees_all
+from ganger.domain.findings.shown import shown_finding
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.state.state import State
+from ganger.live.jobs.registry import READERS
+from ganger.live.read_kinds.objects import is_kind_read
+from ganger.live.read_kinds.pod_status import trouble_of
+from ganger.queries.lookup.jobs import all_jobs
+from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
+from ganger.queries.past.gaps import not_watched_at
+from ganger.queries.stages.case import Case
+from ganger.queries.stages.runner import findings_of
+from ganger.queries.stages.started import counts_of, has_started
+from ganger.queries.times.moments import Moment
+from ganger.worker.cluster import Cluster
+
+
+def overview_at(
+    cluster: Cluster, moment: Moment | None, namespace: str | None, sees: Callable[[str], bool] = sees_all
+) -> UnstartedJobs:
+    """`unstarted_jobs` at a `moment`, or now. Raises Expired if the log does not reach it."""
+    cluster.read_beginning()
+    if moment is None:
+        with cluster.lock:
+            cluster.refresh()
+            state, now = cluster.state.copy(), cluster.clock.now()
+    else:
+        state, now = cluster.state_at(moment.position), moment.now
+    return UnstartedJobs(
+        at=LogMoment(position=state.position, time=rfc3339_micro(now)),
+        namespace=namespace,
+        items=tuple(unstarted_jobs(cluster, state, now, namespace, sees)),
+        lacks=tuple(_lacks(state, namespace)),
+        not_watched=(state.observed is not None and not_watched_at(cluster.log, now)) or UNSET,
+    )
+
+
+def unstarted_jobs(
+    cluster: Cluster, state: State, now: int, namespace: str | None, sees: Callable[[str], bool] = sees_all
+) -> list[UnstartedJob]:
+    """The jobs of `namespace`, or of all, that one `sees` and that are not known to have started.
+
+    They are grouped by the code of their headline, the largest group first. `state` must not change.
+    """
+    cases = (
+        Case(cluster, state, now, ref) for ref in all_jobs(cluster, state, namespace) if sees(ref.subject)
+    )
+    judged = (_judged(case, sees) for case in cases if not _plainly_runs(case))
+    found = [each for each in judged if not each.started]
+    sizes = Counter(each.code for each in found)
+    return sorted(found, key=lambda each: (-sizes[each.code], each.code))
+
+
+def _plainly_runs(case: Case) -> bool:
+    """Whether all its Pods run or have succeeded, and nothing hints at another one. It needs no check."""
+    job, state = case.job, case.state
+    if not job.pods or job.missing:
+        return False
+    for pod in job.pods:
+        if pod.phase != "Succeeded" and (
+            pod.phase != "Running" or pod.node not in state.node_records or trouble_of(state, pod)
+        ):
+            return False
+    for part in job.parts:
+        if case.said(part.uid) or (part.facts is not None and (part.facts.suspended or part.facts.failed)):
+            return False
+    sizes = Counter(pod.group for pod in job.pods)
+    leaves = (leaf for root in job.groups for leaf in state.leaves_of(root.kind, root.key))
+    return all(sizes[leaf] >= state.groups[leaf].min_count for leaf in leaves)
+
+
+def _judged(case: Case, sees: Callable[[str], bool]) -> UnstartedJob:
+    findings, audience = findings_of(case), Audience(case.ref.namespace, sees)
+    if case.record is not None:
+        about, uid = Ref.of(case.record.subject), case.record.uid
+    else:
+        about, uid = case.ref, case.job.parts[0].uid
+    return UnstartedJob(
+        job=counts_of(case),
+        started=has_started(case, findings),
+        findings=tuple(shown_finding(each, audience) for each in findings),
+        object=ObjectRef(kind=about.kind, namespace=about.namespace, name=about.name, uid=uid),
+    )
+
+
+def _lacks(state: State, namespace: str | None) -> Iterator[str]:
+    is_read = any(is_kind_read(state, reader.declared, namespace or "") for reader in READERS)
+    if state.observed is not None and not is_read:
+        yield "no Job or other kind of job was read, so one that has no Pods is not listed"

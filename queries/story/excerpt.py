@@ -1,0 +1,100 @@
+"""The part of a history that was asked for, of an object or of a whole job."""
+
+import heapq
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import cached_property
+from typing import NamedTuple, Self
+
+from ganger.domain.errors import NotFound
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import known_kind, not_found
+from ganger.queries.past.history import Entry, entries, events_of, gap_entries
+from ganger.store.chain import StoredEvent
+from ganger.worker.cluster import Cluster
+
+
+class Edge(NamedTuple):
+    """An end of an excerpt, which belongs to it: a time in microseconds, and a `position` if one was named.
+
+    Many events can have the same time, so a position is more exact.
+    """
+
+    at: int
+    position: int | None = None
+
+    @classmethod
+    def of(cls, text: str | None, at: int | None) -> "Edge | None":
+        """The edge for the moment `text`, which is at the time `at`."""
+        if text is None or at is None:
+            return None
+        return cls(at, int(text) if text.isdecimal() else None)
+
+
+@dataclass(frozen=True)
+class Excerpt:
+    """The history of `ref` from `since` up to `until`. That of a job has the events of all its objects."""
+
+    cluster: Cluster
+    ref: Ref
+    since: Edge | None = None
+    until: Edge | None = None
+
+    @cached_property
+    def subjects(self) -> list[str]:
+        """The objects whose events it has; none if the log never had `ref`."""
+        self.cluster.read_beginning()
+        if known_kind(self.ref.kind) is None:
+            from ganger.queries.story.job_subjects import subjects_of_job
+
+            return subjects_of_job(self.cluster, self.ref)
+        return [self.ref.subject for _ in self.cluster.log.history(self.ref.subject, limit=1)]
+
+    def existing(self) -> Self:
+        """The excerpt itself. Raises NotFound if the log never had `ref`."""
+        if self.subjects:
+            return self
+        kind, ref = known_kind(self.ref.kind), self.ref
+        if kind is not None:
+            raise not_found(kind, ref.name)
+        raise NotFound(f'{ref.kind} "{ref.name}" not found', name=ref.name, kind=ref.kind)
+
+    def events(
+        self, *, after: int = 0, before: int | None = None, limit: int | None = None
+    ) -> Iterator[StoredEvent]:
+        """Its events between two positions, oldest first. Only `limit` of them are needed."""
+        log, kind = self.cluster.log, known_kind(self.ref.kind)
+        after = max(after, self._after)
+        last = self._last if before is None else max(min(self._last, before - 1), 0)
+        if kind is not None:
+            return events_of(log, kind, self.ref.key, after=after, until=last, limit=limit)
+        found = {event.position: event for _, event in log.histories(self.subjects, until=last)}
+        return (found[position] for position in sorted(found) if position > after)
+
+    def gaps(self) -> list[Entry]:
+        """The gaps of a record in its time. Each is at the position where it began, which can be earlier."""
+        if self.cluster.state.observed is None or not self.subjects:
+            return []
+        since, until = (None if edge is None else edge.at for edge in (self.since, self.until))
+        return list(gap_entries(self.cluster, self.subjects[0], since, until))
+
+    def entries(self) -> Iterator[Entry]:
+        """Its events and gaps in words, oldest first."""
+        own = entries(self.events(), self.ref.subject, self.cluster.event)
+        return heapq.merge(own, self.gaps(), key=lambda entry: entry.position)
+
+    @property
+    def _after(self) -> int:
+        if self.since is None:
+            return 0
+        if self.since.position is None:
+            return self.cluster.log.position_at(self.since.at - 1)
+        return max(self.since.position - 1, 0)
+
+    @cached_property
+    def _last(self) -> int:
+        if self.until is None:
+            return self.cluster.log.head().position
+        if self.until.position is None:
+            return self.cluster.log.position_at(self.until.at)
+        return self.until.position

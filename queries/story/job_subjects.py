@@ -1,0 +1,89 @@
+"""The objects that a job has ever had: its own, the jobs below it, its groups and its Pods.
+
+The log has no index by owner. But controllers name what they make after the job. So the objects with its name
+in theirs are read, and their owner references decide. A Pod with another name counts only while it exists,
+or by its group.
+"""
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
+from ganger.domain.log.events import Added, ObjectObserved, PodAdded
+from ganger.domain.log.upcasters import CURRENT
+from ganger.live.jobs.makers import Makers
+from ganger.live.jobs.owners import Maker, kind_word
+from ganger.live.jobs.registry import READERS
+from ganger.live.jobs.viewing import view_of
+from ganger.store.catalog import keys_with
+from ganger.store.log import PAGE
+from ganger.worker.cluster import Cluster
+
+_KEPT_OF_NAME: Final = 40
+"""Controllers cut a long name to make room for their suffix. So many characters stay."""
+
+
+class _OwnedObject(NamedTuple):
+    """An object, the subjects of what owns it, and that of its group if it is a Pod."""
+
+    subject: str
+    owners: frozenset[str]
+    group: str | None
+
+
+def subjects_of_job(cluster: Cluster, job: Ref) -> list[str]:
+    """The subjects that have events, also those of deleted objects. That of the job itself is the first."""
+    found = dict.fromkeys([subject_in_log(job), *_present(cluster, job)])
+    others = set(_named_after(cluster, job))
+    while made := {each for each in others if not each.owners.isdisjoint(found)}:
+        others -= made
+        found |= dict.fromkeys(sorted(name for each in made for name in (each.subject, each.group) if name))
+    has_own_events = next(cluster.log.history(subject_in_log(job), limit=1), None) is not None
+    return list(found)[0 if has_own_events else 1 :]
+
+
+def subject_in_log(job: Ref) -> str:
+    """Events name the kind of a job without its API group."""
+    return f"{job.kind.partition('.')[0]}/{job.key}"
+
+
+def _present(cluster: Cluster, job: Ref) -> list[str]:
+    with cluster.lock:
+        cluster.refresh()
+        view = view_of(cluster.state, cluster.manifests_at, job, Makers.of(cluster))
+        parts = [subject_in_log(part.ref) for part in view.parts]
+        return [*(group.subject for group in view.groups), *(pod.subject for pod in view.pods), *parts]
+
+
+def _named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
+    log, part = cluster.log, job.name[:_KEPT_OF_NAME]
+    kinds = {
+        POD.name,
+        POD_GROUP.name,
+        COMPOSITE_POD_GROUP.name,
+        *(each.declared.kind.name for each in READERS),
+    }
+    subjects = [
+        f"{kind}/{key}"
+        for kind in sorted(kinds)
+        for key in keys_with(log.store, log.stream, kind, part, page=PAGE)
+        if key.startswith(f"{job.namespace}/")
+    ]
+    for subject, stored in log.histories(subjects, until=log.head().position):
+        if stored.type in (f"{subject.partition('/')[0]}Added", ObjectObserved.__name__):
+            added = CURRENT.event(stored.type, stored.line).payload
+            assert isinstance(added, PodAdded | Added | ObjectObserved)
+            if added.key == subject.partition("/")[2]:
+                metadata = msgspec.json.decode(added.object).get("metadata", {})
+                group = added.group if isinstance(added, PodAdded) else None
+                yield _OwnedObject(subject, _owners(metadata, job), group and f"{POD_GROUP.name}/{group}")
+
+
+def _owners(metadata: Mapping[str, Any], job: Ref) -> frozenset[str]:
+    """Also `job` if labels or names lead to it, since the objects between may not have been read."""
+    maker = Maker.of(metadata)
+    named = [subject_in_log(job)] if job.name in maker.names(kind_word(job.kind)) else []
+    return frozenset((*named, *(f"{each.kind}/{job.namespace}/{each.name}" for each in maker.owners)))

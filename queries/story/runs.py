@@ -1,0 +1,174 @@
+"""Runs: the events of a history that say the same, and so are one item of its story.
+
+Events of one type in one batch are a run, also with others between them. Attempts in a row with the same
+result are a run, and so is what another program says again. Only other attempts and verdicts may stand
+between those. A recorder ends a batch at any moment, so there a batch lasts until a pause.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterable
+from dataclasses import dataclass, field
+from functools import cache
+from typing import Final
+
+from ganger.domain.explaining.event_summaries import finding_in, result_of, summary_of
+from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import named, number_of, so_many
+from ganger.domain.log import events as ev
+from ganger.domain.log.envelope import decode_line
+from ganger.domain.log.upcasters import CURRENT
+from ganger.queries.past.history import attempt_in, phase_in
+from ganger.queries.past.read_changes import ReadChange, ReadChanges
+from ganger.store.chain import StoredEvent
+from ganger.worker.cluster import Cluster
+
+_PAUSE_US: Final = 2 * SECOND
+
+_HAPPENED: Final = {
+    "Added": "created",
+    "Updated": "changed",
+    "Deleted": "deleted",
+    "Bound": "bound",
+    "Placed": "bound",
+    "Assumed": "given room, to wait for volumes or devices",
+    "Nominated": "nominated",
+    "Evicted": "preempted",
+}
+"""By the end of the name of an event's type."""
+
+
+@dataclass
+class Run:
+    """`first` and the events like it. `settled` is the position of the last one in the batch of `first`.
+
+    `found` has the findings of an attempt, and `change` says what happened to an object that is only read.
+    """
+
+    first: StoredEvent
+    batch: int
+    settled: int
+    found: ev.GroupAttempted | None
+    change: ReadChange | None
+    payloads: list[ev.Payload] = field(default_factory=list)
+
+    @property
+    def is_rejection(self) -> bool:
+        """Whether something kept the job from going on."""
+        match self.payloads[0]:
+            case ev.GroupAttempted(outcome=outcome):
+                return outcome != "scheduled"
+            case ev.VerdictObserved(status=status, condition=condition):
+                return status == "False" and condition != "DisruptionTarget"
+            case payload:
+                return isinstance(payload, ev.BindingFailed) or (
+                    self.change is not None and self.change.holds
+                )
+
+    def text(self, subject: str, sees: Callable[[str], bool]) -> str:
+        """One line for the story of `subject`. Events about an object that is not seen are only counted."""
+        first, last = self.payloads[0], self.payloads[-1]
+        about = {name for payload in self.payloads for name in ev.subjects(payload)}
+        if not all(map(sees, about - {subject})):
+            return self._counted()
+        if self.change is not None:
+            return self.change.text + self._others(about)
+        if isinstance(first, ev.GroupAttempted):
+            assert isinstance(last, ev.GroupAttempted)
+            assert self.found is not None
+            return _attempts(first, last, self.found, subject)
+        if len(self.payloads) == 1 or isinstance(first, ev.VerdictObserved | ev.Advised):
+            return summary_of(first, subject) + self._others(about)
+        return self._counted() + self._details()
+
+    def _others(self, about: Iterable[str]) -> str:
+        pods = sum(name.startswith("Pod/") for name in about)
+        return f" (the same for {so_many(pods - 1, 'other Pod')})" if pods > 1 else ""
+
+    def _counted(self) -> str:
+        """`128 Pods were created`."""
+        kind = self.first.type
+        end = next((each for each in _HAPPENED if kind.endswith(each)), None)
+        if end is None:
+            return f"{so_many(len(self.payloads), 'event')} of type {kind}"
+        count = len({getattr(each, "pod", None) or getattr(each, "key", None) for each in self.payloads})
+        return f"{so_many(count, kind.removesuffix(end))} {number_of(count, 'was', 'were')} {_HAPPENED[end]}"
+
+    def _details(self) -> str:
+        match self.payloads[0]:
+            case ev.PodBound() | ev.PodPlaced():
+                nodes = {each.node for each in self.payloads if isinstance(each, ev.PodBound | ev.PodPlaced)}
+                return f" to {named(sorted(nodes))}"
+            case ev.PodEvicted():
+                by = {each.preemptor for each in self.payloads if isinstance(each, ev.PodEvicted)}
+                return f" by {named(sorted(by))}"
+            case ev.BindingFailed(message=message):
+                return f"; the first: {message}"
+        updates = [each for each in self.payloads if isinstance(each, ev.PodUpdated)]
+        last = {each.key: "being deleted" if each.deletion else phase_in(each) for each in updates}
+        phases = Counter(filter(None, last.values()))
+        return f": {', '.join(f'{count} {phase}' for phase, count in phases.items())}" if phases else ""
+
+
+def runs_of(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> list[Run]:
+    """The runs in `events` of the history of `subject`, by their first event."""
+    findings_at = cache(lambda position: attempt_in(cluster.event(position)))
+    changes, is_observed = ReadChanges(subject), cluster.state.observed is not None
+    runs: list[Run] = []
+    in_batch: dict[Hashable, Run] = {}
+    in_row: dict[Hashable, tuple[Hashable, Run]] = {}
+    last_batch, last_at = 0, 0
+    for stored in events:
+        payload, batch = CURRENT.event(stored.type, stored.line).payload, decode_line(stored.line).batch
+        if batch != last_batch and not (is_observed and stored.at - last_at <= _PAUSE_US):
+            in_batch.clear()
+        last_batch, last_at = batch, stored.at
+        found = None
+        if isinstance(payload, ev.GroupAttempted):
+            found = payload if payload.same_as is None else findings_at(payload.same_as)
+        change = changes.of(payload)
+        voice, result = _result(payload, found, change)
+        earlier = in_row.get(voice)
+        if earlier is not None and earlier[0] == result:
+            run = earlier[1]
+        elif earlier is None and (stored.type, result) in in_batch and (change is None or voice):
+            run = in_batch[stored.type, result]
+        else:
+            run = in_batch[stored.type, result] = Run(stored, batch, stored.position, found, change)
+            runs.append(run)
+        run.payloads.append(payload)
+        if batch == run.batch:
+            run.settled = stored.position
+        if voice is None:
+            in_row.clear()
+        else:
+            in_row[voice] = result, run
+    return runs
+
+
+def _result(
+    payload: ev.Payload, found: ev.GroupAttempted | None, change: ReadChange | None
+) -> tuple[Hashable, Hashable]:
+    """Who repeats such an event about what, or None; and what must be the same within a run."""
+    match payload:
+        case ev.GroupAttempted() if found is not None:
+            messages = (*(each.message for each in found.groups), *(each.message for each in found.shapes))
+            return ("attempt", payload.entity), (payload.entity, payload.outcome, messages)
+        case ev.Advised():
+            return ("advice", payload.entity), (payload.outcome, payload.agreement, finding_in(payload))
+        case ev.VerdictObserved():
+            said = payload.condition, payload.status, payload.reason, payload.message
+            return (payload.subject, payload.condition), said
+        case ev.ObjectObserved() if change is not None and change.said:
+            return (payload.kind, payload.key), change.said
+    return None, None
+
+
+def _attempts(
+    first: ev.GroupAttempted, last: ev.GroupAttempted, found: ev.GroupAttempted, subject: str
+) -> str:
+    """`attempts 1 to 5: Unschedulable: …`, and for a group why its first Pod did not fit."""
+    numbers = f"attempt {first.number}" if first is last else f"attempts {first.number} to {last.number}"
+    of = "" if subject in ev.subjects(found) or subject.startswith("Pod/") else f" of {first.entity}"
+    text = f"{numbers}{of}: {result_of(first, subject, found)}"
+    is_refused_group = first.outcome != "scheduled" and found.groups and not subject.startswith("Pod/")
+    return f"{text}; {found.shapes[0].message}" if is_refused_group and found.shapes else text

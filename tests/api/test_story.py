@@ -1,0 +1,114 @@
+"""The history of a gang that waited long: by type, newest first, from a position, and as a story."""
+
+import pytest
+
+from api_world import BOOK, Api
+from build import group, node, pod
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.times import SECOND
+from ganger.queries.story.story import MOST_REJECTIONS
+from ganger.worker.loop import Worker
+from tokens import bearer, require_tokens
+
+HISTORY = f"{BOOK}/namespaces/default/podgroups/big/history"
+
+
+def _wait(api, seconds):
+    Worker(api.served.cluster).advance(api.clock, api.clock.now() + seconds * SECOND)
+
+
+@pytest.fixture
+def waited(api: Api) -> Api:
+    """120 Pods come at once. Three attempts end alike, a fourth differs, and the fifth binds them."""
+    cluster = api.served.cluster
+    holders = [pod(f"zz{each}", cpu="1", node="n1", namespace="other") for each in range(3)]
+    cluster.apply([node("n1", cpu="120", pods=200), *holders])
+    cluster.apply([group("big", 120), *(pod(f"big-{each}", cpu="1", group="big") for each in range(120))])
+    for _ in range(2):
+        _wait(api, 30)
+        cluster.delete([(POD, "other/zz0")], grace=0)
+        cluster.apply(holders[:1])
+    for gone in (["zz0"], ["zz1", "zz2"]):
+        _wait(api, 30)
+        cluster.delete([(POD, f"other/{each}") for each in gone], grace=0)
+    _wait(api, 30)
+    return api
+
+
+def _pages(api, query, cursor="after"):
+    page = api.get(f"{HISTORY}?{query}")
+    items = page["items"]
+    while page["next"] is not None:
+        page = api.get(f"{HISTORY}?{query}&{cursor}={page['next']}")
+        items += page["items"]
+    return items
+
+
+def test_the_first_page_of_the_story_says_why_it_was_rejected(waited):
+    page = waited.get(f"{HISTORY}?view=story")
+    assert [(each["type"], each["count"], "findings" in each) for each in page["items"]][:6] == [
+        ("PodGroupAdded", 1, False),
+        ("PodAdded", 120, False),
+        ("GroupAttempted", 3, True),
+        ("GroupAttempted", 1, True),
+        ("GroupAttempted", 1, False),
+        ("PodBound", 120, False),
+    ]
+    _, created, first, second, _, bound, *_ = page["items"]
+    assert (created["text"], bound["text"]) == ("120 Pods were created", "120 Pods were bound to n1")
+    assert first["text"].startswith("attempts 1 to 3: Unschedulable: ")
+    assert "Insufficient cpu" in first["text"]
+    for item in (first, second):
+        then = waited.get(HISTORY.replace("history", f"why?deadline=0&at={item['position']}"))
+        assert item["findings"] == then["findings"]
+    assert page["next"] is None
+    assert sum(each["count"] for each in page["items"]) == len(_pages(waited, "limit=1000"))
+
+
+@pytest.mark.parametrize(("view", "limit"), [("", 50), ("&view=story", 2)])
+@pytest.mark.parametrize("types", [(), ("GroupAttempted", "PodBound")])
+def test_pages_add_up_to_the_whole_in_both_orders(waited, view, limit, types):
+    whole = waited.get(f"{HISTORY}?limit=1000{view}")["items"]
+    asked = [each for each in whole if not types or each.get("event", each)["type"] in types]
+    query = f"limit={limit}{view}" + "".join(f"&type={each}" for each in types)
+    assert _pages(waited, query) == asked
+    assert _pages(waited, f"{query}&order=newest", "before") == asked[::-1]
+
+
+def test_positions_are_positions_among_events_of_one_time(waited):
+    events = waited.get(f"{HISTORY}?since=20&until=22")["items"]
+    assert [each["event"]["position"] for each in events] == [20, 21, 22]
+    (item,) = waited.get(f"{HISTORY}?since=20&at=22&view=story")["items"]
+    assert (item["position"], item["text"]) == (20, "3 Pods were created")
+
+
+def test_a_page_ends_after_many_rejections_and_each_has_findings(api):
+    api.served.cluster.apply([group("big", 1), pod("big-0", cpu="100", group="big")])
+    for each in range(MOST_REJECTIONS + 1):
+        api.served.cluster.apply([node(f"n{each}", cpu="100"), pod(f"p{each}", cpu="1", node=f"n{each}")])
+        _wait(api, 30)
+    query = "view=story&type=GroupAttempted"
+    assert len(api.get(f"{HISTORY}?{query}")["items"]) == MOST_REJECTIONS
+    assert ["findings" in each for each in _pages(api, query)] == [True] * (MOST_REJECTIONS + 1)
+
+
+@pytest.mark.parametrize("query", ["type=PodCreated", "order=latest", "view=tale", "before=0"])
+def test_a_wrong_value_is_refused_by_its_name(api, query):
+    api.served.cluster.apply([group("big", 1)])
+    code, _, message = api.refused("GET", f"{HISTORY}?{query}")
+    assert code == 400
+    assert query.partition("=")[0] in message
+
+
+def test_a_tenant_gets_no_name_of_another_namespace(waited, tmp_path):
+    waited.served.cluster.apply([pod("zzwaits", cpu="500", namespace="other"), pod("mine", cpu="500")])
+    _wait(waited, 1)
+    require_tokens(waited, tmp_path, ada={"namespaces": ["default"]}, root={"namespaces": ["*"]})
+    for url in (f"{BOOK}/nodes/n1/history?view=story", f"{BOOK}/why"):
+        assert "zz" in str(waited.get(url, **bearer("root")))
+        assert "zz" not in str(waited.get(url, **bearer("ada")))
+    assert "zz" not in str(waited.get(f"{HISTORY}?view=story", **bearer("ada")))
+    jobs = waited.get(f"{BOOK}/why", **bearer("ada"))
+    assert [each["job"]["name"] for each in jobs["items"]] == ["mine"]
+    assert jobs["lacks"] == ["only the namespaces in which you may list Pods were asked"]
+    assert waited.refused("GET", f"{BOOK}/why?namespace=other", headers=bearer("ada"))[0] == 403
