@@ -87,4 +87,6 @@ def repeated(event: KeptEvent) -> Verdict | None:
         return verdict_of(event, EVENT, event.reporter)._replace(status="True")
     if event.about.kind != "Pod" or event.reason != "FailedScheduling" or event.times < 2:
         return None
+    if event.reporter.startswith("karpenter"):  # it uses the scheduler's reason to say that it adds no node
+        return None
     return verdict_of(event, POD_SCHEDULED, event.reporter)

@@ -13,7 +13,7 @@ from ganger.queries.stages.case import Case
 class PodFault(NamedTuple):
     """What is wrong with one Pod. Faults with the same `code` and `clauses` are equal.
 
-    `happens` follows "2 of its Pods", and so is the same for one and for many. `names_nodes` adds their nodes.
+    `happens` follows "2 of its Pods", and is the same for one Pod. `names_nodes` adds their nodes.
     """
 
     code: str
@@ -26,7 +26,7 @@ class PodFault(NamedTuple):
 
 
 def findings_for(case: Case, faults: Iterable[tuple[Pod, PodFault]]) -> Iterator[Finding]:
-    """One finding for each fault, the most frequent first. Its quote and remedies are those of its first Pod."""
+    """One finding for each fault, the most frequent first. Its first Pod gives quote and remedies."""
     equal: dict[object, tuple[PodFault, list[Pod]]] = {}
     for pod, fault in faults:
         equal.setdefault((fault.code, fault.clauses), (fault, []))[1].append(pod)

@@ -3,7 +3,6 @@
 from collections.abc import Iterable
 from typing import Final
 
-from ganger.domain.explaining.explanation import VerdictKind
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
@@ -13,7 +12,6 @@ from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
 from ganger.queries.stages.pod_faults import PodFault, advice, findings_for, unbound_pods
 
-_REFUSED: Final = (VerdictKind.UNSCHEDULABLE, VerdictKind.PARTLY_SCHEDULED)
 _PATIENCE_US: Final = 900 * SECOND
 """After this time, both autoscalers give up a node that has not registered."""
 
@@ -23,7 +21,7 @@ class Autoscaler(Check):
 
     def run(self, case: Case) -> Iterable[Finding]:
         answers = scale_up_answers(case)
-        if not answers or case.placement is None or case.placement.verdict not in _REFUSED:
+        if not answers or case.placement is None or case.placement.cause is None:
             return ()
         return findings_for(case, ((pod, self._fault(case, answer)) for pod, answer in answers))
 

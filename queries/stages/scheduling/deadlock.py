@@ -135,7 +135,7 @@ def _is_held_by(room: FreeRoom, job: JobView, holder: JobView) -> bool:
 
 
 def _way_out(room: FreeRoom, job: JobView, rivals: Sequence[JobView]) -> list[JobView]:
-    """Rivals without which `job` completes, and of which none can be spared; none if it does not even then."""
+    """The rivals that must go so that `job` completes; none if it does not even without all of them."""
     for rival in rivals:
         room.take(rival.bound, -1)
     is_enough, victims = _can_complete(room, job), []

@@ -1,4 +1,4 @@
-"""A ConfigMap, a Secret or one of their keys is missing. Only the kubelet tells: ganger reads neither kind."""
+"""A ConfigMap, a Secret or one of their keys is missing. ganger knows that from the kubelet alone."""
 
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref

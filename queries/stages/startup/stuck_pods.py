@@ -67,14 +67,14 @@ def container_named(container: ContainerReport) -> str:
 
 
 def _stuck_pods(case: Case) -> list[StuckPod]:
-    """None if enough Pods run. A failed Pod counts until another one has taken its place."""
+    """Empty if enough Pods run. A failed Pod counts until another one has taken its place."""
     job = case.job
     facts = job.parts[0].facts if job.parts else None
     if facts is not None and facts.succeeded is not None:
         return []
     stuck, failed, running, present = [], [], 0, 0
     for pod in job.pods:
-        if pod.deletion is not None:
+        if pod.deletion is not None or pod.phase == "Succeeded":
             continue
         present += pod.phase != "Failed"
         if pod.bound_to is None:
@@ -89,7 +89,7 @@ def _stuck_pods(case: Case) -> list[StuckPod]:
     if facts is not None and facts.failed is not None:
         return stuck + failed
     if job.needed is None:
-        return stuck if present else failed
+        return stuck if any(pod.phase != "Failed" for pod in job.pods) else failed
     if running >= job.needed:
         return []
     newest_first = sorted(failed, key=lambda each: (-each.pod.created_us, each.pod.key))
