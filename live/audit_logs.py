@@ -9,7 +9,7 @@ from typing import Final
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.wording import named
 from ganger.live.audit.entries import AuditedRequest, requests_in
-from ganger.live.audit.followed_objects import RESOURCES, FollowedObjects, Place
+from ganger.live.audit.followed_objects import OF_SCHEDULING, RESOURCES, FollowedObjects, Place
 from ganger.live.audit.omissions import Omissions
 from ganger.live.audit.order import RequestsByTime
 from ganger.live.observer import Observation
@@ -43,9 +43,10 @@ def opened_audit_log(entries: Iterable[bytes], name: str) -> Iterator[AuditLog]:
             if request is None:
                 omissions.cut_off()
             elif _is_told(request):
-                omissions.count(request)
                 requests.add(request)
-                clusters.add(request.cluster)
+                if (request.api_group, request.resource) in OF_SCHEDULING:
+                    omissions.count(request)
+                    clusters.add(request.cluster)
         if not clusters:
             raise BadRequest(f"{name}: no change of a Node, Pod or PodGroup is in this audit log")
         if len(clusters) > 1:
@@ -60,6 +61,8 @@ def opened_audit_log(entries: Iterable[bytes], name: str) -> Iterator[AuditLog]:
 
 
 def _is_told(request: AuditedRequest) -> bool:
-    """Whether a request has changed something that scheduling reads."""
+    """Whether a request has changed something that is read. A token or a scale is another object."""
     about = (request.api_group, request.resource)
+    if about not in OF_SCHEDULING and request.subresource not in ("", "status"):
+        return False
     return request.carried_out and request.verb in _WRITES and about in RESOURCES

@@ -19,7 +19,7 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import KindListed
 from ganger.live.audit_logs import AuditLog, is_audit_log, opened_audit_log
 from ganger.live.listed_objects import ListedObject, in_namespace, listed_objects, without_decoding
-from ganger.live.needed_kinds import is_read
+from ganger.live.needed_kinds import is_only_read, is_read
 from ganger.live.observer import Change, Observation
 from ganger.live.saved.limits import MOST_OF_OBJECT
 from ganger.live.saved.messages import LOGS
@@ -286,7 +286,8 @@ def _is_needed(body: dict[str, Any]) -> bool:
     kind = body.get("kind")
     if kind is None:
         return "apiVersion" in body and "items" in body
-    return "metadata" in body and is_read(str(body.get("apiVersion") or "").rpartition("/")[0], str(kind))
+    name = str(body.get("apiVersion") or "").rpartition("/")[0], str(kind)
+    return "metadata" in body and is_read(*name) and not is_only_read(*name)
 
 
 def _version_of(body: dict[str, Any]) -> int:

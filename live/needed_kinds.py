@@ -1,10 +1,11 @@
-"""Which kinds an answer needs: ganger's own, and the gangs of other systems that a cluster has."""
+"""Which kinds an answer needs: ganger's own, the gangs of other systems, and those that are only read."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from ganger.domain.kube.kinds import (
     CLAIM_KINDS,
+    EVENT,
     KINDS,
     NAMESPACE,
     NODE,
@@ -18,17 +19,25 @@ from ganger.domain.kube.kinds import (
 from ganger.live.foreign.registry import ADAPTERS, adapter_for
 from ganger.live.read_kinds.registry import READ_KINDS
 
-EVERYWHERE: Final = (NODE, NAMESPACE, PRIORITY_CLASS, POD_DISRUPTION_BUDGET, *VOLUME_KINDS, POD)
+_ONLY_READ: Final = tuple(each.kind for each in READ_KINDS)
+
+BUILT_IN: Final = tuple(kind for kind in _ONLY_READ if "." not in kind.group.removesuffix(".k8s.io"))
+"""The declared kinds that are no custom resources."""
+
+EVERYWHERE: Final = (
+    *(NODE, NAMESPACE, PRIORITY_CLASS, POD_DISRUPTION_BUDGET, *VOLUME_KINDS),
+    *(*BUILT_IN, POD, EVENT),
+)
 """The needed kinds that every cluster serves. Groups and devices depend on its version and its add-ons."""
 
-GROUPS: Final = frozenset(kind.group for kind in KINDS) | {
+GROUPS: Final = frozenset(kind.group for kind in (*KINDS, *_ONLY_READ)) | {
     group for adapter in ADAPTERS for group, _ in adapter.kinds
 }
 """The API groups that needed kinds are in."""
 
 CLAIM_RESOURCES: Final = frozenset(kind.resource for kind in CLAIM_KINDS)
 
-_READ: Final = {(kind.group, kind.name): kind.versions for kind in KINDS}
+_READ: Final = {(kind.group, kind.name): kind.versions for kind in (*KINDS, *_ONLY_READ)}
 
 OWN: Final = {(kind.group, kind.name): kind for kind in KINDS}
 """The kinds that scheduling reads, by API group and name."""
@@ -43,6 +52,26 @@ def is_read(api_group: str, kind: str) -> bool:
     return name in OWN or name in EVENTS or name in DECLARED or adapter_for(*name) is not None
 
 
+def is_only_read(api_group: str, kind: str) -> bool:
+    """Whether a kind is declared, and is no gang: where Pods fit is known without it."""
+    return (api_group, kind) in DECLARED and adapter_for(api_group, kind) is None
+
+
+def optional_among(needed: Sequence[Kind]) -> frozenset[str]:
+    """The resources that are only read. Events are not, if another system says in them why a gang waits."""
+    has_gangs = any(adapter_for(kind.group, kind.name) for kind in needed)
+    optional = frozenset(kind.resource for kind in needed if is_only_read(kind.group, kind.name))
+    return optional if has_gangs else optional | {EVENT.resource}
+
+
+def listed_as(api_group: str, kind: str) -> str | None:
+    """What KindListed calls a kind; None if no answer depends on whether it was listed."""
+    if (declared := DECLARED.get((api_group, kind))) is not None:
+        return declared.name
+    own = OWN.get((api_group, kind))
+    return kind if (api_group, kind) in EVENTS or own is NODE or own in CLAIM_KINDS else None
+
+
 def turn_of(api_group: str, kind: str) -> int:
     """Where among others of a moment objects of a kind come: Pods name groups, and Events are about all."""
     if (api_group, kind) in EVENTS:
@@ -54,12 +83,9 @@ def turn_of(api_group: str, kind: str) -> int:
 def needed_kinds(served: Iterable[Kind]) -> list[Kind]:
     """Those of `served` that an answer needs, in the order to read them: Pods last, since they name others.
 
-    The first of `versions` is the one to read. Events are many: they are needed only where another system
-    says in them alone why a gang waits.
+    The first of `versions` is the one to read.
     """
     needed = [_preferring_ours(kind) for kind in served if is_read(kind.group, kind.name)]
-    if not any(adapter_for(kind.group, kind.name) for kind in needed):
-        needed = [kind for kind in needed if kind.name != "Event"]
     return sorted(needed, key=lambda kind: turn_of(kind.group, kind.name))
 
 

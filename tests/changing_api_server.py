@@ -143,7 +143,7 @@ class _Handler(BaseHTTPRequestHandler):
         elif server.chance.random() < server.trouble:
             self._answer(server.chance.choice([401, 403, 500, 503]))
         elif "watch" not in query:
-            self._list(kind, query.get("fieldSelector", prefix).removeprefix("metadata.name="), query)
+            self._list(kind, query.get("fieldSelector", "").partition("metadata.name=")[2] or prefix, query)
         elif "sendInitialEvents" in query and not server.has_watch_list:
             self._answer(422)
         else:

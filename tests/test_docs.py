@@ -30,7 +30,7 @@ from ganger.domain.log.events import (
     ShapeFinding,
 )
 from ganger.domain.nodes.plugins.registry import FILTERS, SCORES
-from ganger.live.foreign.registry import ADAPTERS
+from ganger.live.recording.resources import RESOURCES
 from ganger.store.databases.postgres import CONNECTING, POOLED, POOLED_SINGLE, SESSION
 from soak.__main__ import SCENARIOS
 
@@ -68,8 +68,7 @@ def test_the_role_in_the_docs_allows_to_list_what_is_needed() -> None:
     (role,) = re.findall(r"```yaml\n(apiVersion: rbac.*?)```", text, flags=re.DOTALL)
     rules = yaml.safe_load(role)["rules"]
     allowed = {(group, name) for rule in rules for group in rule["apiGroups"] for name in rule["resources"]}
-    foreign = {(group, f"{kind.lower()}s") for adapter in ADAPTERS for group, kind in adapter.kinds}
-    assert allowed == {(kind.group, kind.plural) for kind in KINDS} | foreign | {("", "events")}
+    assert allowed == set(RESOURCES)
     assert all(rule["verbs"] == ["list"] for rule in rules)
 
 

@@ -3,35 +3,55 @@ kind: ServiceAccount
 metadata:
   name: ganger-recorder
 ---
-# The resources of live/recording/resources.py. A rule for a kind that the cluster lacks does nothing.
+# `pytest tests/deploy/test_roles.py --rewrite-golden` writes the rules.
+# A rule for a kind that the cluster lacks does nothing.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: ganger-recorder
 rules:
   - apiGroups: [""]
-    resources: [events, namespaces, nodes, pods]
+    resources: [events, limitranges, namespaces, nodes, persistentvolumeclaims, persistentvolumes, pods,
+                resourcequotas, serviceaccounts]
     verbs: [list, watch]
-  - apiGroups: [""]
-    resources: [persistentvolumeclaims, persistentvolumes]
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
     verbs: [list, watch]
-  - apiGroups: [storage.k8s.io]
-    resources: [csidrivers, csinodes, csistoragecapacities, storageclasses, volumeattachments]
+  - apiGroups: [batch]
+    resources: [cronjobs, jobs]
     verbs: [list, watch]
-  - apiGroups: [resource.k8s.io]
-    resources: [deviceclasses, devicetaintrules, resourceclaims, resourceclaimtemplates, resourceslices]
+  - apiGroups: [kubeflow.org]
+    resources: [mpijobs, pytorchjobs]
+    verbs: [list, watch]
+  - apiGroups: [kueue.x-k8s.io]
+    resources: [workloads]
+    verbs: [list, watch]
+  - apiGroups: [node.k8s.io]
+    resources: [runtimeclasses]
     verbs: [list, watch]
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [list, watch]
+  - apiGroups: [resource.k8s.io]
+    resources: [deviceclasses, devicetaintrules, resourceclaims, resourceclaimtemplates, resourceslices]
+    verbs: [list, watch]
   - apiGroups: [scheduling.k8s.io]
     resources: [compositepodgroups, podgroups, priorityclasses, workloads]
     verbs: [list, watch]
-  - apiGroups: [scheduling.run.ai, scheduling.volcano.sh, scheduling.x-k8s.io]
+  - apiGroups: [scheduling.run.ai]
     resources: [podgroups]
     verbs: [list, watch]
-  - apiGroups: [kueue.x-k8s.io]
-    resources: [workloads]
+  - apiGroups: [scheduling.volcano.sh]
+    resources: [podgroups]
+    verbs: [list, watch]
+  - apiGroups: [scheduling.x-k8s.io]
+    resources: [podgroups]
+    verbs: [list, watch]
+  - apiGroups: [storage.k8s.io]
+    resources: [csidrivers, csinodes, csistoragecapacities, storageclasses, volumeattachments]
+    verbs: [list, watch]
+  - apiGroups: [trainer.kubeflow.org]
+    resources: [trainjobs]
     verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.kinds import EVENT, Kind
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import RequestRefused
 from ganger.live.observer import Observation
@@ -18,6 +18,9 @@ from ganger.live.observer import Observation
 PAGE: Final = 500
 BEGINNINGS: Final = 3
 """How often a list is begun before it is given up."""
+
+_ROUTINE: Final = "Created Killing Pulled Pulling Scheduled Started SuccessfulCreate SuccessfulDelete".split()
+"""The reasons of most Events. None of them is kept, so the server need not send them."""
 
 
 class _ListMeta(msgspec.Struct, frozen=True, rename="camel"):
@@ -53,6 +56,12 @@ class Collection(NamedTuple):
         inside = "" if self.namespace is None else f"/namespaces/{self.namespace}"
         return f"{root}{inside}/{self.kind.plural}"
 
+    @property
+    def selector(self) -> dict[str, str]:
+        """The part of a query that leaves out objects of no use."""
+        is_event = self.kind.resource == EVENT.resource
+        return {"fieldSelector": ",".join(f"reason!={each}" for each in _ROUTINE)} if is_event else {}
+
 
 class Page(NamedTuple):
     """Part of a list: objects as JSON. `rest` gets the next part, and is empty in the last one.
@@ -77,7 +86,8 @@ class Listed(NamedTuple):
 def page_of(client: ApiClient, collection: Collection, rest: str = "") -> Page:
     """The first page, or the one that `rest` gets. Raises as `ApiClient.get`."""
     path = collection.path
-    answer = client.get(path, {"limit": PAGE, "continue": rest} if rest else {"limit": PAGE})
+    query: dict[str, str | int] = {"limit": PAGE, **collection.selector}
+    answer = client.get(path, {**query, "continue": rest} if rest else query)
     page = client.decoded(answer.body, _List, path)
     return Page(page.items or [], answer.at, page.metadata.continue_, page.metadata.resource_version)
 

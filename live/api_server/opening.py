@@ -1,13 +1,13 @@
 """Opens a running cluster as a source of observations, without a change to it."""
 
 import os
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from http import HTTPStatus
 from pathlib import Path
 from typing import Final
 
-from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.kinds import NODE, Kind
 from ganger.domain.log.events import KindListed
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.discovery import served_kinds
@@ -19,7 +19,7 @@ from ganger.live.api_server.overrides import NO_OVERRIDES, Overrides
 from ganger.live.api_server.service_account import service_account
 from ganger.live.files import Moment, Source, Tally
 from ganger.live.foreign.registry import adapter_for
-from ganger.live.needed_kinds import CLAIM_RESOURCES, GROUPS, needed_kinds
+from ganger.live.needed_kinds import CLAIM_RESOURCES, GROUPS, listed_as, needed_kinds, optional_among
 
 SOURCE: Final = "api"
 """The kind of source in ClusterObserved."""
@@ -74,9 +74,9 @@ def open_cluster(
         begun, lacks = _begun(client, needed, namespace or access.namespace)
         moments = _moments(client, begun, tally or Tally())
         listed = [
-            KindListed(kind=each.kind.name, namespace=each.namespace or "")
-            for each, _ in begun
-            if each.kind.resource in CLAIM_RESOURCES
+            KindListed(kind=name, namespace=place or "")
+            for (kind, place), _ in begun
+            if (name := listed_as(kind.group, kind.name)) and name != NODE.name
         ]
         yield Source(
             SOURCE,
@@ -89,7 +89,7 @@ def open_cluster(
 
 
 def _begun(
-    client: ApiClient, kinds: Iterable[Kind], namespace: str
+    client: ApiClient, kinds: Sequence[Kind], namespace: str
 ) -> tuple[list[tuple[Collection, Page]], list[str]]:
     """The first page of each kind, and sentences about what cannot be read.
 
@@ -98,11 +98,12 @@ def _begun(
     begun: list[tuple[Collection, Page]] = []
     lacks: list[str] = []
     forbidden: list[Kind] = []
+    optional = optional_among(kinds)
     for kind in kinds:
         try:
             page = _allowed(client, Collection(kind))
         except RequestRefused as error:
-            if adapter_for(kind.group, kind.name) is None and kind.resource not in CLAIM_RESOURCES:
+            if adapter_for(kind.group, kind.name) is None and kind.resource not in CLAIM_RESOURCES | optional:
                 raise
             lacks.append(f"{kind.resource} could not be read: {error}")  # a webhook of theirs may be down
             continue
@@ -121,7 +122,7 @@ def _begun(
                 break
         else:
             read_in[kind] = None
-    lacks += _lacks(read_in)
+    lacks += _lacks(read_in, optional)
     if not begun:
         text = f"{client.who} lets this user read nothing: {lacks[0]}"
         raise RequestRefused(text, code=HTTPStatus.FORBIDDEN)
@@ -138,11 +139,17 @@ def _allowed(client: ApiClient, collection: Collection) -> Page | None:
         return None
 
 
-def _lacks(read_in: Mapping[Kind, str | None]) -> Iterator[str]:
-    """A sentence for each kind that was read in one namespace or in none. Volumes and devices share one."""
-    yield from (_lack(kind, place) for kind, place in read_in.items() if kind.resource not in CLAIM_RESOURCES)
-    if resources := ", ".join(kind.resource for kind in read_in if kind.resource in CLAIM_RESOURCES):
-        yield f"not all volumes and devices could be read. Missing in a ClusterRole: `list` on {resources}"
+def _lacks(read_in: Mapping[Kind, str | None], optional: Container[str]) -> Iterator[str]:
+    """A sentence for each kind that was read in one namespace or in none.
+
+    Volumes and devices share one, and so do the `optional` resources.
+    """
+    for kind, place in read_in.items():
+        if kind.resource not in CLAIM_RESOURCES and kind.resource not in optional:
+            yield _lack(kind, place)
+    for what, among in (("volumes and devices", CLAIM_RESOURCES), ("jobs, policies and Events", optional)):
+        if resources := ", ".join(kind.resource for kind in read_in if kind.resource in among):
+            yield f"not all {what} could be read. Missing in a ClusterRole: `list` on {resources}"
 
 
 def _lack(kind: Kind, namespace: str | None) -> str:

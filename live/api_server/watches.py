@@ -99,7 +99,5 @@ def _events(
         seen = Observation(line.type, kind.group, kind.name, line.object, version=kind.version)
         return WatchEvent(version, seen, len(text))
 
-    return map(
-        event_in,
-        client.stream(path, {"watch": 1, "allowWatchBookmarks": "true", **query}, in_bursts=in_bursts),
-    )
+    query = {"watch": 1, "allowWatchBookmarks": "true", **collection.selector, **query}
+    return map(event_in, client.stream(path, query, in_bursts=in_bursts))

@@ -18,29 +18,58 @@ from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 
 import msgspec
 
-from ganger.domain.kube.kinds import KINDS
+from ganger.domain.kube.kinds import EVENT, EVENT_OF_GROUP, KINDS
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.live.audit.entries import NONE, AuditedRequest
 from ganger.live.audit.patches import patched
 from ganger.live.foreign.registry import ADAPTERS
-from ganger.live.kept_objects import KeptNode, KeptPod
+from ganger.live.kept_objects import Kept, KeptEvent, KeptNode, KeptPod, KeptPodStatus
+from ganger.live.observed_manifests import read_as
 from ganger.live.observer import UNREADABLE, Observation
+from ganger.live.read_kinds.event_slots import is_kept
+from ganger.live.read_kinds.registry import READ_KINDS
 
 FOREIGN_GANGS: Final = {
     (api_group, f"{kind.lower()}s"): kind for adapter in ADAPTERS for api_group, kind in adapter.kinds
 }
 """The kinds that are gangs of other systems, by API group and resource."""
 
-RESOURCES: Final = {(kind.group, kind.plural): kind.name for kind in KINDS} | FOREIGN_GANGS
+OF_SCHEDULING: Final = {(kind.group, kind.plural): kind.name for kind in KINDS} | FOREIGN_GANGS
 """The kinds that say something about scheduling, by API group and resource."""
 
+RESOURCES: Final = OF_SCHEDULING | {
+    (kind.group, kind.plural): kind.name
+    for kind in (EVENT, EVENT_OF_GROUP, *(each.kind for each in READ_KINDS))
+}
+"""These, and the kinds that are only read."""
+
 MOST_REMEMBERED: Final = 1_000
+
+
+class _ContainerStatus(Kept):
+    image: str | None = None
+    last_state: dict[str, Any] | None = None
+    name: str | None = None
+    restart_count: int | None = None
+    started: bool | None = None
+    state: dict[str, Any] | None = None
+
+
+class _AuditedStatus(KeptPodStatus):
+    container_statuses: list[_ContainerStatus] | None = None
+    init_container_statuses: list[_ContainerStatus] | None = None
+    message: str | None = None
+
+
+class _AuditedPod(KeptPod, kw_only=True):
+    status: _AuditedStatus = msgspec.field(default_factory=_AuditedStatus)
+
 
 _PODS: Final = ("", "pods")
 _FORMS: Final[dict[tuple[str, str], msgspec.json.Decoder[Any]]] = {
     ("", "nodes"): msgspec.json.Decoder(KeptNode),
-    _PODS: msgspec.json.Decoder(KeptPod),
+    _PODS: msgspec.json.Decoder(_AuditedPod),
 }
 """How the objects are read of which there are many, so that little of each is held."""
 
@@ -137,7 +166,11 @@ class FollowedObjects:
         """What came of `request`, which was carried out and is about one of `RESOURCES`."""
         place = Place(request.api_group, request.resource, request.namespace, request.name)
         try:
-            yield from self._observed(place, request)
+            for where, seen in self._observed(place, request):
+                if seen.kind != EVENT.name or is_kept(read_as(seen.object, KeptEvent)):
+                    yield where, seen
+                else:
+                    self._known.pop(where, None)  # no request shows when an Event expires
         except UNREADABLE:
             if request.answer != NONE:  # the observer says what is wrong with it
                 body = bytes(request.answer)

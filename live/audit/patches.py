@@ -10,6 +10,8 @@ from typing import Any, Final
 
 _NAMED_BY: Final = ("type", "name", "uid")
 """Fields that tell items apart: those of conditions, of containers and gates, and of owner references."""
+_REPLACED: Final = ("containerStatuses", "initContainerStatuses")
+"""Lists without a merge key. Merged, a container would be waiting and running at once."""
 
 
 def patched(body: Mapping[str, Any], patch: Mapping[str, Any]) -> dict[str, Any]:
@@ -20,6 +22,8 @@ def patched(body: Mapping[str, Any], patch: Mapping[str, Any]) -> dict[str, Any]
             continue
         if value is None:
             merged.pop(field, None)
+        elif field in _REPLACED:
+            merged[field] = value
         else:
             merged[field] = _merged(merged.get(field), value)
     return merged

@@ -21,6 +21,13 @@ def objects_of_kind(state: State, kind: ReadKind, namespace: str = "") -> Iterat
 
 
 def is_kind_read(state: State, kind: ReadKind, namespace: str = "") -> bool:
-    """Whether an object of this kind that `state` lacks does not exist. A dump shows that by another one."""
-    listed = (kind.name, "") in state.listed or (kind.name, namespace) in state.listed
-    return listed or kind.name in state.read_objects
+    """Whether an object of this kind that `state` lacks does not exist. A dump shows that by another one.
+
+    An audit log does not: it has only the objects that were changed in its time.
+    """
+    if (kind.name, "") in state.listed or (kind.name, namespace) in state.listed:
+        return True
+    if namespace and any(name == kind.name for name, _ in state.listed):
+        return False  # it was listed in other namespaces
+    is_audited = state.observed is not None and "audit" in state.observed.source.split()
+    return kind.name in state.read_objects and not is_audited

@@ -8,6 +8,7 @@ from ganger.domain.kube.kinds import EVENT, NODE, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Advised
 from ganger.live.advising.adviser import Adviser
+from ganger.live.needed_kinds import is_only_read
 from ganger.live.recording.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBroke
 from ganger.live.recording.gaps import SHORTEST_US, Gaps
 from ganger.worker.cluster import Cluster
@@ -27,12 +28,12 @@ class RecorderAdvice:
         self._adviser = Adviser(cluster)
         self._now = cluster.clock.now
         self._gaps = gaps
-        self._unlisted = {scope for scope in unlisted if scope.kind != EVENT.name}
+        self._unlisted = {scope for scope in unlisted if _counts(scope)}
         self._paused_until = 0
 
     def note(self, arrival: Arrival) -> None:
         """Take note of an arrival before it is written."""
-        if arrival.scope.kind == EVENT.name:
+        if not _counts(arrival.scope):
             return
         match arrival:
             case ListPart():
@@ -56,3 +57,8 @@ class RecorderAdvice:
             log.warning("advice has failed and pauses for a minute; recording goes on: %r", error)
             self._paused_until = now + PAUSE_AFTER_ERROR_US
             return []
+
+
+def _counts(scope: Scope) -> bool:
+    """Whether advice depends on the objects of `scope`."""
+    return scope.kind != EVENT.name and not is_only_read(scope.api_group, scope.kind)

@@ -12,7 +12,7 @@ from threading import Event as Flag
 from typing import Final
 
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.kinds import NODE, POD
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.versions.rules import ClusterVersion
 from ganger.domain.log.events import ClusterObserved, Event, GapCause, KindListed, NotUnderstood, NotWatched
@@ -22,7 +22,7 @@ from ganger.live.api_server.errors import RequestRefused
 from ganger.live.api_server.identity import minor_of_cluster, uid_of_cluster
 from ganger.live.api_server.lists import Collection
 from ganger.live.api_server.watches import newest_version
-from ganger.live.needed_kinds import CLAIM_RESOURCES
+from ganger.live.needed_kinds import DECLARED, listed_as, optional_among
 from ganger.live.observer import Observation
 from ganger.live.recording.advising import RecorderAdvice
 from ganger.live.recording.arrivals import (
@@ -41,6 +41,7 @@ from ganger.live.recording.progress import RecorderProgress
 from ganger.live.recording.reflector import missing_rule
 from ganger.live.recording.reflectors import DISCOVER_EVERY_S, Reflectors, collections_of
 from ganger.live.recording.sorter import TICK_S, Sorter
+from ganger.live.recording.unread_scopes import UnreadScopes
 from ganger.live.recording.writer import Keep, RecordWriter
 from ganger.store.errors import ClockWrong, StoreFull, StoreLocked, StoreReadOnly, StoreUnavailable
 from ganger.worker.cluster import Cluster
@@ -93,12 +94,15 @@ class Recorder:
         with self.progress.changing() as figures:
             for scope in versions:
                 figures.add_objects(scope, self._writer.count(scope.api_group, scope.kind, scope.namespace))
-        self._resources = {each.kind.resource for each in self._collections}
+        optional = optional_among([each.kind for each in self._collections])
+        self._unread = UnreadScopes(cluster.state.listed, optional)
+        scopes = map(Scope.of, self._collections)
+        self._resources = {scope.resource for scope in scopes if scope not in self._unread}
         self._gaps = Gaps()
         if self._writer.written_at is not None:
             unended = [gap for _, gap in gaps_by_kind(cluster.log) if gap.until is None]
             self._gaps.resume(self._resources, unended, self._writer.written_at)
-        versions |= {scope: "" for scope in versions if self._writer.is_outdated(scope.name)}
+        versions |= {scope: "" for scope in versions if self._is_outdated(scope)}
         unlisted = {scope for scope in map(Scope.of, self._collections) if not versions.get(scope)}
         self._advice = RecorderAdvice(cluster, self._gaps, unlisted)
         self._sorter = Sorter()
@@ -134,6 +138,18 @@ class Recorder:
         """Have `run` write what has arrived, and return. For any thread."""
         self._stopped.set()
 
+    def _is_outdated(self, scope: Scope) -> bool:
+        """Whether a list is needed. A gang of another system may have become a declared kind, too."""
+        is_declared = (scope.api_group, scope.kind) in DECLARED
+        return self._writer.is_outdated(scope.name) or (is_declared and bool(self._newly_listed(scope)))
+
+    def _newly_listed(self, scope: Scope) -> list[KindListed]:
+        """The fact that `scope` was listed, if the log needs it and does not have it."""
+        kind, namespace = listed_as(scope.api_group, scope.kind), scope.namespace or ""
+        if kind is None or (kind, namespace) in self._cluster.state.listed:
+            return []
+        return [KindListed(kind=kind, namespace=namespace)]
+
     def _turn(self) -> None:
         arrivals, oldest = self._sorter.take(self._tick_s)
         self._tick_s = BUSY_TICK_S if len(arrivals) >= BUSY else TICK_S
@@ -159,6 +175,8 @@ class Recorder:
         scope = arrival.scope
         match arrival:
             case ListBegan():
+                self._unread.listed(scope)
+                self._resources.add(scope.resource)
                 # After half a list, a watch from the old version would undo what the list has said.
                 self._versions[scope] = ""
                 self._flush()
@@ -170,6 +188,8 @@ class Recorder:
                 self._end_list(scope, arrival.version)
             case WatchBegan():
                 self._gaps.watched(scope, arrival.at)
+            case WatchBroke() if scope in self._unread:
+                self._unread.broke(arrival)
             case WatchBroke():
                 self._resources.add(scope.resource)
                 self._gaps.broke(arrival)
@@ -177,9 +197,7 @@ class Recorder:
     def _end_list(self, scope: Scope, version: str) -> None:
         self._flush()
         # In the transaction of the version: a recorder which resumes there does not list again.
-        listed = KindListed(kind=scope.kind, namespace=scope.namespace or "")
-        is_new = (listed.kind, listed.namespace) not in self._cluster.state.listed
-        facts = [listed] if version and is_new and scope.resource in (NODE.resource, *CLAIM_RESOURCES) else []
+        facts = self._newly_listed(scope) if version else []
         versions = {scope.name: version}
         self._commit(
             lambda: self._writer.end_list(scope.api_group, scope.kind, scope.namespace, versions, facts)
@@ -257,7 +275,7 @@ class Recorder:
 
     def _warn(self) -> None:
         """Name each problem once, for as long as it lasts."""
-        problems = self._gaps.problems()
+        problems = self._gaps.problems() | self._unread.problems()
         for problem in sorted(problems - self._problems):
             log.warning("%s; the recorder keeps trying", problem)
         if self._problems and not problems:

@@ -2,13 +2,13 @@
 
 from typing import Final
 
-from ganger.domain.kube.kinds import KINDS
+from ganger.domain.kube.kinds import EVENT, KINDS
 from ganger.live.foreign.registry import ADAPTERS
+from ganger.live.read_kinds.registry import READ_KINDS
 
 RESOURCES: Final = tuple(
     sorted(
-        {("", "events")}
-        | {(kind.group, kind.plural) for kind in KINDS}
+        {(kind.group, kind.plural) for kind in (*KINDS, EVENT, *(each.kind for each in READ_KINDS))}
         | {(group, f"{kind.lower()}s") for adapter in ADAPTERS for group, kind in adapter.kinds}
     )
 )

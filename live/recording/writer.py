@@ -19,7 +19,7 @@ from ganger.live.observer import ObjectName, Observation, Observer, deletion_of
 from ganger.store.recorder_pages import RecorderPages
 from ganger.worker.cluster import Cluster
 
-OBSERVER_REVISION: Final = 2
+OBSERVER_REVISION: Final = 3
 """Raise it if the same objects give other events than before. Each record is then listed again, once."""
 
 

@@ -7,6 +7,7 @@ import re
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
+from ganger.live.needed_kinds import BUILT_IN
 from ganger.live.saved.messages import KIND_NAMES
 
 CLUSTER_INFO: Final = (
@@ -21,8 +22,12 @@ _ARCHIVE: Final = re.compile(r"\.(?:zip|tgz|tar(?:\.\w+)?)$", re.IGNORECASE)
 _NAMES: Final = "|".join(KIND_NAMES.values()).encode()
 _NAMES_A_KIND: Final = re.compile(rb"""kind["']?\s{0,9}:\s{0,9}["']?(?:%b)(?:List)?\b""" % _NAMES)
 _RESOURCE: Final = re.compile(r"(?:^|/)cluster-resources/([a-z-]+)(?:/[^/]+)?(?<!-errors)\.json$")
-_BY_FILE: Final = {kind.plural: kind for kind in (*KINDS, EVENT)}
-_SHORT: Final = {"pvs": "persistentvolumes", "pvcs": "persistentvolumeclaims"}
+_BY_FILE: Final = {kind.plural: kind for kind in (*KINDS, EVENT, *BUILT_IN)}
+_SHORT: Final = {
+    "pvs": "persistentvolumes",
+    "pvcs": "persistentvolumeclaims",
+    "resource-quota": "resourcequotas",
+}
 _CLUSTER_INFO: Final = re.compile(rb'\nkind: ReplicationControllerList|"kind": "ReplicationControllerList"')
 _MOST_OF_MESSAGE: Final = 2000
 """A `pods.json` without Pods that is shorter may have kubectl's reason for that."""

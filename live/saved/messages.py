@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
+from ganger.live.read_kinds.registry import READ_KINDS
 
 MESSAGE: Final = (
     rb"Warning: |Error from server|error: |No resources found|Unable to connect to the server"
@@ -13,7 +14,7 @@ MESSAGE: Final = (
 )
 """A pattern for the beginning of a line that belongs to no object."""
 
-KIND_NAMES: Final = {kind.plural: kind.name for kind in (*KINDS, EVENT)}
+KIND_NAMES: Final = {kind.plural: kind.name for kind in (*(each.kind for each in READ_KINDS), *KINDS, EVENT)}
 """The kinds that are read, by their plural. The gangs of other systems have the same names."""
 
 _BEGIN: Final = re.compile(MESSAGE)

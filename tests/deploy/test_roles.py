@@ -1,8 +1,12 @@
 """The roles of deploy/ allow what the code asks for, and no more."""
 
+import re
+import textwrap
 from collections.abc import Iterator
-from itertools import product
+from itertools import groupby, product
+from pathlib import Path
 
+import pytest
 from starlette.requests import Request
 
 from deployed import grants
@@ -14,6 +18,32 @@ from ganger.live.recording.resources import RESOURCES
 
 def test_the_recorder_may_list_and_watch_what_it_asks_for() -> None:
     assert grants("ganger-recorder") == {(verb, *each) for verb in ("list", "watch") for each in RESOURCES}
+
+
+def test_no_configuration_and_no_secret_is_read() -> None:
+    assert not {"configmaps", "secrets", "*"} & {plural for _, plural in RESOURCES}
+
+
+@pytest.mark.parametrize(
+    ("file", "name", "indent", "verbs"),
+    [
+        ("deploy/base/recorder-role.yaml", "ganger-recorder", "  ", "list, watch"),
+        ("docs/cli.md", "ganger-cli", "", "list"),
+    ],
+)
+def test_the_rules_follow_from_the_declarations(request, file, name, indent, verbs) -> None:
+    """`--rewrite-golden` writes them."""
+    rules = ""
+    for group, resources in groupby(RESOURCES, key=lambda each: each[0]):
+        plurals = f"  resources: [{', '.join(plural for _, plural in resources)}]"
+        lines = textwrap.fill(plurals, 110, subsequent_indent=" " * 14)
+        rules += f"- apiGroups: [{group or chr(34) * 2}]\n{lines}\n  verbs: [{verbs}]\n"
+    path = Path(__file__).parents[2] / file
+    old_rules = re.compile(rf"(?<=  name: {name}\nrules:\n)(?:[ -] .*\n)+")
+    wanted, count = old_rules.subn(textwrap.indent(rules, indent), path.read_text())
+    if request.config.getoption("--rewrite-golden"):
+        path.write_text(wanted)
+    assert (count, path.read_text()) == (1, wanted), "run this test with --rewrite-golden"
 
 
 def _rights_to_read() -> Iterator[Right]:
