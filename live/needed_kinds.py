@@ -25,8 +25,14 @@ BUILT_IN: Final = tuple(kind for kind in _ONLY_READ if "." not in kind.group.rem
 """The declared kinds that are no custom resources."""
 
 EVERYWHERE: Final = (
-    *(NODE, NAMESPACE, PRIORITY_CLASS, POD_DISRUPTION_BUDGET, *VOLUME_KINDS),
-    *(*BUILT_IN, POD, EVENT),
+    NODE,
+    NAMESPACE,
+    PRIORITY_CLASS,
+    POD_DISRUPTION_BUDGET,
+    *VOLUME_KINDS,
+    *BUILT_IN,
+    POD,
+    EVENT,
 )
 """The needed kinds that every cluster serves. Groups and devices depend on its version and its add-ons."""
 
@@ -75,9 +81,17 @@ def listed_as(api_group: str, kind: str) -> str | None:
 def turn_of(api_group: str, kind: str) -> int:
     """Where among others of a moment objects of a kind come: Pods name groups, and Events are about all."""
     if (api_group, kind) in EVENTS:
-        return len(KINDS) + 1
+        return len(KINDS) + 2
+    if is_only_read(api_group, kind):
+        return len(KINDS)
     known = OWN.get((api_group, kind))
-    return len(KINDS) if known is POD else KINDS.index(known) if known is not None else KINDS.index(POD_GROUP)
+    return (
+        len(KINDS) + 1
+        if known is POD
+        else KINDS.index(known)
+        if known is not None
+        else KINDS.index(POD_GROUP)
+    )
 
 
 def needed_kinds(served: Iterable[Kind]) -> list[Kind]:

@@ -21,6 +21,8 @@ import trustme
 import yaml
 
 from ganger.domain.kube.kinds import CLAIM_KINDS
+from ganger.live.api_server.lists import Collection
+from ganger.live.needed_kinds import BUILT_IN
 
 RECORDINGS = Path(__file__).resolve().parent / "live" / "http"
 
@@ -249,5 +251,6 @@ EMPTY = (
     "/apis/scheduling.k8s.io/v1/priorityclasses",
     "/apis/scheduling.k8s.io/v1alpha3/compositepodgroups",
     "/apis/scheduling.k8s.io/v1beta1/workloads",
-    *(f"/{'apis' if kind.group else 'api'}/{kind.api_version}/{kind.plural}" for kind in CLAIM_KINDS),
+    "/api/v1/events",
+    *(Collection(kind).path for kind in (*CLAIM_KINDS, *BUILT_IN)),
 )

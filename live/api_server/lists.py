@@ -19,7 +19,7 @@ PAGE: Final = 500
 BEGINNINGS: Final = 3
 """How often a list is begun before it is given up."""
 
-_ROUTINE: Final = "Created Killing Pulled Pulling Scheduled Started SuccessfulCreate SuccessfulDelete".split()
+_ROUTINE: Final = "Created Killing Scheduled Started SuccessfulCreate SuccessfulDelete".split()
 """The reasons of most Events. None of them is kept, so the server need not send them."""
 
 

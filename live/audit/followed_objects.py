@@ -27,7 +27,7 @@ from ganger.live.foreign.registry import ADAPTERS
 from ganger.live.kept_objects import Kept, KeptEvent, KeptNode, KeptPod, KeptPodStatus
 from ganger.live.observed_manifests import read_as
 from ganger.live.observer import UNREADABLE, Observation
-from ganger.live.read_kinds.event_slots import is_kept
+from ganger.live.read_kinds.event_slots import SUCCESSES, is_kept
 from ganger.live.read_kinds.registry import READ_KINDS
 
 FOREIGN_GANGS: Final = {
@@ -167,10 +167,12 @@ class FollowedObjects:
         place = Place(request.api_group, request.resource, request.namespace, request.name)
         try:
             for where, seen in self._observed(place, request):
-                if seen.kind != EVENT.name or is_kept(read_as(seen.object, KeptEvent)):
-                    yield where, seen
-                else:
+                event = read_as(seen.object, KeptEvent) if seen.kind == EVENT.name else None
+                if event is not None and not is_kept(event):
                     self._known.pop(where, None)  # no request shows when an Event expires
+                    if event.reason not in SUCCESSES:
+                        continue
+                yield where, seen
         except UNREADABLE:
             if request.answer != NONE:  # the observer says what is wrong with it
                 body = bytes(request.answer)

@@ -22,7 +22,7 @@ _LATEST_US: Final = 3600 * SECOND
 _LONGEST_WORD: Final = 128
 _AUTOSCALERS: Final = ("cluster-autoscaler", "karpenter")
 _OF_AUTOSCALERS: Final = frozenset({"Nominated", "NotTriggerScaleUp", "TriggeredScaleUp"})
-_SUCCESSES: Final = frozenset({"ProvisioningSucceeded", "Pulled", "Pulling", "SuccessfulAttachVolume"})
+SUCCESSES: Final = frozenset({"ProvisioningSucceeded", "Pulled", "Pulling", "SuccessfulAttachVolume"})
 _OF_CORE: Final = frozenset({"PersistentVolumeClaim", "Pod", "ReplicationController"})
 _OF_SECRETS: Final = ("Certificate", "Secret")
 
@@ -77,7 +77,7 @@ class EventSlots:
     def ends_warning(self, event: KeptEvent) -> bool:
         """Whether `event` tells of a success, and its object has a kept Event that this may end."""
         about = event.about
-        if event.reason not in _SUCCESSES or event.metadata.namespace not in (None, about.namespace):
+        if event.reason not in SUCCESSES or event.metadata.namespace not in (None, about.namespace):
             return False
         return bool(self._slots.get((about.namespace, about.uid or about.key), ()))
 

@@ -6,16 +6,16 @@ from ganger.domain.kube.kinds import KINDS, POD_GROUP, RESOURCE, STORAGE, Kind
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.discovery import served_kinds
 from ganger.live.api_server.kubeconfig import Access, ClusterEntry
-from ganger.live.needed_kinds import EVERYWHERE, GROUPS, needed_kinds
+from ganger.live.needed_kinds import BUILT_IN, EVERYWHERE, GROUPS, needed_kinds, optional_among
 from scripted_api_server import ScriptedApiServer, made
 
 SCHEDULING = "/apis/scheduling.k8s.io"
 
 
-def _served(server: ScriptedApiServer) -> dict[str, Kind]:
+def _served(server: ScriptedApiServer, groups=GROUPS) -> dict[str, Kind]:
     client = ApiClient(Access(name="prod", cluster=ClusterEntry(server=server.url)), environment={})
     try:
-        return {kind.qualified: kind for kind in served_kinds(client, GROUPS)}
+        return {kind.qualified: kind for kind in served_kinds(client, groups)}
     finally:
         client.close()
 
@@ -38,9 +38,10 @@ def _without_aggregation(server: ScriptedApiServer) -> None:
 
 
 def test_both_ways_to_ask_have_the_same_answer(server: ScriptedApiServer) -> None:
-    aggregated = _served(server)
+    groups = {kind.group for kind in KINDS}
+    aggregated = _served(server, groups)
     _without_aggregation(server)
-    one_by_one = _served(server)
+    one_by_one = _served(server, groups)
     budget = aggregated.pop("PodDisruptionBudget.policy")
     assert (budget.plural, budget.namespaced) == ("poddisruptionbudgets", True)
     del aggregated["VolumeAttributesClass.storage.k8s.io"]
@@ -55,7 +56,7 @@ def test_only_what_can_be_listed_is_served(server: ScriptedApiServer) -> None:
 
 def test_what_is_needed_is_read_in_the_version_that_ganger_knows(server: ScriptedApiServer) -> None:
     needed = {kind.qualified: kind for kind in needed_kinds(_served(server).values())}
-    assert needed.keys() == {kind.qualified for kind in KINDS}
+    assert needed.keys() == {"Event", *(kind.qualified for kind in (*KINDS, *BUILT_IN))}
     assert all(needed[kind.qualified].version == kind.version for kind in KINDS)
 
 
@@ -77,7 +78,8 @@ def test_events_are_needed_where_another_system_speaks_in_them() -> None:
     groups = Kind(
         name="PodGroup", group="scheduling.volcano.sh", versions=("v1beta1",), plural="podgroups", short=()
     )
-    assert [kind.name for kind in needed_kinds([events, POD_GROUP])] == ["PodGroup"]
+    assert optional_among(needed_kinds([events, POD_GROUP])) == {"events"}
+    assert optional_among(needed_kinds([events, groups])) == set()
     assert [kind.name for kind in needed_kinds([events, groups])] == ["PodGroup", "Event"]
 
 

@@ -6,8 +6,10 @@ import pytest
 
 from ganger.domain.kube.kinds import CLAIM_KINDS, KINDS
 from ganger.live.api_server.errors import RequestRefused
+from ganger.live.api_server.lists import Collection
 from ganger.live.api_server.opening import open_cluster
 from ganger.live.files import Source, Tally
+from ganger.live.needed_kinds import BUILT_IN
 from scripted_api_server import ScriptedApiServer, made, write_kubeconfig
 
 PODS = "/api/v1/pods"
@@ -111,3 +113,14 @@ def test_a_user_without_any_right_is_refused(server: ScriptedApiServer, tmp_path
     opened = open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url))
     with pytest.raises(RequestRefused, match="lets this user read nothing"), opened:
         pass
+
+
+def test_the_role_of_an_earlier_release_is_one_lack(server: ScriptedApiServer, tmp_path: Path) -> None:
+    for kind in BUILT_IN:
+        for place in (None, "default"):
+            server.answer(Collection(kind, place).path, made({"message": "forbidden"}, 403))
+    with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url)) as source:
+        assert _names(source, "Pod") == ALL_PODS
+    (lack,) = source.lacks
+    assert all(kind.resource in lack for kind in BUILT_IN)
+    assert {"Event"} == {each.kind for each in source.listed} & {"Event", "Job.batch", "ResourceQuota"}
