@@ -198,6 +198,7 @@ class KeptSchedulingGroup(Kept):
 class KeptPodSpec(Kept):
     """A Pod's spec."""
 
+    active_deadline_seconds: int | None = None
     affinity: dict[str, Any] | None = None
     containers: list[KeptContainer] | None = None
     host_network: bool | None = None

@@ -26,7 +26,7 @@ SYSTEM_DESCRIPTIONS = {
     "system-node-critical": "Used for system critical pods that must not be moved from their current node.",
 }
 
-_NO_CLASS = PriorityClassFacts(0, False, PREEMPT_LOWER)
+NO_CLASS = PriorityClassFacts(0, False, PREEMPT_LOWER)
 
 Classes = Mapping[str, PriorityClassFacts]
 
@@ -46,7 +46,7 @@ def resolve(kind: Kind, name: str, spec: Prioritised, classes: Classes) -> None:
     """
     if not spec.priority_class_name:
         spec.priority_class_name = default_class(classes)
-    facts = _NO_CLASS
+    facts = NO_CLASS
     if spec.priority_class_name is not None:
         known = classes.get(spec.priority_class_name) or SYSTEM_CLASSES.get(spec.priority_class_name)
         if known is None:

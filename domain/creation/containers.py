@@ -26,7 +26,7 @@ def stated(holder: Json, side: Side) -> Json:
 def total_of(spec: Json, side: Side) -> dict[str, int]:
     """What a whole Pod requests or is limited to, in base units, with the zeros that it states.
 
-    Overhead is added only to a limit that is set. Source: k8s.io/component-helpers, PodRequests and PodLimits.
+    Overhead is added only to a limit that is set. Source: k8s.io/component-helpers, PodLimits.
     """
 
     def as_requests(holder: Json) -> Json:

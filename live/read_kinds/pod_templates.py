@@ -23,7 +23,7 @@ SECURITY_CONTEXT: Final = fields(
 """Of a Pod or a container: what Pod Security reads."""
 
 FOR_CREATION: Final = fields(
-    "activeDeadlineSeconds hostIPC hostPID hostUsers",
+    "hostIPC hostPID hostUsers",
     "serviceAccount serviceAccountName",
     os=fields("name"),
     securityContext=SECURITY_CONTEXT,

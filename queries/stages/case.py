@@ -33,7 +33,7 @@ class Case:
     """`ref` in `state`, at `now` in microseconds. Checks only read it. It computes each thing once.
 
     On a copy of the cluster, `state` has gone on from the position `forked_at` of the log, and `made` has the
-    manifests since. What others said is then about the cluster without the change.
+    manifests since. What others said is then about the cluster without the change, which `original` has.
     """
 
     cluster: Cluster
@@ -43,6 +43,7 @@ class Case:
     level: int = 1
     forked_at: int | None = None
     made: Mapping[int, Mapping[str, Any]] | None = None
+    original: "Case | None" = None
 
     @cached_property
     def job(self) -> JobView:
@@ -96,7 +97,16 @@ class Case:
     def on(self, trial: Trial) -> "Case":
         """The same question about `trial`, which began at `state`."""
         forked_at = self.state.position if self.forked_at is None else self.forked_at
-        return Case(self.cluster, trial.state, trial.now, self.ref, self.level, forked_at, trial.made)
+        return Case(
+            self.cluster,
+            trial.state,
+            trial.now,
+            self.ref,
+            self.level,
+            forked_at,
+            trial.made,
+            self.original or self,
+        )
 
     def after(self, edits: Sequence[Edit]) -> "Case | None":
         """The same question after `edits`, when what they delete has gone; None if one is refused."""

@@ -15,7 +15,17 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         #
     ),
     Stage.CREATION: (
-        #
+        "service_account",
+        "priority_class",
+        "priority_mismatch",
+        "runtime_class",
+        "invalid_template",
+        "limit_range",
+        "pod_security",
+        "webhooks",
+        "quota_needs_resources",
+        "quota_exceeded",
+        "unknown_refusal",
     ),
     Stage.SCHEDULING: (
         "scheduler_name",

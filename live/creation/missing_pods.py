@@ -1,0 +1,67 @@
+"""The Pods that a job has yet to create, and what its controllers were told when they tried."""
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from ganger.domain.admission.priority import default_class
+from ganger.domain.state.state import State
+from ganger.live.creation.as_created import as_created
+from ganger.live.creation.refusals import CreationRefusal, creation_refusal
+from ganger.live.jobs.reader import PodRole
+from ganger.live.jobs.view import JobView
+from ganger.live.read_kinds.events import events_about
+
+
+class MissingPods(NamedTuple):
+    """The missing Pods of a role. `asked` is the spec of their template, and `spec` has its defaults."""
+
+    role: PodRole
+    asked: Mapping[str, Any]
+    spec: Mapping[str, Any]
+
+
+class Creation(NamedTuple):
+    """`pods` are those whose template is known. `unreadable` are the other roles, each with the reason.
+
+    `refusals` has the newest of each controller, unless a Pod of the job was created after it.
+    """
+
+    pods: tuple[MissingPods, ...] = ()
+    unreadable: tuple[tuple[PodRole, str], ...] = ()
+    refusals: tuple[CreationRefusal, ...] = ()
+
+
+def creation_of(state: State, job: JobView) -> Creation:
+    """Empty for a job that has ended, or has the Pods that it needs."""
+    facts = job.parts[0].facts if job.parts else None
+    if facts is not None and (facts.succeeded or facts.failed):
+        return Creation()
+    if job.wanted is not None and sum(role.number for role in job.missing) <= spare_of(job):
+        return Creation()
+    pods, unreadable = [], []
+    for role in job.missing:
+        if role.template is None:
+            unreadable.append((role, "their controller composes them"))
+            continue
+        try:
+            spec = as_created(state, job.ref.namespace, role.template)["spec"]
+        except ValueError as error:
+            unreadable.append((role, str(error)))
+            continue
+        spec["priorityClassName"] = spec.get("priorityClassName") or default_class(state.priority_classes)
+        pods.append(MissingPods(role, role.template.get("spec") or {}, spec))
+    return Creation(tuple(pods), tuple(unreadable), _refusals(state, job))
+
+
+def spare_of(job: JobView) -> int:
+    """How many of its Pods a job can start without."""
+    return 0 if job.wanted is None or job.needed is None else max(job.wanted - job.needed, 0)
+
+
+def _refusals(state: State, job: JobView) -> tuple[CreationRefusal, ...]:
+    created = max((pod.created_us for pod in job.pods), default=0)
+    newest = (
+        next(filter(None, map(creation_refusal, events_about(state, job.ref.namespace, part.uid))), None)
+        for part in job.parts
+    )
+    return tuple(each for each in newest if each is not None and each.said.last >= created)

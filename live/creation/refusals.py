@@ -1,0 +1,62 @@
+"""The words in which an API server refuses a Pod, as controllers repeat them in their Events.
+
+Source: the admission plugins of Kubernetes 1.34.
+"""
+
+import re
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from ganger.domain.findings.finding import Quoted
+
+_AMOUNTS: Final = r"(?:[^\s=,]+=[0-9.]+[a-zA-Z]{0,2}[0-9]*,?)+"
+_FIGURES: Final = " ".join(rf"{word}: (?P<{word}>{_AMOUNTS})" for word in ("requested", "used", "limited"))
+
+# A webhook or a policy can say anything, so they come first.
+_WORDS: Final = (
+    ("webhookDenied", r'admission webhook "(?P<name>[^"]+)" denied the request'),
+    ("webhookFailed", r'failed calling webhook "(?P<name>[^"]+)"'),
+    ("policyDenied", r"(?P<kind>(?:Validating|Mutating)AdmissionPolicy) '(?P<name>[^']+)'.* denied request"),
+    ("quotaExceeded", rf"exceeded quota: (?P<name>[^,\s]+), {_FIGURES}"),
+    ("quotaNeedsResources", r"failed quota: (?P<name>[^:\s]+): must specify (?P<what>[\w.]+)"),
+    (
+        "limitRange",
+        r"(?:m(?:in|ax)imum (?P<what>\S+) usage|max limit to request ratio) per (?:Container|Pod)",
+    ),
+    ("podSecurity", r'violates PodSecurity "(?P<name>[a-z]+):'),
+    ("serviceAccountMissing", r'serviceaccount "(?P<name>[^"]+)" not found'),
+    ("runtimeClassMissing", r'RuntimeClass "(?P<name>[^"]+)" not found'),
+    ("priorityClassMissing", r"no PriorityClass with name (?P<name>\S+) was found"),
+    ("priorityMismatch", r"value of (?P<what>priority|PreemptionPolicy) \(\S+\) must not be provided"),
+    ("invalidTemplate", r'Pod "[^"]*" is invalid: \[?(?P<what>[^:\s]+)'),
+)
+
+_REASONS: Final = re.compile(r"Failed(?:To)?Create\w*|Create\w*Failed")
+
+
+class CreationRefusal(NamedTuple):
+    """What a controller `said`, the `code` of that cause, and the `words` taken from the message."""
+
+    code: str
+    said: Quoted
+    words: Mapping[str, str]
+
+    @property
+    def name(self) -> str:
+        """Of what refuses or is missing; empty if the message has none."""
+        return self.words.get("name", "")
+
+    def quantities(self, word: str) -> dict[str, str]:
+        """What a quota calls `requested`, `used` or `limited`."""
+        return dict(pair.split("=") for pair in self.words[word].split(",") if pair)
+
+
+def creation_refusal(said: Quoted) -> CreationRefusal | None:
+    """None if the Event is not about something that could not be created."""
+    if not _REASONS.fullmatch(said.reason):
+        return None
+    for cause, pattern in _WORDS:
+        if found := re.search(pattern, said.message):
+            words = {name: word for name, word in found.groupdict().items() if word}
+            return CreationRefusal(f"creation.{cause}", said, words)
+    return CreationRefusal("creation.refused", said, {})
