@@ -3,13 +3,20 @@
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from ganger.domain.admission.api_types.core import Pod
+from ganger.domain.admission.api_types.structs import decode
 from ganger.domain.admission.priority import default_class
+from ganger.domain.errors import BadRequest
+from ganger.domain.kube.kinds import POD
 from ganger.domain.state.state import State
 from ganger.live.creation.as_created import as_created
 from ganger.live.creation.refusals import CreationRefusal, creation_refusal
+from ganger.live.creation.wrong_amounts import wrong_amount
 from ganger.live.jobs.reader import PodRole
 from ganger.live.jobs.view import JobView
 from ganger.live.read_kinds.events import events_about
+from ganger.live.read_kinds.objects import objects_of_kind
+from ganger.live.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 
 
 class MissingPods(NamedTuple):
@@ -39,13 +46,15 @@ def creation_of(state: State, job: JobView) -> Creation:
     if job.wanted is not None and sum(role.number for role in job.missing) <= spare_of(job):
         return Creation()
     pods, unreadable = [], []
+    wrong = _wrong_policy(state, job.ref.namespace) if job.missing else None
     for role in job.missing:
-        if role.template is None:
-            unreadable.append((role, "their controller composes them"))
+        if role.template is None or wrong:
+            unreadable.append((role, wrong or "their controller composes them"))
             continue
         try:
+            as_pod(role.template.get("spec") or {})
             spec = as_created(state, job.ref.namespace, role.template)["spec"]
-        except ValueError as error:
+        except (BadRequest, ValueError) as error:
             unreadable.append((role, str(error)))
             continue
         spec["priorityClassName"] = spec.get("priorityClassName") or default_class(state.priority_classes)
@@ -56,6 +65,17 @@ def creation_of(state: State, job: JobView) -> Creation:
 def spare_of(job: JobView) -> int:
     """How many of its Pods a job can start without."""
     return 0 if job.wanted is None or job.needed is None else max(job.wanted - job.needed, 0)
+
+
+def as_pod(spec: Mapping[str, Any]) -> Pod:
+    """Raises BadRequest for a value of the wrong type."""
+    return decode(Pod, POD, POD.version, {"metadata": {"name": "pod"}, "spec": spec})
+
+
+def _wrong_policy(state: State, namespace: str) -> str | None:
+    kinds = (RESOURCE_QUOTA, LIMIT_RANGE)
+    faults = (wrong_amount(kind, each) for kind in kinds for each in objects_of_kind(state, kind, namespace))
+    return next(filter(None, faults), None)
 
 
 def _refusals(state: State, job: JobView) -> tuple[CreationRefusal, ...]:

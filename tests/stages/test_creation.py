@@ -8,7 +8,7 @@ from ganger.domain.findings.finding import Effect
 from ganger.domain.findings.phrase import Audience
 
 GPU, GPUS = "nvidia.com/gpu", "requests.nvidia.com/gpu"
-TWO_GPUS = spec_of(limits={GPU: "2"})
+TWO_GPUS = spec_of({GPU: "2"}, {GPU: "2"})
 EXCEEDED = f"exceeded quota: cap, requested: {GPUS}=2, used: {GPUS}=8, limited: {GPUS}=8"
 HOOK_DOWN = 'Internal error occurred: failed calling webhook "pods.example.com": connection refused'
 text = Audience("team").text
@@ -99,8 +99,9 @@ def test_a_quota_is_told_with_its_figures_and_users(tmp_path):
         "raise requests.nvidia.com/gpu of ResourceQuota cap to 12",
         "wait until Job eval has ended",
     ]
+    patch = '{"spec":{"hard":{"requests.nvidia.com/gpu":"12"}}}'
     assert finding.remedies[0].commands == (
-        """kubectl patch resourcequota cap --type=merge -p '{"spec":{"hard":{"requests.nvidia.com/gpu":"12"}}}' -n team""",
+        f"kubectl patch resourcequota cap --type=merge -p '{patch}' -n team",
     )
 
 
@@ -258,6 +259,16 @@ def test_a_job_with_all_of_its_pods_has_passed(found):
     assert found(job(TWO_GPUS, 1), pod_of("train", 0), quota({GPUS: "0"}), event(HOOK_DOWN)) == []
 
 
-def test_an_amount_that_is_no_quantity_is_told(found):
-    [finding] = found(job(spec_of({"cpu": "many"})), quota({"cpu": "1"}))
+@pytest.mark.parametrize(
+    ("spec", "policy", "field"),
+    [
+        (spec_of({"cpu": "many"}), quota({"cpu": "1"}), "quantities must match"),
+        ({"containers": "main"}, quota({"cpu": "1"}), "containers"),
+        (TWO_GPUS, quota({"cpu": "many"}), "ResourceQuota cap: spec.hard.cpu: Invalid value: 'many'"),
+        (TWO_GPUS, limit_range(max={"cpu": "many"}), "LimitRange usual: spec.limits.max.cpu"),
+    ],
+)
+def test_what_cannot_be_read_is_told(found, spec, policy, field):
+    [finding] = found(job(spec), policy)
+    assert field in text(finding.clauses[0])
     assert (finding.code, finding.status) == ("creation.notJudged", Effect.UNKNOWN)

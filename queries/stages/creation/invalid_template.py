@@ -4,17 +4,13 @@ import re
 from collections.abc import Iterator
 from typing import Any, Final
 
-from ganger.domain.admission.api_types.core import Pod
-from ganger.domain.admission.api_types.structs import decode
 from ganger.domain.admission.pods import pod_faults, set_defaults
 from ganger.domain.creation.containers import Json, containers_of, stated
 from ganger.domain.creation.defaults import defaults_of
-from ganger.domain.errors import BadRequest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.quantities import milli
-from ganger.live.creation.missing_pods import MissingPods
+from ganger.live.creation.missing_pods import MissingPods, as_pod
 from ganger.live.creation.refusals import CreationRefusal
 from ganger.live.read_kinds.policies import (
     LIMIT_RANGE,
@@ -54,10 +50,7 @@ class InvalidTemplate(TemplateCheck):
 
 
 def _faults(spec: Json) -> list[str]:
-    try:
-        pod = decode(Pod, POD, POD.version, {"metadata": {"name": "pod"}, "spec": spec})
-    except BadRequest as error:
-        return [str(error)]
+    pod = as_pod(spec)
     set_defaults(pod)
     return [str(fault) for fault in pod_faults(pod) if _JUDGED.match(fault.field)]
 

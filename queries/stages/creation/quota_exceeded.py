@@ -27,6 +27,7 @@ from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import quantity_of
 from ganger.live.creation.missing_pods import spare_of
 from ganger.live.creation.refusals import CreationRefusal
+from ganger.live.creation.wrong_amounts import wrong_amount
 from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.ownership import ownership_in
 from ganger.live.read_kinds.policies import RESOURCE_QUOTA
@@ -77,8 +78,8 @@ class QuotaExceeded(CreationCheck):
     reads = (RESOURCE_QUOTA,)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        quotas = {each["metadata"]["name"]: each for each in case.objects(RESOURCE_QUOTA)}
-        uses = uses_of(case, list(quotas.values())) if quotas else {}
+        readable = (each for each in case.objects(RESOURCE_QUOTA) if not wrong_amount(RESOURCE_QUOTA, each))
+        quotas = {each["metadata"]["name"]: each for each in readable}
         refusal = self.refusal(case)
         demands = [
             Demand(
@@ -87,6 +88,11 @@ class QuotaExceeded(CreationCheck):
             )
             for pods in to_create(case).pods
         ]
+        if refusal is None and all(
+            _has_room(quota, needed_of(demands, name)) for name, quota in quotas.items()
+        ):
+            return  # without a look at the Pods of the namespace
+        uses = uses_of(case, list(quotas.values())) if quotas else {}
         if (count := _refused(demands, quotas, uses)) > spare_of(case.job):
             yield _finding(case, count, demands, quotas, uses, refusal)
         elif refusal is not None and refusal.name in quotas:
@@ -104,10 +110,20 @@ class QuotaExceeded(CreationCheck):
                 yield _finding(case, None, demands, quotas, uses, refusal)
             else:
                 yield from retried(case, refusal)
-        elif refusal is not None and case.has_read(RESOURCE_QUOTA):
+        elif (
+            refusal is not None
+            and case.has_read(RESOURCE_QUOTA)
+            and not case.get(RESOURCE_QUOTA, refusal.name)
+        ):
             yield from retried(case, refusal)
         elif refusal is not None:
             yield _reported(case, refusal)
+
+
+def _has_room(quota: Json, needed: Counter[str]) -> bool:
+    """Whether the status of `quota` shows that `needed` is left."""
+    used = quota_amounts((quota.get("status") or {}).get("used"))
+    return all(needed[name] <= max(hard - used.get(name, hard), 0) for name, hard in hard_of(quota).items())
 
 
 def _refused(
