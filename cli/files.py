@@ -2,10 +2,12 @@
 
 import sys
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, overload
+
+from msgspec.structs import replace
 
 from ganger.cli.console import note, warn
 from ganger.cli.errors import CannotDo
@@ -50,9 +52,12 @@ class Manifests(Sequence[dict[str, Any]]):
         return "" if self._reached is None else self._reached.place
 
 
-def read_manifests(paths: Sequence[str], *, recursive: bool = False) -> Manifests:
+def read_manifests(
+    paths: Sequence[str], *, recursive: bool = False, also: Callable[[dict[str, Any]], object] | None = None
+) -> Manifests:
     """The manifests in `paths`. The files of a folder are read in the order of their names; `-` is standard
-    input. Kinds that do not matter for scheduling are skipped, and a note counts them.
+    input. Kinds that do not matter for scheduling are skipped, and a note counts them. A job stands for
+    its Pods. What the caller takes `also` stays as it is.
 
     Raises CannotDo if a path does not exist or there are no manifests, and BadRequest with file, document,
     line and column for malformed files.
@@ -61,10 +66,12 @@ def read_manifests(paths: Sequence[str], *, recursive: bool = False) -> Manifest
     skipped: Counter[str] = Counter()
     for path in paths:
         for document in _documents_in(path, recursive=recursive):
-            if is_skipped(document.value):
+            if also is not None and also(document.value):
+                documents.append(document)
+            elif is_skipped(document.value):
                 skipped[document.value["kind"]] += 1
             else:
-                documents.append(document)
+                documents += _with_pods_for_job(document)
     if not documents:
         others = f" that matter for scheduling (skipped: {counted(skipped)})" if skipped else ""
         raise CannotDo(f"no objects found in {', '.join(paths)}{others}")
@@ -73,6 +80,18 @@ def read_manifests(paths: Sequence[str], *, recursive: bool = False) -> Manifest
     for kind in sorted(CHANGE_PODS & skipped.keys()):
         warn(f"a {kind} can change or refuse Pods, which ganger does not take into account")
     return Manifests(documents)
+
+
+def _with_pods_for_job(document: Document) -> list[Document]:
+    from ganger.live.jobs.pods_of_jobs import pods_in_place_of
+
+    try:
+        manifests = pods_in_place_of(document.value)
+    except Refused as refusal:
+        raise CannotDo(f"{document.place}: {refusal}") from refusal
+    if not manifests:
+        note(f"{document.place}: this {document.value['kind']} is suspended or wants no Pods")
+    return [replace(document, value=each) for each in manifests]
 
 
 def read_configuration(path: str) -> Manifests:

@@ -18,6 +18,7 @@ from ganger.api.replies import json_reply
 from ganger.api.schemas import RequestBody, answers, body_of
 from ganger.domain.kube.kinds import kind_named
 from ganger.queries.times.moments import span_of
+from ganger.replay.comparing.submitted_jobs import apply_any
 from ganger.replay.comparing.whatif import DEADLINE_S, WhatIf, as_wanted, whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
@@ -37,7 +38,7 @@ class WhatIfRequest(RequestBody, extra="forbid"):
     """The changes to try: first `configuration`, then `delete`, then `apply`."""
 
     at: str | None = Field(None, description=AT)
-    apply: list[dict[str, Any]] = Field([], description="manifests, as one batch")
+    apply: list[dict[str, Any]] = Field([], description="manifests, also of jobs and quotas")
     delete: list[ObjectToDelete] = Field([])
     configuration: dict[str, Any] | None = Field(None, description="a KubeSchedulerConfiguration")
     span: str | None = Field(
@@ -84,7 +85,7 @@ def _answer(cluster: Cluster, question: WhatIfRequest, request: Request) -> Any:
         if question.delete:
             kinds = [(kind_named(each.kind), each) for each in question.delete]
             outcomes += fork.delete([(kind, kind.key_of(each.namespace, each.name)) for kind, each in kinds])
-        return outcomes + fork.apply(as_wanted(question.apply))
+        return outcomes + apply_any(fork, as_wanted(question.apply))
 
     return whatif(
         cluster,

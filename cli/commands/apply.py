@@ -31,8 +31,8 @@ def command(
     """Create or update objects from manifests.
 
     Manifests are YAML or JSON. A file may hold several documents, and lists of objects. Kinds that do
-    not matter for scheduling are skipped. Either all manifests are applied or none. With --server they are
-    applied one by one.
+    not matter for scheduling are skipped. A job, such as a Job or a JobSet, stands for the Pods that it would
+    make. Either all manifests are applied or none. With --server they are applied one by one.
     """
     if not files:
         raise click.UsageError("no manifests given: use -f PATH, or -f - for standard input")

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Any
 
 import click
 
@@ -14,6 +15,8 @@ from ganger.cli.named_objects import existing
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.targets import NamedObject, parse_named
 from ganger.queries.times.moments import span_of
+from ganger.queries.trials.read_edits import declared_for
+from ganger.replay.comparing.submitted_jobs import apply_any
 from ganger.replay.comparing.whatif import DEADLINE_S, WhatIf, as_wanted, whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
@@ -81,8 +84,8 @@ def command(
     """Simulate a change, now or at a past moment, and print which jobs it affects.
 
     ganger copies the cluster twice as of --at, applies the change to one copy, and simulates both until
-    nothing more happens. Later requests in the log are repeated in both. The log does not change. Exit
-    code 0: no job is affected; 1: some are.
+    nothing more happens. Later requests in the log are repeated in both. The log does not change. For a
+    job among the manifests, it says whether that would start. Exit code 0: no job is affected; 1: some are.
     """
     from ganger.cli.text.whatif import render_whatif
 
@@ -92,7 +95,7 @@ def command(
         namespace=namespace,
         config=None if config is None else read_configuration(config),
         delete=_targets(deleted, deleted_files, namespace, recursive=recursive),
-        apply=read_manifests(files, recursive=recursive) if files else None,
+        apply=read_manifests(files, recursive=recursive, also=declared_for) if files else None,
     )
     found = _found(settings, changes, at=at, span=span, deadline=deadline, save=save, server=server)
     if output == "json":
@@ -116,6 +119,15 @@ class _Changes:
     delete: Sequence[NamedObject]
     apply: Manifests | None
 
+    @property
+    def manifests(self) -> list[dict[str, Any]]:
+        """Those to apply. One that names no namespace is in `namespace`."""
+        manifests = as_wanted(self.apply or ())
+        for metadata in (each.get("metadata") for each in manifests):
+            if isinstance(metadata, dict) and not metadata.get("namespace") and self.namespace != "default":
+                metadata["namespace"] = self.namespace
+        return manifests
+
     def make(self, cluster: Cluster) -> list[RequestOutcome]:
         """Make the changes in `cluster`. Raises NotFound, and CannotDo with the place of a refused
         manifest."""
@@ -127,7 +139,7 @@ class _Changes:
             outcomes += cluster.delete(existing(cluster, self.delete))
         if self.apply is not None:
             with naming_the_place(self.apply):
-                outcomes += cluster.apply(as_wanted(self.apply))
+                outcomes += apply_any(cluster, self.manifests)
         return outcomes
 
 
@@ -146,7 +158,7 @@ def _found(
 
         question = {
             "at": at,
-            "apply": list(changes.apply or ()),
+            "apply": changes.manifests,
             "delete": [
                 {"kind": kind.name, "namespace": namespace, "name": name}
                 for kind, namespace, name in changes.delete

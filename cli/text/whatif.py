@@ -1,12 +1,15 @@
 """The effects of a change as text: the affected jobs, without and with the change."""
 
 from collections.abc import Iterator
+from itertools import groupby
+from operator import itemgetter
 
 from rich.text import Text
 
 from ganger.cli.console import STYLES
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, listed
 from ganger.domain.explaining.explanation import VerdictKind
+from ganger.domain.findings.finding import Effect
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, in_seconds, parse_rfc3339
@@ -15,6 +18,7 @@ from ganger.domain.state.objects import COMPOSITE
 from ganger.live.advising.unread_kinds import how_to_read
 from ganger.replay.comparing.gangs_below_minimum import BelowMinimum
 from ganger.replay.comparing.held_gangs import HeldOutcome
+from ganger.replay.comparing.submitted_jobs import SubmittedJob
 from ganger.replay.comparing.taint_evictions import TaintEviction
 from ganger.replay.comparing.whatif import ComparedWithLog, OutcomeDifference, WhatIf
 from ganger.replay.forking.outcomes import CANNOT_TELL, EntityOutcome
@@ -28,6 +32,8 @@ def render_whatif(found: WhatIf) -> Text:
     for line in _log(found.recorded):
         page.line(("Log      ", LABEL), line)
     page.gap()
+    for job in found.submitted:
+        _submitted(page, job)
     if found.differences:
         rows: list[list[Cell]] = [[("OBJECT", LABEL), ("WITHOUT CHANGE", LABEL), ("WITH CHANGE", LABEL)]]
         rows += [_row(each) for each in found.differences]
@@ -50,6 +56,24 @@ def render_whatif(found: WhatIf) -> Text:
         for each in found.still_waiting:
             page.line(f"  {each.entity}: {each.because or each.verdict}")
     return page.text()
+
+
+def _submitted(page: TextLines, job: SubmittedJob) -> None:
+    title = f"{job.kind} {job.namespace}/{job.name}"
+    causes = [each for each in job.findings if each.status is not Effect.UNKNOWN]
+    if job.starts is None:
+        page.line(f"Cannot tell whether {title} would start: {job.not_judged}")
+    elif job.starts:
+        page.line(f"{title} would start")
+    else:
+        page.line(f"{title} would not start{f': {causes[0].summary}' if causes else ''}")
+    rows = [("Because", clause) for each in causes[:1] for clause in each.clauses]
+    rows += [("After that", line) for each in causes[1:] for line in (each.summary, *each.clauses)]
+    rows += [("Not judged", each.summary) for each in job.findings if each.status is Effect.UNKNOWN]
+    for label, lines in groupby(rows, itemgetter(0)):
+        for index, (_, line) in enumerate(lines):
+            page.line((f"  {'' if index else label:13}", LABEL), line)
+    page.gap()
 
 
 def _not_judged(found: WhatIf) -> Iterator[str]:
@@ -163,6 +187,8 @@ def _held(gang: HeldOutcome) -> str:
 def _verdict(found: WhatIf) -> str:
     differ = len(found.differences) + sum(gang.affected for gang in found.held)
     result = "No jobs affected otherwise" if found.taint_evictions else "No jobs affected"
+    if found.submitted:
+        result = "No other jobs affected"
     if differ:
         result = f"{differ} of {found.compared + len(found.held)} jobs affected"
     return result if found.complete else f"{result} until the deadline stopped the simulation"

@@ -19,6 +19,7 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.stored_manifests import SYSTEM
 from ganger.live.creation.as_created import as_created
 from ganger.live.foreign.registry import ADAPTERS
+from ganger.live.jobs.pods_of_jobs import owner_reference
 from ganger.live.jobs.reader import PodRole
 from ganger.queries.stages.case import Case
 from ganger.queries.trials.admitted_gangs import pod_with_defaults, priority_of, why_not_made
@@ -61,6 +62,11 @@ def planned(case: Case, placings: Mapping[str, QueuePlacing] | None = None) -> P
     return _Planner(case, placings).plan() if placings else case.once(_plainly_planned)
 
 
+def created_pods(case: Case, roles: Sequence[PodRole]) -> tuple[list[Payload], str]:
+    """The events with which the controller of the job makes Pods of `roles`, or else why it is not known."""
+    return _Planner(case, {}).created(roles)
+
+
 def is_about_job(case: Case) -> bool:
     """Whether a job was asked about, and not one of its Pods or groups."""
     return bool(case.job.parts) and case.job.parts[0].ref == case.ref
@@ -83,11 +89,8 @@ class _Planner:
 
     def plan(self) -> PlannedJob:
         roles = [role for role in self._job.missing if role.number] or self._roles_of_gang()
-        try:
-            sets = [(role, self._set_of(role)) for role in roles if role.template is not None]
-        except ValueError as error:
-            return PlannedJob(self._trial, None, f"it is invalid: {error}")
-        if reason := self._why_not(roles, sets):
+        sets, reason = self._sets_of(roles)
+        if reason:
             return PlannedJob(self._trial, None, reason)
         number = len(self._waiting) + sum(role.number for role in roles)
         if not number:
@@ -99,12 +102,30 @@ class _Planner:
         if gang is None and group is not None:
             self._trial.assume(self._fitted(self._leaves[0], number, min(priorities)))
         self._trial.assume(self._released(gang))
-        self._trial.assume(self._made(sets, group))
+        self._trial.assume(self._made(sets, group, self._free_names(self._state.pods), {}))
         state = self._trial.state
         first = state.pods[self._waiting[0].key if self._waiting else next(iter(self._roles))]
         entity = state.entity_of(first)
         reason = "" if entity else f"its Pods are for the scheduler {first.spec.scheduler}"
         return PlannedJob(self._trial, entity, reason, self._roles, gang, tuple(self._left_out))
+
+    def created(self, roles: Sequence[PodRole]) -> tuple[list[Payload], str]:
+        sets, reason = self._sets_of(roles)
+        top = self._job.parts[0]
+        if reason or top.manifest is None:
+            return [], reason
+        group = self._leaves[0].key if len(self._leaves) == 1 else None
+        owned = {"ownerReferences": [owner_reference(top.manifest, top.uid)]}
+        payloads = list(self._made(sets, group, self._free_names(self._state.pods, ""), owned))
+        return payloads, next(iter(self._left_out), "")
+
+    def _sets_of(self, roles: Sequence[PodRole]) -> tuple[list[tuple[PodRole, Manifest]], str]:
+        """The Pods of each role as they are created, and why they cannot be planned."""
+        try:
+            sets = [(role, self._set_of(role)) for role in roles if role.template is not None]
+        except ValueError as error:
+            return [], f"it is invalid: {error}"
+        return sets, self._why_not(roles, sets)
 
     def _roles_of_gang(self) -> list[PodRole]:
         """What the only group says of its Pods, if it has none and the job does not tell them."""
@@ -127,6 +148,8 @@ class _Planner:
         self._release(spec, role.name)
         of_group = self._trial.manifest_at(self._leaves[0].manifest)["spec"] if self._leaves else {}
         spec["priority"] = priority_of(self._state, spec, of_group)
+        if (named := self._state.priority_classes.get(spec.get("priorityClassName") or "")) is not None:
+            spec.setdefault("preemptionPolicy", named.preemption_policy)
         labels = (template.get("metadata") or {}).get("labels") or {}
         return {"number": role.number, "labels": labels, "spec": spec}
 
@@ -209,9 +232,14 @@ class _Planner:
             spec["nodeSelector"] = {**(spec.get("nodeSelector") or {}), **placing.node_selector}
             spec["tolerations"] = [*(spec.get("tolerations") or ()), *placing.tolerations]
 
-    def _made(self, sets: Sequence[tuple[PodRole, Manifest]], group: str | None) -> Iterator[Payload]:
-        """The Pods that the job lacks, with their claims."""
-        names = self._free_names(self._state.pods)
+    def _made(
+        self,
+        sets: Sequence[tuple[PodRole, Manifest]],
+        group: str | None,
+        names: Iterator[str],
+        more: Manifest,
+    ) -> Iterator[Payload]:
+        """The Pods that the job lacks, with their claims. `more` is added to their metadata."""
         for role, pods in sets:
             spec = _in_group(pod_with_defaults(pods).asked.dump(), group)
             claims = PlannedClaims(self._trial, self._namespace, pods["spec"])
@@ -221,10 +249,10 @@ class _Planner:
                 name, uid = next(names), self._trial.new_uid()
                 self._roles[f"{self._namespace}/{name}"] = role
                 metadata = {"labels": pods["labels"], "name": name, "namespace": self._namespace, "uid": uid}
-                yield from claims.with_pod(metadata, spec, group)
+                yield from claims.with_pod(metadata | more, spec, group)
 
-    def _free_names(self, taken: Container[str]) -> Iterator[str]:
-        names = (f"{self._job.ref.name[:200]}-planned-{number}" for number in count())
+    def _free_names(self, taken: Container[str], mark: str = "planned-") -> Iterator[str]:
+        names = (f"{self._job.ref.name[:200]}-{mark}{number}" for number in count())
         return (name for name in names if f"{self._namespace}/{name}" not in taken)
 
 

@@ -1,9 +1,9 @@
 """Edits of kinds that are only read, and what the controller of a job does after one."""
 
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, Final
 
-from msgspec import Raw
+from msgspec import Raw, json
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, PutObject
@@ -13,49 +13,48 @@ from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import PAYLOADS, ObjectGone, ObjectObserved, Payload, PodDeleted
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.reader import JobFacts, JobReader
-from ganger.live.jobs.registry import READERS
+from ganger.live.jobs.makers import ManifestsAt
+from ganger.live.jobs.pods_of_jobs import facts_in, name_in, qualified_kind
+from ganger.live.jobs.reader import JobFacts
+from ganger.live.jobs.registry import READER_OF
 from ganger.live.jobs.view import JobView
-from ganger.live.jobs.viewing import ManifestsAt, view_of
+from ganger.live.jobs.viewing import view_of
 from ganger.live.read_kinds.declaration import ReadKind
+from ganger.live.read_kinds.keeping import picked
 from ganger.live.read_kinds.registry import READ_KINDS
+
+_DECLARED: Final = {kind.name: kind for kind in READ_KINDS}
+
+
+def declared_for(manifest: Mapping[str, Any]) -> ReadKind | None:
+    """The kind of `manifest`, if that is only read."""
+    return _DECLARED.get(qualified_kind(manifest))
 
 
 def read_kind_of(edit: Edit) -> ReadKind | None:
     """The kind of the object that `edit` changes, if that is only read."""
     if isinstance(edit, PutObject):
-        group = str(edit.manifest.get("apiVersion")).rpartition("/")[0]
-        wanted = (group, edit.manifest.get("kind"))
-        return next((each for each in READ_KINDS if (each.kind.group, each.kind.name) == wanted), None)
-    if isinstance(edit, ChangeObject | DeleteObject):
-        return next((each for each in READ_KINDS if each.name == edit.kind), None)
-    return None
-
-
-def reader_of(kind: ReadKind) -> JobReader | None:
-    return next((reader for reader in READERS if reader.declared.name == kind.name), None)
+        return declared_for(edit.manifest)
+    return _DECLARED.get(edit.kind) if isinstance(edit, ChangeObject | DeleteObject) else None
 
 
 def ref_of(kind: ReadKind, manifest: Mapping[str, Any]) -> Ref:
     """The object that `manifest` means. Raises BadRequest if it has no name."""
-    metadata = manifest.get("metadata")
-    if not isinstance(metadata, dict) or not isinstance(metadata.get("name"), str) or not metadata["name"]:
-        raise BadRequest(f"metadata.name: Required value: a {kind.kind.name} must have a name")
-    namespace = str(metadata.get("namespace") or "default") if kind.kind.namespaced else ""
-    return Ref(kind.kind.name, namespace, metadata["name"])
+    name = name_in(manifest)
+    namespace = str(manifest["metadata"].get("namespace") or "default") if kind.kind.namespaced else ""
+    return Ref(kind.kind.name, namespace, name)
 
 
 def read_edit(state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edit, uid: str) -> list[Payload]:
     """The events of an edit of an object of `kind`. A new object gets `uid`. Raises NotFound, BadRequest."""
     assert isinstance(edit, PutObject | ChangeObject | DeleteObject)
     key = ref_of(kind, edit.manifest).key if isinstance(edit, PutObject) else edit.key
-    ref, reader = Ref.of(f"{kind.kind.name}/{key}"), reader_of(kind)
+    ref, reader = Ref.of(f"{kind.kind.name}/{key}"), READER_OF.get(kind.name)
     known = state.read_objects.get(kind.name, {}).get(key)
     if isinstance(edit, PutObject):
-        manifest = {
-            **({} if known is None else {"status": known.manifest.get("status", {})}),
-            **edit.manifest,
-        }
+        manifest = _applied(
+            kind, ref, edit.manifest, {"metadata": {"uid": uid}} if known is None else known.manifest
+        )
     elif known is None:
         raise not_found(kind.kind, ref.name)
     elif isinstance(edit, ChangeObject):
@@ -63,28 +62,28 @@ def read_edit(state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edi
     elif reader is None:
         return [ObjectGone(key=key, kind=kind.name, uid=known.uid)]
     else:
-        return list(deletion_of(view_of(state, manifests_at, ref)))
-    uid = uid if known is None else known.uid
-    place = {"namespace": ref.namespace} if ref.namespace else {}
-    manifest["metadata"] = {**manifest["metadata"], **place, "uid": uid}
-    payloads: list[Payload] = [
-        ObjectObserved(key=key, kind=kind.name, object=Raw(canonical(manifest)), uid=uid)
-    ]
-    if reader is not None and known is not None:
-        payloads += map(_gone, _outdated(view_of(state, manifests_at, ref), facts_in(reader, manifest)))
-    return payloads
+        return list(_deletion_of(view_of(state, manifests_at, ref)))
+    body = Raw(canonical(manifest))
+    seen = ObjectObserved(key=key, kind=kind.name, object=body, uid=uid if known is None else known.uid)
+    facts = None if reader is None else facts_in(reader, manifest)
+    if facts is None or known is None:
+        return [seen]
+    return [seen, *map(_gone, _outdated(view_of(state, manifests_at, ref), facts))]
 
 
-def facts_in(reader: JobReader, manifest: Mapping[str, Any]) -> JobFacts:
-    """Raises BadRequest if `manifest` is no valid job."""
+def _applied(kind: ReadKind, ref: Ref, wanted: Mapping[str, Any], known: Mapping[str, Any]) -> dict[str, Any]:
+    """The kept fields of `wanted`, with what the cluster has written into the `known` object."""
+    metadata = {**known["metadata"], **wanted["metadata"], "name": ref.name, "namespace": ref.namespace}
+    metadata["uid"] = known["metadata"].get("uid", "")
     try:
-        return reader.facts(manifest)
+        kept = picked(kind, {**wanted, "metadata": metadata, "status": known.get("status")})
     except ValueError as error:
-        kind = reader.declared.kind.name
-        raise BadRequest(f'{kind} "{manifest["metadata"]["name"]}" is invalid: {error}') from error
+        raise BadRequest(f'{ref.kind} "{ref.name}" is invalid: {error}') from error
+    manifest: dict[str, Any] = json.decode(kept.body)
+    return manifest
 
 
-def deletion_of(job: JobView) -> Iterator[Payload]:
+def _deletion_of(job: JobView) -> Iterator[Payload]:
     """The events with which a job goes, and all that it owns."""
     yield from map(_gone, job.pods)
     for group in job.groups:

@@ -2,12 +2,16 @@
 
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import chain, islice
 from typing import Any, Final
 
 import msgspec
 
 from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.explaining.explanation import LogMoment, VerdictKind
+from ganger.domain.findings.finding import Finding
+from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.findings.shown import shown_finding
 from ganger.domain.kube.kinds import NODE, POD, kind_named
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.objects import POD_GROUP
@@ -18,6 +22,7 @@ from ganger.queries.times import moments
 from ganger.queries.why import PastCluster, why
 from ganger.replay.comparing.gangs_below_minimum import BelowMinimum, below_minimum
 from ganger.replay.comparing.held_gangs import HeldOutcome, held_outcomes
+from ganger.replay.comparing.submitted_jobs import SubmittedJob, release, submit
 from ganger.replay.comparing.taint_evictions import TaintEviction, taint_evictions
 from ganger.replay.exporting.log_window import end_of_batch
 from ganger.replay.forking.forks import Fork, advance_together, forks_of, keep, pace_of
@@ -94,7 +99,8 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     event in either fork. `recorded` is None for a fork of the current state. `taint_evictions` are not
     simulated: the Pods stay. Neither is what other systems do with the gangs that they hold: of these, `held`
     says whether there would be room. `still_waiting` are the first of those that wait in both
-    forks, by name. `unread_pods` is true if only the Pods of some namespaces were read.
+    forks, by name. `unread_pods` is true if only the Pods of some namespaces were read. `submitted` are the
+    jobs among the manifests of the change.
     """
 
     fork: LogMoment
@@ -110,11 +116,13 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     still_waiting: tuple[StillWaiting, ...] = ()
     not_judged: tuple[UnjudgedStart, ...] = ()
     unread_pods: bool = False
+    submitted: tuple[SubmittedJob, ...] = ()
 
     @property
     def same(self) -> bool:
-        """Whether the change affects no group or Pod."""
-        return not (self.differences or self.taint_evictions or any(gang.affected for gang in self.held))
+        """Whether the change affects no job, group or Pod."""
+        is_affected = self.differences or self.taint_evictions or self.submitted
+        return not (is_affected or any(gang.affected for gang in self.held))
 
 
 def whatif(
@@ -147,6 +155,8 @@ def whatif(
     courses = [OutcomeTracker(fork) for fork in forks]
     start = without.clock.now()
     outcomes = change(changed.cluster)
+    released = list(release(without, changed, outcomes))
+    submissions = submit(changed, outcomes)
     nodes = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
     evictions = tuple(taint_evictions(without.state, changed.state, sorted(nodes)))
     until = None if span_us is None else start + span_us
@@ -165,6 +175,8 @@ def whatif(
     found, compared = _differences(*courses)
     if save is not None:
         keep(changed, save)
+    stopped = (_waiting(each.ref, VerdictKind.GATED, each.findings) for each in released if each.is_stopped)
+    waiting = chain(stopped, _still_waiting(changed, {each.entity for each in found}))
     return WhatIf(
         fork=LogMoment(position=moment.position, time=rfc3339_micro(start)),
         until=rfc3339_micro(max(fork.clock.now() for fork in forks)),
@@ -176,7 +188,8 @@ def whatif(
         below_minimum=tuple(below_minimum(without.state, changed.state)),
         taint_evictions=evictions,
         held=tuple(held_outcomes(without, changed)),
-        still_waiting=tuple(_still_waiting(changed, {each.entity for each in found})),
+        still_waiting=tuple(islice(waiting, _MOST_WAITING)),
+        submitted=tuple(each.result(changed) for each in submissions),
         not_judged=tuple(_unjudged_starts(courses[1])),
         unread_pods=lacks_other_namespaces(without.state),
     )
@@ -206,6 +219,12 @@ def _still_waiting(fork: Fork, affected: Collection[str]) -> Iterator[StillWaiti
         if told.verdict is VerdictKind.WAITING_ON_BINDING:
             because = told.note
         yield StillWaiting(entity=f"{kind}/{key}", verdict=str(told.verdict), because=because)
+
+
+def _waiting(ref: Ref, verdict: VerdictKind, findings: Sequence[Finding]) -> StillWaiting:
+    headline = shown_finding(findings[0], Audience(ref.namespace)) if findings else None
+    because = None if headline is None else "; ".join(headline.clauses) or headline.summary
+    return StillWaiting(entity=ref.subject, verdict=str(verdict), because=because)
 
 
 def as_wanted(manifests: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:

@@ -1,0 +1,147 @@
+"""Jobs and other objects that ganger only reads, as a change in a fork: would a job start?
+
+A fork has no controller for jobs. The Pods of a job are made once, if no stage before scheduling stops it.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.edits import PutObject
+from ganger.domain.findings.finding import Effect, Finding, Stage
+from ganger.domain.findings.headline import headline_first
+from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.findings.shown import ShownFinding, shown_finding
+from ganger.live.jobs.registry import READER_OF
+from ganger.queries.lookup.jobs import all_jobs
+from ganger.queries.stages.case import Case
+from ganger.queries.stages.runner import findings_of
+from ganger.queries.trials.planned_pods import created_pods
+from ganger.queries.trials.read_edits import declared_for, read_edit, ref_of
+from ganger.queries.trials.trial import Trial
+from ganger.replay.forking.forks import Fork
+from ganger.replay.forking.outcomes import WhatIfPart
+from ganger.worker.batch import RequestOutcome
+from ganger.worker.cluster import USER, Cluster
+
+_EARLY: Final = (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION)
+"""The stages that decide whether a job gets Pods."""
+
+_QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
+
+
+class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
+    """A job of the change. `starts` is None if ganger cannot tell, and `not_judged` then says why.
+
+    The first of `findings` is the headline.
+    """
+
+    kind: str
+    namespace: str
+    name: str
+    starts: bool | None
+    findings: tuple[ShownFinding, ...]
+    not_judged: str = ""
+
+
+def apply_any(cluster: Cluster, manifests: Sequence[dict[str, Any]]) -> list[RequestOutcome]:
+    """Apply `manifests` to a fork, also those of kinds that are only read. Raises a Refused."""
+    outcomes = cluster.apply([each for each in manifests if declared_for(each) is None])
+    for manifest in manifests:
+        if (declared := declared_for(manifest)) is None:
+            continue
+        state, key = cluster.state, ref_of(declared, manifest).key
+        change = "configured" if key in state.read_objects.get(declared.name, {}) else "created"
+        uid = Trial(cluster, state, 0).new_uid()
+        cluster.append(read_edit(state, cluster.manifests_at, declared, PutObject(manifest), uid), actor=USER)
+        outcomes.append(RequestOutcome(declared.kind, key, change, manifest))
+    return outcomes
+
+
+def case_in(fork: Fork, ref: Ref) -> Case:
+    """`ref` in `fork` as that is now."""
+    return Case(fork.cluster, fork.state, fork.clock.now(), ref, forked_at=fork.branch.base.position)
+
+
+class Submission(NamedTuple):
+    """A job after its controller has acted: what the checks found before, and how many Pods must be bound."""
+
+    ref: Ref
+    findings: Sequence[Finding]
+    needed: int
+    not_judged: str
+
+    @property
+    def is_stopped(self) -> bool:
+        return _stops(self.findings)
+
+    def result(self, fork: Fork) -> SubmittedJob:
+        """What has become of it at the end of `fork`."""
+        findings, starts = list(self.findings), False
+        if not self.is_stopped:
+            case = case_in(fork, self.ref)
+            placed = sum(pod.bound_to is not None and pod.phase != "Failed" for pod in case.job.pods)
+            starts = placed >= self.needed
+            if case.job.pods:
+                later = () if starts else (each for each in findings_of(case) if each.stage not in _EARLY)
+                kept = (each for each in findings if not starts or each.status is not Effect.WOULD_BLOCK)
+                findings = [*(each for each in kept if starts or each.stage in _EARLY), *later]
+        is_known = not self.not_judged or any(each.needs_change for each in findings)
+        ahead = (replace(each, status=Effect.WOULD_BLOCK) if each.needs_change else each for each in findings)
+        return SubmittedJob(
+            kind=self.ref.kind,
+            namespace=self.ref.namespace,
+            name=self.ref.name,
+            starts=starts and not any(each.needs_change for each in findings) if is_known else None,
+            findings=tuple(
+                shown_finding(each, Audience(self.ref.namespace)) for each in headline_first(ahead)
+            ),
+            not_judged="" if is_known else self.not_judged,
+        )
+
+
+def submit(changed: Fork, outcomes: Iterable[RequestOutcome]) -> list[Submission]:
+    """Let the controllers of the jobs among `outcomes` act, in their order."""
+    jobs = {
+        Ref.of(f"{each.kind.name}/{each.key}"): None for each in outcomes if each.kind.qualified in READER_OF
+    }
+    return [_submitted(changed, ref) for ref in jobs]
+
+
+def release(without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome]) -> Iterator[Submission]:
+    """Let the controllers of other jobs act that were stopped, if `outcomes` have a quota or the like."""
+    read = [each for each in outcomes if each.object is not None and declared_for(each.object) is not None]
+    own = {Ref.of(f"{each.kind.name}/{each.key}") for each in read if each.kind.qualified in READER_OF}
+    places = {ref.namespace for each in read if (ref := Ref.of(f"{each.kind.name}/{each.key}")) not in own}
+    for namespace in [""] if "" in places else sorted(places):
+        for ref in all_jobs(without.cluster, without.state, namespace or None):
+            before = case_in(without, ref)
+            if ref not in own and before.job.missing and _stops(findings_of(before)):
+                yield _submitted(changed, ref)
+
+
+def _submitted(fork: Fork, ref: Ref) -> Submission:
+    case = case_in(fork, ref)
+    job, top = case.job, case.job.parts[0]
+    findings = [each for each in findings_of(case) if each.needs_change or each.status is Effect.UNKNOWN]
+    roles = job.missing if job.pods or top.facts is None else top.facts.roles
+    needed = (
+        job.needed if job.pods else (top.facts and top.facts.minimum) or sum(each.number for each in roles)
+    )
+    if _stops(findings):
+        return Submission(ref, findings, needed or 0, "")
+    payloads, reason = created_pods(case, roles)
+    if payloads:
+        fork.cluster.append(payloads, actor=USER)
+    return Submission(ref, findings, needed or 0, reason or _queue_of(top.manifest or {}))
+
+
+def _stops(findings: Iterable[Finding]) -> bool:
+    return any(each.needs_change and each.stage in _EARLY for each in findings)
+
+
+def _queue_of(manifest: Mapping[str, Any]) -> str:
+    """Why room for a job is not enough; empty if it names no queue."""
+    queue = (manifest.get("metadata", {}).get("labels") or {}).get(_QUEUE_LABEL)
+    return f"it is not known whether Kueue admits it to the queue {queue}" if queue else ""
