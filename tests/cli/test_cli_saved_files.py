@@ -206,10 +206,9 @@ def test_kinds_that_do_not_matter_are_skipped(ganger):
 @pytest.mark.parametrize(
     ("api_version", "kind", "spec"),
     [
-        ("batch/v1", "Job", {}),
-        ("apps/v1", "Deployment", {}),
-        ("jobset.x-k8s.io/v1alpha2", "JobSet", {}),
-        ("ray.io/v1", "RayCluster", {"headGroupSpec": {"template": {}}}),
+        ("argoproj.io/v1alpha1", "Workflow", {}),
+        ("v1", "ReplicationController", {}),
+        ("example.com/v1", "Cluster", {"headGroupSpec": {"template": {}}}),
         ("scheduling.volcano.sh/v1beta1", "PodGroup", {}),
         ("v1", "Pods", {}),
     ],
