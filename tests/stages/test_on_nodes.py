@@ -228,6 +228,14 @@ def test_what_is_no_cause(ask, objects):
     assert ask([node(), *objects]) == {}
 
 
+@pytest.mark.parametrize(("minimum", "codes"), [(1, []), (2, ["startup.imagePull"])])
+def test_a_gang_needs_only_its_minimum(ask, minimum, codes):
+    policy = {"schedulingPolicy": {"gang": {"minCount": minimum}}}
+    gang = made("PodGroup", "gang", "scheduling.k8s.io/v1beta1", spec=policy)
+    members = job(RUNNING, waiting("ErrImagePull"), spec=spec_of(schedulingGroup={"podGroupName": "gang"}))
+    assert list(ask([node(), gang, *members])) == codes
+
+
 def test_equal_faults_are_counted(ask):
     found = ask([node(gpus=16), *job(RUNNING, waiting("ErrImagePull"), waiting("ImagePullBackOff"))])
     assert "2 of its 3 Pods cannot get an image" in found["startup.imagePull"]
@@ -274,6 +282,15 @@ def test_a_scheduler_that_says_nothing(ask):
     assert code not in ask(objects, then=code)
     assert code not in ask([*objects, *job(RUNNING, name="other", spec=spec)], after=3600)
     assert code not in ask([node(), *job(UNTRIED)], after=3600)
+
+
+def test_a_scheduler_that_has_stopped(ask):
+    spec = spec_of(schedulerName="batch")
+    earlier = job({"on": "n1", "phase": "Running"}, name="other", spec=spec)
+    earlier[1]["metadata"]["creationTimestamp"] = "2025-12-01T10:00:00Z"
+    objects = [node(), *earlier, *job(UNTRIED, spec=spec)]
+    assert "scheduling.noScheduler" not in ask(objects)
+    assert "no Pod since this job came" in ask(objects, after=3600)["scheduling.noScheduler"]
 
 
 def test_a_deadlock_and_the_way_out(ask):

@@ -1,6 +1,6 @@
 """A schedulerName that no scheduler serves. A scheduler does not register, so only its work shows it."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 from typing import Final
 from weakref import WeakKeyDictionary
@@ -22,8 +22,8 @@ from ganger.queries.stages.scheduling.unplaced_pods import UnplacedPods, unplace
 _PATIENCE_US: Final = 300 * SECOND
 """A scheduler that works has said something of some Pod by then."""
 
-_AT_WORK: Final[WeakKeyDictionary[State, tuple[int, frozenset[str]]]] = WeakKeyDictionary()
-"""The schedulers at work, and the position for which that holds. It takes a look at every Pod."""
+_AT_WORK: Final[WeakKeyDictionary[State, tuple[int, dict[str, int]]]] = WeakKeyDictionary()
+"""When each scheduler was last seen at work, as of a position. It takes a look at every Pod."""
 
 
 class UnservedScheduler(Check):
@@ -33,7 +33,7 @@ class UnservedScheduler(Check):
         told: set[str] = set()
         for unplaced in unplaced_pods(case):
             for name in sorted({pod.spec.scheduler for pod in unplaced.pods} - told):
-                if not _is_served(case, name):
+                if not _is_served(case, name, unplaced):
                     told.add(name)
                     yield self._finding(case, name, unplaced)
 
@@ -45,10 +45,11 @@ class UnservedScheduler(Check):
             summary = f"no scheduler is called {name}"
             clauses = [f"schedulerName is {name}, and this cluster has only {named(served)}"]
         else:
-            served = sorted(_at_work(state) | {DEFAULT_SCHEDULER})
+            served = sorted({*_at_work(state), DEFAULT_SCHEDULER} - {name})
             waited = case.now - min(pod.created_us for pod in pods)
             summary = f"no scheduler called {name} seems to run"
-            clauses = [f"schedulerName is {name}, which has bound or refused no Pod that was read"]
+            which = "since this job came" if name in _at_work(state) else "that was read"
+            clauses = [f"schedulerName is {name}, which has bound or refused no Pod {which}"]
             if unplaced.is_ahead:
                 status, summary = Effect.UNKNOWN, f"nothing shows that a scheduler called {name} runs"
             elif waited < _PATIENCE_US:
@@ -76,24 +77,34 @@ class UnservedScheduler(Check):
         )
 
 
-def _is_served(case: Case, name: str) -> bool:
-    """Some systems answer in the group of a gang alone."""
-    state = case.state
+def _is_served(case: Case, name: str, unplaced: UnplacedPods) -> bool:
+    state, job = case.state, case.job
     if state.observed is None:
         return name in state.config.scheduler_names
-    if name == DEFAULT_SCHEDULER or any(group.foreign or group.condition for group in case.job.groups):
+    if name == DEFAULT_SCHEDULER or any(_was_tried(pod) for pod in job.pending if pod.spec.scheduler == name):
         return True
-    return any(
-        map(_was_tried, (pod for pod in case.job.pods if pod.spec.scheduler == name))
-    ) or name in _at_work(state)
+    # Some systems answer in the group of a gang alone. A plan or a copy does not have these answers.
+    if any(group.foreign or group.condition for group in job.groups) and (
+        unplaced.is_ahead or case.forked_at is not None or case.refusal is not None
+    ):
+        return True
+    last, since = _at_work(state).get(name), min(pod.created_us for pod in unplaced.pods)
+    return last is not None and (unplaced.is_ahead or last >= since or case.now - since < _PATIENCE_US)
 
 
-def _at_work(state: State) -> frozenset[str]:
-    position, names = _AT_WORK.get(state, (-1, frozenset()))
+def _at_work(state: State) -> Mapping[str, int]:
+    position, last = _AT_WORK.get(state, (-1, {}))
     if position != state.position:
-        names = frozenset(pod.spec.scheduler for pod in state.pods.values() if _was_tried(pod))
-        _AT_WORK[state] = state.position, names
-    return names
+        last = {}
+        for pod in filter(_was_tried, state.pods.values()):
+            at = max(
+                pod.created_us,
+                pod.started_us or 0,
+                pod.condition.since if pod.condition and not pod.node else 0,
+            )
+            last[pod.spec.scheduler] = max(at, last.get(pod.spec.scheduler, 0))
+        _AT_WORK[state] = state.position, last
+    return last
 
 
 def _was_tried(pod: Pod) -> bool:
