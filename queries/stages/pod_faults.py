@@ -6,7 +6,8 @@ from typing import NamedTuple
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.wording import named, number_of
-from ganger.domain.state.objects import Pod
+from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.live.jobs.view import JobView
 from ganger.queries.stages.case import Case
 
 
@@ -59,8 +60,17 @@ def advice(kind: str, text: str, *commands: str) -> tuple[Remedy, ...]:
     return (Remedy(kind=kind, phrase=(text,), commands=commands),)
 
 
+def pods_needed(job: JobView) -> int | None:
+    """How many Pods are enough. Where the object of the job does not tell, its only gang does."""
+    if job.needed is None and len(job.groups) == 1:
+        gang = job.groups[0]
+        if gang.kind == POD_GROUP and gang.min_count > 1 and all(pod.group for pod in job.pods):
+            return gang.min_count
+    return job.needed
+
+
 def unbound_pods(case: Case) -> list[Pod]:
-    """The Pods that are still to be bound, also assumed ones. None if the job has enough bound Pods."""
+    """The Pods that are still to be bound, also assumed ones. Empty if the job has enough bound Pods."""
     job = case.job
     if job.needed and len(job.bound) >= job.needed:
         return []

@@ -228,12 +228,16 @@ def test_what_is_no_cause(ask, objects):
     assert ask([node(), *objects]) == {}
 
 
-@pytest.mark.parametrize(("minimum", "codes"), [(1, []), (2, ["startup.imagePull"])])
-def test_a_gang_needs_only_its_minimum(ask, minimum, codes):
+@pytest.mark.parametrize(("minimum", "codes"), [(2, []), (3, ["startup.imagePull"])])
+@pytest.mark.parametrize("is_job_read", [True, False])
+def test_a_gang_needs_only_its_minimum(ask, minimum, codes, is_job_read):
     policy = {"schedulingPolicy": {"gang": {"minCount": minimum}}}
     gang = made("PodGroup", "gang", "scheduling.k8s.io/v1beta1", spec=policy)
-    members = job(RUNNING, waiting("ErrImagePull"), spec=spec_of(schedulingGroup={"podGroupName": "gang"}))
-    assert list(ask([node(), gang, *members])) == codes
+    read, *members = job(
+        RUNNING, RUNNING, waiting("ErrImagePull"), spec=spec_of(schedulingGroup={"podGroupName": "gang"})
+    )
+    found = ask([node(gpus=16), gang, *([read] if is_job_read else []), *members])
+    assert [code for code in found if code.startswith("startup.")] == codes
 
 
 def test_equal_faults_are_counted(ask):

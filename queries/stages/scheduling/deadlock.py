@@ -22,7 +22,7 @@ from ganger.live.jobs.view import JobView
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
-from ganger.queries.stages.pod_faults import advice
+from ganger.queries.stages.pod_faults import advice, pods_needed
 from ganger.queries.stages.scheduling.autoscaler import scale_up_answers
 from ganger.queries.stages.scheduling.free_room import FreeRoom
 
@@ -80,7 +80,7 @@ class Deadlock(Check):
 
 
 def _lacks(job: JobView) -> int:
-    return (job.needed or len(job.bound) + len(job.pending)) - len(job.bound)
+    return (pods_needed(job) or len(job.bound) + len(job.pending)) - len(job.bound)
 
 
 def _is_half_started(job: JobView) -> bool:

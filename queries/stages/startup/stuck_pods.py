@@ -12,7 +12,7 @@ from ganger.live.read_kinds.pod_status import trouble_of
 from ganger.live.reporters.kubelet import KUBELET, ContainerReport, containers_in, setup_failure
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
-from ganger.queries.stages.pod_faults import PodFault, findings_for
+from ganger.queries.stages.pod_faults import PodFault, findings_for, pods_needed
 
 
 class StuckPod(NamedTuple):
@@ -88,9 +88,10 @@ def _stuck_pods(case: Case) -> list[StuckPod]:
             running += 1
     if facts is not None and facts.failed is not None:
         return stuck + failed
-    if job.needed is None:
+    needed = pods_needed(job)
+    if needed is None:
         return stuck if any(pod.phase != "Failed" for pod in job.pods) else failed
-    if running >= job.needed:
+    if running >= needed:
         return []
     newest_first = sorted(failed, key=lambda each: (-each.pod.created_us, each.pod.key))
-    return stuck + newest_first[: max(job.needed - present, 0)]
+    return stuck + newest_first[: max(needed - present, 0)]
