@@ -23,6 +23,8 @@ Source: TypeAlias = msgspec.Raw | bytes | dict[str, Any]
 COUNTED_ANNOTATIONS: Final = frozenset(
     {
         "ganger.dev/run-seconds",
+        "gpu-fraction",
+        "gpu-memory",
         "kueue.x-k8s.io/pod-group-total-count",
         "kueue.x-k8s.io/workload",
         "leaderworkerset.sigs.k8s.io/size",

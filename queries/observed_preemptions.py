@@ -5,9 +5,7 @@ from collections.abc import Iterable
 from itertools import chain, takewhile
 from typing import Final, NamedTuple
 
-from msgspec.structs import replace
-
-from ganger.domain.explaining.explanation import Explanation, VerdictKind, title
+from ganger.domain.explaining.explanation import title
 from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import named, number_of
@@ -45,25 +43,15 @@ class ObservedPreemption(NamedTuple):
         return f"{pods} preempted at {rfc3339(self.at)}{by}"
 
 
-def with_preemption(cluster: Cluster, state: State, group: Group, told: Explanation) -> Explanation:
-    """`told` with the last preemption, if `group` runs with fewer Pods than it needs since."""
-    if told.quorum is None or told.quorum.scheduled >= told.quorum.min_count:
-        return told
-    found = _last_preemption(cluster, state, verdicts_about(cluster, state, group))
-    if found is None:
-        return told
-    done = sum(pod.group == group.key and pod.phase == "Succeeded" for pod in state.pods.values())
-    is_short = told.verdict is VerdictKind.SCHEDULED and told.quorum.scheduled + done < told.quorum.min_count
-    verdict = VerdictKind.PARTLY_SCHEDULED if is_short else told.verdict
-    return replace(told, verdict=verdict, note="; ".join(filter(None, (told.note, found.text))))
+def preemption_of_group(cluster: Cluster, state: State, group: Group) -> ObservedPreemption | None:
+    """The last preemption or eviction of members of `group`."""
+    return _last_preemption(cluster, state, verdicts_about(cluster, state, group))
 
 
-def with_preemption_of_pod(cluster: Cluster, state: State, told: Explanation) -> Explanation:
-    """`told`, which is about a Pod, with its preemption or eviction."""
-    found = _last_preemption(cluster, state, _about_end(cluster, state, told.object.subject, told.object.uid))
-    if found is None:
-        return told
-    return replace(told, note="; ".join(filter(None, (told.note, found._replace(pods=()).text))))
+def preemption_of_pod(cluster: Cluster, state: State, pod: str, uid: str) -> ObservedPreemption | None:
+    """The preemption or eviction of the Pod with the subject `pod`, which may be gone."""
+    found = _last_preemption(cluster, state, _about_end(cluster, state, pod, uid))
+    return None if found is None else found._replace(pods=())
 
 
 def lost_pods(cluster: Cluster, state: State, workload: str, namespace: str) -> ObservedPreemption | None:

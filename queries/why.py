@@ -1,8 +1,9 @@
-"""`why`: reads from the log what an explanation needs in addition to the State."""
+"""`why`: builds the Case of a job, a group or a Pod, runs the checks of all stages, and makes the answer."""
 
 import time
 from collections.abc import Callable, Iterator
-from itertools import takewhile
+from contextlib import contextmanager
+from dataclasses import dataclass
 from typing import TypeAlias
 
 from msgspec import UNSET
@@ -10,33 +11,25 @@ from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.counterfactuals.would_help import HelpfulChanges, with_help
-from ganger.domain.errors import NotFound, PluginError
-from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt, tells_more
-from ganger.domain.explaining.detail.levels import as_logged, decided_again, eviction_in_detail
-from ganger.domain.explaining.explain import attempt_at, explain, explain_deleted, explain_system_class
-from ganger.domain.explaining.explanation import AppliedRules, Explanation, LogMoment, ObjectRef, VerdictKind
-from ganger.domain.explaining.question import Binding, Evicted
-from ganger.domain.explaining.recorded_attempt import RecordedAttempt
+from ganger.domain.errors import PluginError
+from ganger.domain.explaining.explanation import AppliedRules, Explanation, VerdictKind
 from ganger.domain.findings.phrase import Audience, Ref, sees_all
-from ganger.domain.findings.shown import shown_finding
-from ganger.domain.kube.kinds import Kind, kind_named, not_found
-from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.kube.wording import number_of, pods_named
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.events import PodEvicted
-from ganger.domain.log.scheduler_version import RULES, rules_of
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD, Kind
+from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.queries.lookup.find import found_in, namespaces_with
-from ganger.queries.past.history import BOUND, NODE_DECIDED, attempt_in, newest_of
-from ganger.queries.stages.case import Case
+from ganger.queries.lookup.deleted import before_deletion
+from ganger.queries.observed_preemptions import preemption_of_pod
+from ganger.queries.past.gaps import naming_gaps, not_watched_at
+from ganger.queries.past.past_cluster import PastCluster
+from ganger.queries.stages.case import SCHEDULED_KINDS, Case
+from ganger.queries.stages.explanation_fields import explanation_of
+from ganger.queries.stages.remedies import HelpKeeper, Remedied, with_remedies
 from ganger.queries.stages.runner import findings_of
-from ganger.queries.stages.started import counts_of, has_started
-from ganger.queries.waiting.wait import WaitInState, wait_in, with_wait
-from ganger.store.chain import StoredEvent
-from ganger.store.tables import ATTEMPT
+from ganger.queries.stages.waiter import Standing
+from ganger.queries.trials.second_opinion import entity_of
+from ganger.queries.waiting.wait import wait_in, with_wait
 from ganger.worker.cluster import Cluster
-from ganger.worker.object_views import Record, SystemClass, record_of, visible_of
+from ganger.worker.object_views import record_of
 
 HelpSearch: TypeAlias = Callable[[State, str, str, int], HelpfulChanges]
 """A search with a budget of its own. It gets a State, kind and key of an object that waits, and the time."""
@@ -50,21 +43,27 @@ def why(
     position: int | None = None,
     now: int | None = None,
     level: int = 1,
-    budget: SearchBudget | HelpSearch | None = None,
+    budget: SearchBudget | HelpKeeper | HelpSearch | None = None,
     sees: Callable[[str], bool] = sees_all,
 ) -> Explanation:
     """Why the object is placed, waits or is deleted, as of `position` (None: the newest).
 
     `level` is the level of detail; from 2 on the attempt is repeated. With a `budget`, from level 1 on,
-    helpful changes are searched for. Queue states and backoffs are those at `now` in microseconds; the
-    default is the time of the last event, or the current time for the newest position. Raises NotFound if the
-    log has no such object up to there, Expired if the log does not reach `position`, and from level 2 on
-    PluginError if a plugin of another package is enabled and cannot be used.
+    remedies are tested and searched for. Queue states and backoffs are those at `now` in microseconds; the
+    default is the time of the last event, or the current time for the newest position. Findings name only
+    subjects that the reader `sees`. Raises NotFound if the log has no such object up to there, Expired if the
+    log does not reach `position`, and from level 2 on PluginError if a plugin of another package is enabled
+    and cannot be used.
     """
-    told = _placed(cluster, kind, key, position, now, level, budget)
-    if told.object.kind not in ("Pod", POD_GROUP, "CompositePodGroup") or told.verdict == "Deleted":
-        return told
-    return _with_findings(_case(cluster, Ref.of(told.object.subject), position, now, level), told, sees)
+
+    def takes_long(state: State) -> bool:
+        record = record_of(state, kind.name, key)
+        waits = isinstance(record, Pod | Group) and entity_of(state, record) is not None
+        return level > 1 or (waits and budget is not None)
+
+    with _moment(cluster, position, now, takes_long) as (state, at):
+        told = _Asker(cluster, level, sees).about_object(state, at, kind, key, budget)
+        return _with_limits(cluster, state, at, told)
 
 
 def why_job(
@@ -74,99 +73,13 @@ def why_job(
     position: int | None = None,
     now: int | None = None,
     level: int = 1,
-    budget: SearchBudget | HelpSearch | None = None,
+    budget: SearchBudget | HelpKeeper | None = None,
     sees: Callable[[str], bool] = sees_all,
 ) -> Explanation:
     """Why the job `ref` has not started. The arguments are those of `why`."""
-    cluster.read_beginning()
-    case = _case(cluster, ref, position, now, level)
-    if case.record is None:
-        told = Explanation(
-            object=ObjectRef(kind=ref.kind, namespace=ref.namespace, name=ref.name, uid=""),
-            at=LogMoment(position=case.state.position, time=rfc3339_micro(case.now)),
-            verdict=VerdictKind.GATED,
-        )
-    else:
-        kind = kind_named(case.record.subject.partition("/")[0])
-        told = _placed(cluster, kind, case.record.key, position, now, level, budget)
-    return _with_findings(case, told, sees)
-
-
-def _case(cluster: Cluster, ref: Ref, position: int | None, now: int | None, level: int) -> Case:
-    state = _copy_of_present(cluster) if position is None else cluster.state_at(position)
-    at = now if now is not None else cluster.clock.now() if position is None else state.at
-    return Case(cluster, state, at, ref, level)
-
-
-def _with_findings(case: Case, told: Explanation, sees: Callable[[str], bool]) -> Explanation:
-    findings, audience = findings_of(case), Audience(case.ref.namespace, sees)
-    return replace(
-        told,
-        findings=tuple(shown_finding(each, audience) for each in findings),
-        job=counts_of(case) if case.job.parts else None,
-        started=has_started(case, findings),
-    )
-
-
-def _placed(
-    cluster: Cluster,
-    kind: Kind,
-    key: str,
-    position: int | None,
-    now: int | None,
-    level: int,
-    budget: SearchBudget | HelpSearch | None,
-) -> Explanation:
-    cluster.read_beginning()
-    if cluster.state.observed is not None:
-        from ganger.queries.observed_why import why_observed
-        from ganger.queries.past.gaps import naming_gaps, not_watched_at
-
-        state = _copy_of_present(cluster) if position is None else cluster.state_at(position)
-        at = now if now is not None else cluster.clock.now() if position is None else state.at
-        with naming_gaps(cluster.log, at):
-            answer = why_observed(cluster, state, kind, key, now=at, level=level, budget=budget)
-        rules = UNSET if state.observed is None else AppliedRules.of(state.observed.version)
-        return replace(answer, not_watched=not_watched_at(cluster.log, at) or UNSET, rules=rules)
-    if position is not None:
-        state = cluster.state_at(position)
-        past = PastCluster(cluster, state, state.at if now is None else now)
-        explanation = past.why(kind, key)
-        wait = past.wait(kind, key) if level else None
-    else:
-        with cluster.lock:
-            cluster.refresh()
-            state = cluster.state
-            past = PastCluster(cluster, state, cluster.clock.now() if now is None else now)
-            explanation = past.why(kind, key)
-            wait = past.wait(kind, key) if level else None
-            if budget is not None and explanation.entity is not None:
-                state = state.copy()  # the search continues while other threads change the cluster
-    explanation = with_wait(cluster, explanation, wait)
-    try:
-        explanation = _again(cluster, explanation, level)
-        if budget is None or not level or explanation.entity is None:
-            return explanation
-        return with_help(explanation, search_with(cluster, budget)(state, kind.name, key, past.now))
-    except PluginError as error:
-        if level > 1:
-            raise
-        return replace(explanation, plugin_error=str(error))
-
-
-def _copy_of_present(cluster: Cluster) -> State:
-    with cluster.lock:
-        cluster.refresh()
-        return cluster.state.copy()
-
-
-def search_with(cluster: Cluster, budget: SearchBudget | HelpSearch) -> HelpSearch:
-    """The search for what would help in `cluster` that keeps to `budget`."""
-    from ganger.queries.trials.help_search import help_for
-
-    if isinstance(budget, SearchBudget):
-        return lambda state, kind, key, now: help_for(cluster, state, kind, key, now=now, budget=budget)
-    return budget
+    with _moment(cluster, position, now, lambda state: True) as (state, at):
+        told = _Asker(cluster, level, sees).about_job(state, at, ref, budget)
+        return _with_limits(cluster, state, at, told)
 
 
 def until(deadline: float, unwanted: Callable[[], bool] = lambda: False) -> SearchBudget | None:
@@ -178,204 +91,120 @@ def until(deadline: float, unwanted: Callable[[], bool] = lambda: False) -> Sear
     return SearchBudget(stop=lambda: time.monotonic() >= end or unwanted())
 
 
-def _again(cluster: Cluster, explanation: Explanation, level: int) -> Explanation:
-    """`explanation` with the details that repeating its attempt adds at `level`."""
-    if explanation.before is not None:
-        return replace(explanation, before=_again(cluster, explanation.before, level))
-    if explanation.attempt is not None and (level > 1 or (level == 1 and tells_more(explanation))):
-        again = _attempt_again(cluster, explanation.attempt.position)
-        same = _is_same(cluster, again)
-        explanation = decided_again(explanation, again, level) if same else as_logged(explanation, again)
-    if explanation.evicted is not None and level > 1:
-        again = _attempt_again(cluster, explanation.evicted.attempt_position)
-        same = _is_same(cluster, again)
-        explanation = eviction_in_detail(explanation, again) if same else as_logged(explanation, again)
-    return explanation
+@contextmanager
+def _moment(
+    cluster: Cluster, position: int | None, now: int | None, takes_long: Callable[[State], bool]
+) -> Iterator[tuple[State, int]]:
+    """A State and the time. A quick answer is made under the lock, and any other on a copy."""
+    cluster.read_beginning()
+    if position is not None:
+        state = cluster.state_at(position)
+        at = state.at if now is None else now
+    else:
+        with cluster.lock:
+            cluster.refresh()
+            at = cluster.clock.now() if now is None else now
+            if cluster.state.observed is None and not takes_long(cluster.state):
+                yield cluster.state, at
+                return
+            state = cluster.state.copy()
+    if state.observed is None and cluster.state.observed is None:
+        yield state, at
+        return
+    with naming_gaps(cluster.log, at):
+        yield state, at
 
 
-def _is_same(cluster: Cluster, again: RepeatedAttempt) -> bool:
-    """Whether repeating the attempt gives what the log has. Under the same rules it always does."""
-    if rules_of(again.attempt.scheduler) == RULES:
-        return True
-    return again.gives([cluster.event(each).payload for each in _batch_at(cluster, again.recorded.position)])
+def _with_limits(cluster: Cluster, state: State, now: int, told: Explanation) -> Explanation:
+    """`told` with the gaps of a record, and the rules that it was judged by."""
+    if state.observed is None:
+        return told
+    gaps = not_watched_at(cluster.log, now) or UNSET
+    return replace(told, not_watched=gaps, rules=AppliedRules.of(state.observed.version))
 
 
-def _batch_at(cluster: Cluster, position: int) -> range:
-    """The positions of the batch that begins at `position`."""
-    rest = takewhile(lambda stored: decode_line(stored.line).batch == position, cluster.log.read(position))
-    return range(position, position + 1 + sum(1 for _ in rest))
+@dataclass(frozen=True)
+class _Asker:
+    cluster: Cluster
+    level: int
+    sees: Callable[[str], bool]
 
+    def about_job(
+        self, state: State, now: int, ref: Ref, budget: SearchBudget | HelpKeeper | None
+    ) -> Explanation:
+        return self._answer(Case(self.cluster, state, now, ref, self.level), budget)
 
-def _attempt_again(cluster: Cluster, position: int) -> RepeatedAttempt:
-    """The attempt at `position`, ready to be repeated."""
-    recorded = _recorded(cluster, position)
-    return RepeatedAttempt(recorded, cluster.state_at(recorded.attempt.snapshot))
-
-
-def _recorded(cluster: Cluster, position: int) -> RecordedAttempt:
-    """The attempt at `position` with its findings, which may be in an earlier event."""
-    attempt = attempt_in(cluster.event(position))
-    if attempt.same_as is None:
-        return RecordedAttempt(position, attempt, position, attempt)
-    findings = attempt_in(cluster.event(attempt.same_as))
-    return RecordedAttempt(position, attempt, attempt.same_as, findings)
-
-
-class PastCluster:
-    """A State, the time for which it is explained, and the log up to its position."""
-
-    def __init__(self, cluster: Cluster, state: State, now: int) -> None:
-        self.cluster = cluster
-        self.state = state
-        self.now = now
-
-    def why(self, kind: Kind, key: str) -> Explanation:
-        """The explanation of an object. Raises NotFound if it never existed."""
-        record = record_of(self.state, kind.name, key)
+    def about_object(
+        self,
+        state: State,
+        now: int,
+        kind: Kind,
+        key: str,
+        budget: SearchBudget | HelpKeeper | HelpSearch | None = None,
+    ) -> Explanation:
+        kind = _kind_in_log(state, kind, key)
+        record, past = record_of(state, kind.name, key), PastCluster(self.cluster, state, now)
+        if kind.name not in SCHEDULED_KINDS:
+            return past.why(kind, key)
         if record is None:
-            return self._gone(kind, key)
-        bound = self._bound(record) if isinstance(record, Pod) else None
-        binding = None
-        if bound is not None and isinstance(record, Pod) and record.node is not None:
-            binding = Binding(bound.position, bound.at, record.node)
-        attempt = self.attempt(kind, record)
-        return explain(
-            self.state,
-            kind.name,
-            key,
-            now=self.now,
-            attempt=attempt,
-            binding=binding,
-            eviction=self._eviction(record),
-        )
+            return self._gone(past, kind, key)
+        case = Case(self.cluster, state, now, Ref.of(f"{kind.name}/{key}"), self.level)
+        if not callable(budget):
+            return self._answer(case, budget)
+        told, waiter = self._answer(case, None), case.waiter
+        if waiter is None or waiter.entity is None or not self.level:
+            return told
+        if not waiter.is_logged:
+            if waiter.standing is not Standing.REFUSED or waiter.opinion is None:
+                return told
+            state = waiter.opinion.after
+        try:
+            return with_help(told, budget(state, kind.name, key, now))
+        except PluginError as error:
+            if self.level > 1:
+                raise
+            return replace(told, plugin_error=str(error))
 
-    def wait(self, kind: Kind, key: str) -> WaitInState | None:
-        """What the State says of the wait of an object; None if it does not wait."""
-        record = record_of(self.state, kind.name, key)
-        return wait_in(self.state, record) if isinstance(record, Pod | Group) else None
+    def _answer(self, case: Case, budget: SearchBudget | HelpKeeper | None) -> Explanation:
+        findings, failure = findings_of(case), ""
+        try:
+            found = with_remedies(case, findings, budget if self.level else None)
+        except PluginError as error:
+            if self.level > 1:
+                raise
+            found, failure = Remedied(findings), str(error)
+        told = explanation_of(case, found, Audience(case.ref.namespace, self.sees))
+        if self.level and case.record is not None:
+            told = with_wait(self.cluster, told, wait_in(case.state, case.record))
+        return replace(told, plugin_error=failure) if failure else told
 
-    def _gone(self, kind: Kind, key: str) -> Explanation:
-        system = visible_of(self.state, kind.name, key)
-        if isinstance(system, SystemClass):
-            return explain_system_class(self.state, key, system.body, now=self.now)
-        return self._deleted(kind, key)
+    def _gone(self, past: PastCluster, kind: Kind, key: str) -> Explanation:
+        """A deleted Pod or group, with the findings of its last wait."""
+        told = past.gone(kind, key, lambda last: self._last_wait(last, kind, key))
+        assert told.before is not None
+        note = told.note
+        if kind is POD and past.state.observed is not None:
+            lost = preemption_of_pod(self.cluster, past.state, told.object.subject, told.object.uid)
+            note = note if lost is None else f"{note}; {lost.text}"
+        return replace(told, note=note, started=False, findings=told.before.findings)
 
-    def _eviction(self, record: Record) -> Evicted | None:
-        """Which entity preempted a Pod, or a group as a whole, that is marked as disrupted.
-
-        For a PodGroup that runs on below its minimum, the eviction of the newest victim among its members.
-        """
-        if not isinstance(record, Pod | Group):
-            return None
-        if record.disruption is None and not self._runs_short(record):
-            return None
-        subject = record.subject if isinstance(record, Pod) else self._first_leaf(record)
-        stored = self._newest(PodEvicted.__name__, subject, after=record.arrival)
-        if stored is None:
-            return None
-        event = self.cluster.event(stored.position).payload
-        assert isinstance(event, PodEvicted)
-        return Evicted(stored.position, event, _recorded(self.cluster, decode_line(stored.line).batch))
-
-    def _runs_short(self, record: Pod | Group) -> bool:
-        """Whether it is a PodGroup with running members, but fewer than its minimum."""
-        if isinstance(record, Pod) or record.kind != POD_GROUP:
-            return False
-        return 0 < len(self.state.members_of(record.key).bound) < record.min_count
-
-    def _first_leaf(self, group: Group) -> str:
-        """A subject of the events for an eviction of all Pods of a group."""
-        leaves = self.state.leaves_of(group.kind, group.key)
-        evicted = [leaf for leaf in leaves if self.state.members_of(leaf).bound]
-        return f"PodGroup/{(evicted or leaves or [group.key])[0]}"
-
-    def attempt(self, kind: Kind, record: Record) -> RecordedAttempt | None:
-        """The attempt that last refused an object, or else the one that placed it."""
-        if not isinstance(record, Pod | Group):
-            return None
-        position = attempt_at(self.state, kind.name, record.key)
-        if position is None:
-            position = self._placed_by(record) if isinstance(record, Pod) else self._last_of(record)
-        return None if position is None else _recorded(self.cluster, position)
-
-    def _placed_by(self, pod: Pod) -> int | None:
-        """The attempt that bound `pod`: the first event of the batch."""
-        if pod.node is None or self.state.observed is not None:
-            return None
-        bound = self._newest(NODE_DECIDED, pod.subject, after=pod.arrival)
-        return None if bound is None else decode_line(bound.line).batch
-
-    def _bound(self, pod: Pod) -> StoredEvent | None:
-        """The binding of `pod`; None if it has no node or was created on it."""
-        if pod.bound_to is None:
-            return None
-        return self._newest(BOUND, pod.subject, after=pod.arrival)
-
-    def _last_of(self, group: Group) -> int | None:
-        """The last attempt of a group without waiting members: the one that bound its newest Pod."""
-        if self.state.entity_with(group.kind, group.key) is not None:
-            return None
-        leaves = set(self.state.leaves_of(group.kind, group.key))
-        placed = [pod for pod in self.state.pods.values() if pod.group in leaves and pod.node is not None]
-        if placed:
-            position = self._placed_by(max(placed, key=_placed_since))
-            if position is not None:
-                return position
-        found = self._newest(ATTEMPT, group.subject, after=group.arrival)
-        return None if found is None else found.position
-
-    def _newest(
-        self, event_type: str | tuple[str, ...], subject: str, *, after: int = 0
-    ) -> StoredEvent | None:
-        """The newest event of a type among those that concern `subject`."""
-        return newest_of(self.cluster.log, event_type, subject, after=after, until=self.state.position)
-
-    def _deleted(self, kind: Kind, key: str) -> Explanation:
-        gone = self._newest(f"{kind.name}Deleted", f"{kind.name}/{key}")
-        if gone is None:
-            raise self._not_found(kind, key)
-        last = self._before(gone.position)
-        record = record_of(last.state, kind.name, key)
-        assert record is not None, "a deleted object existed before"
-        attempt = last.attempt(kind, record)
-        carried = self.cluster.log.begins_after()
-        if attempt is not None and isinstance(record, Group) and attempt.position > carried:
-            last = self._before(_batch_at(self.cluster, attempt.position).stop)
-        explanation = with_wait(self.cluster, last.why(kind, key), last.wait(kind, key))
-        return explain_deleted(
-            explanation.object,
-            at=LogMoment(position=self.state.position, time=rfc3339_micro(self.now)),
-            position=gone.position,
-            gone_us=gone.at,
-            before=explanation,
-            attempt=attempt,
-        )
-
-    def _before(self, position: int) -> "PastCluster":
-        """The State right before the event at `position`."""
-        state = self.cluster.state_at(position - 1)
-        return PastCluster(self.cluster, state, state.at)
-
-    def _not_found(self, kind: Kind, key: str) -> NotFound:
-        name = key.rpartition("/")[2]
-        text = str(not_found(kind, name))
-        if self.state.observed is None:
-            begins, ends = self.cluster.log.begins_after(), self.state.position
-            covered = f"which begins after position {begins}" if begins else f"up to position {ends}"
-            text += f": not in the log, {covered}"
-        text += "".join(f"; {hint}" for hint in self._hints(kind, key))
-        return NotFound(text, name=name, group=kind.group, kind=kind.plural)
-
-    def _hints(self, kind: Kind, key: str) -> Iterator[str]:
-        """Pods that refer to a missing PodGroup, and objects with the same name in other namespaces."""
-        if kind.name == POD_GROUP:
-            waiting = [self.state.pods[pod] for pod in self.state.members_of(key).pending]
-            if waiting:
-                verbs = number_of(len(waiting), "refers to it and waits", "refer to it and wait")
-                yield f"{pods_named(waiting)} {verbs}"
-        if elsewhere := namespaces_with(self.state, kind, key.rpartition("/")[2]):
-            yield found_in(elsewhere)
+    def _last_wait(self, last: PastCluster, kind: Kind, key: str) -> Explanation:
+        """Why an object waited when its deletion began. If it did not wait then, its `last` explanation."""
+        if last.state.observed is None:
+            return self.about_object(last.state, last.now, kind, key)
+        position = before_deletion(self.cluster.log, kind, key, last.state.position)
+        now = self.cluster.event(position + 1).at
+        then = self.about_object(self.cluster.state_at(position), now, kind, key)
+        if then.verdict is not VerdictKind.SCHEDULED:
+            return then
+        return replace(last.with_wait(kind, key), findings=then.findings, started=then.started)
 
 
-def _placed_since(pod: Pod) -> tuple[int, int]:
-    return ((pod.assumed or 0) if pod.condition is None else pod.condition.since, pod.arrival)
+def _kind_in_log(state: State, kind: Kind, key: str) -> Kind:
+    """The kind of an object in the log. Users call a gang of another system as it is called there."""
+    if kind in (POD_GROUP, WORKLOAD) and record_of(state, kind.name, key) is None:
+        for other in (POD_GROUP, COMPOSITE_POD_GROUP):
+            group = state.groups_of(other.name).get(key)
+            if group is not None and group.foreign:
+                return other
+    return kind

@@ -42,13 +42,16 @@ def explain(
     attempt: RecordedAttempt | None = None,
     binding: Binding | None = None,
     eviction: Evicted | None = None,
+    next_step: str = "",
+    unread_nodes: frozenset[str] = frozenset(),
 ) -> Explanation:
     """The explanation of the object at `now` (microseconds). Raises KeyError if it does not exist.
 
     `attempt` is the one at `attempt_at`, or else the one that bound the object. `binding` is that of a Pod;
-    without it the Pod counts as created on its node.
+    without it the Pod counts as created on its node. `next_step` says what comes next if another scheduler
+    decides that. `unread_nodes` are missing from the State, but not from the cluster.
     """
-    question = Question(state, now, attempt, binding, eviction)
+    question = Question(state, now, attempt, binding, eviction, next_step, unread_nodes)
     match kind:
         case "Pod":
             return explain_pod(question, state.pods[key])

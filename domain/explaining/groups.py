@@ -41,7 +41,7 @@ def explain_group(question: Question, group: Group) -> Explanation:
         attempts=0 if question.attempt is None else question.attempt.attempt.number,
         quorum=quorum_part(question, group),
         attempt=None if question.attempt is None else attempt_part(question.attempt),
-        bound=_by_node(state, bound),
+        bound=_by_node(question, bound),
         since=_since(bound),
         evicted=eviction_part(question, whole=group.disruption is not None),
     )
@@ -81,7 +81,7 @@ def _without_members(state: State, group: Group) -> str:
 
 def _waiting(question: Question, explanation: Explanation, group: Group, entity: Entity) -> Explanation:
     state = question.state
-    stands = next_step_of(state, entity, question.now)
+    stands = question.next_step or next_step_of(state, entity, question.now)
     if explanation.bound:
         on_nodes = sum(len(each.pods) for each in explanation.bound)
         leaves = state.leaves_of(group.kind, group.key)
@@ -148,13 +148,13 @@ def _deletion_note(group: Group) -> str:
     return f"; it was deleted at {rfc3339(group.deletion.at)} and stays until its Pods have ended"
 
 
-def _by_node(state: State, pods: Iterable[Pod]) -> tuple[OnNode, ...]:
+def _by_node(question: Question, pods: Iterable[Pod]) -> tuple[OnNode, ...]:
     """Pods of one namespace by node, nodes by name."""
     found: dict[str, list[str]] = {}
     for pod in pods:
         found.setdefault(str(pod.node), []).append(pod.key)
     return tuple(
-        OnNode(node=node, pods=names(keys), gone=node not in state.node_records)
+        OnNode(node=node, pods=names(keys), gone=question.is_gone(node))
         for node, keys in sorted(found.items())
     )
 

@@ -21,7 +21,6 @@ from ganger.domain.state.conditions import SCHEDULER_ERROR
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.queue import Entity, LastOutcome
 
-NODE_IS_GONE = " (no longer in the cluster)"
 _REJECTED = (VerdictKind.UNSCHEDULABLE, VerdictKind.WAITING_ON_PREEMPTION)
 
 
@@ -69,8 +68,8 @@ def _placed(question: Question, explanation: Explanation, pod: Pod) -> Explanati
     else:
         since = None if pod.condition is None or is_observed else pod.condition.since
     note = f"it finished ({pod.phase}) on {node}" if pod.terminal else f"it is on {node}"
-    if node not in question.state.node_records:
-        note += NODE_IS_GONE
+    if question.is_gone(node):
+        note += " (no longer in the cluster)"
     return replace(
         explanation,
         verdict=VerdictKind.SCHEDULED,
@@ -150,7 +149,7 @@ def _summary(pod: Pod, entity: Entity) -> str:
 
 
 def _note(question: Question, pod: Pod, entity: Entity, verdict: VerdictKind) -> str:
-    stands = next_step_of(question.state, entity, question.now)
+    stands = question.next_step or next_step_of(question.state, entity, question.now)
     if entity.is_pod or entity.hold is not None:
         return stands
     if verdict is VerdictKind.PENDING and entity.attempts:

@@ -56,6 +56,12 @@ class Question(NamedTuple):
     attempt: RecordedAttempt | None
     binding: Binding | None
     eviction: Evicted | None = None
+    next_step: str = ""
+    unread_nodes: frozenset[str] = frozenset()
+
+    def is_gone(self, node: str) -> bool:
+        """Whether the Node of a Pod was deleted."""
+        return node not in self.state.node_records and node not in self.unread_nodes
 
     @property
     def at(self) -> LogMoment:

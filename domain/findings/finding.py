@@ -70,7 +70,7 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     `summary` says what happens, in a few words: `2 of its 4 Pods cannot be created`. `clauses` say why, one
     fact each. `objects` are those it is about, besides the ones that the clauses name. `agrees` is whether
     ganger finds the same cause as the program which `said` something; None if one of them cannot tell.
-    `remedies` are alternatives.
+    `remedies` are alternatives. `not_judged` names what may decide and was not read or not judged.
     """
 
     code: str
@@ -81,6 +81,7 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     said: Quoted | None = None
     agrees: bool | None = None
     remedies: tuple[Remedy, ...] = ()
+    not_judged: tuple[str, ...] = ()
 
     @property
     def stage(self) -> Stage:

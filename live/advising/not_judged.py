@@ -11,7 +11,7 @@ from ganger.domain.kube.kinds import VOLUME_KINDS
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.scheduler_verdicts import is_admitted, system_of
+from ganger.live.advising.scheduler_verdicts import HasManifests, is_admitted, system_of
 from ganger.live.advising.unread_kinds import unread_kinds
 from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.live.foreign.adapter import Adapter
@@ -34,11 +34,18 @@ _IN_SENTENCES: Final = {
 
 
 def not_judged_for(
-    cluster: Cluster, state: State, pods: Sequence[Pod], group: Group | None, *, refused_then: bool | None
+    cluster: Cluster,
+    state: State,
+    pods: Sequence[Pod],
+    group: Group | None,
+    *,
+    refused_then: bool | None,
+    copy: HasManifests | None = None,
 ) -> Iterator[str]:
     """What may decide about `pods` of `group`, for which ganger finds room.
 
     If ganger refused them at the time of the refusal, the scheduler lacked room: then quota did not decide.
+    `state` can be that of a `copy` of the cluster.
     """
     if refused_then is False and lacks_other_namespaces(state):
         yield UNREAD_PODS
@@ -46,19 +53,19 @@ def not_judged_for(
         VOLUMES if kind in VOLUME_KINDS else RESOURCE_CLAIMS for kind in unread_kinds(state, pods)
     )
     has_queues = any(
-        each is not None and each.has_queues for each in _schedulers(cluster, pods, group).values()
+        each is not None and each.has_queues for each in _schedulers(copy or cluster, pods, group).values()
     )
     if has_queues and not refused_then and not is_admitted(cluster, state, group):
         yield QUOTA
-    yield from unknown_plugins(cluster, pods, group)
+    yield from unknown_plugins(copy or cluster, pods, group)
 
 
-def unknown_plugins(cluster: Cluster, pods: Sequence[Pod], group: Group | None) -> list[str]:
+def unknown_plugins(cluster: HasManifests, pods: Sequence[Pod], group: Group | None) -> list[str]:
     """`plugins of NAME` for each scheduler of `pods` that ganger does not know."""
     return [f"plugins of {name}" for name, each in _schedulers(cluster, pods, group).items() if each is None]
 
 
-def _schedulers(cluster: Cluster, pods: Sequence[Pod], group: Group | None) -> dict[str, Adapter | None]:
+def _schedulers(cluster: HasManifests, pods: Sequence[Pod], group: Group | None) -> dict[str, Adapter | None]:
     """The schedulers of `pods` but for the default one, with their adapters."""
     system = system_of(cluster, group)
     own = system if system is not None and system.schedules else None

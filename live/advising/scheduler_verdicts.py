@@ -1,8 +1,8 @@
 """What another scheduler says of a Pod or a group, found in the log of an observed cluster."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from heapq import merge
-from typing import NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from ganger.domain.log.events import VerdictObserved
 from ganger.domain.log.upcasters import CURRENT
@@ -13,6 +13,12 @@ from ganger.live.foreign.adapter import Adapter
 from ganger.live.foreign.registry import adapter_of, is_vague
 from ganger.live.verdicts import ADMITTED, EVENT
 from ganger.worker.cluster import Cluster
+
+
+class HasManifests(Protocol):
+    """A cluster, or a copy of one."""
+
+    def manifest_at(self, position: int) -> Mapping[str, Any]: ...
 
 
 class Refusal(NamedTuple):
@@ -78,7 +84,7 @@ def is_admitted(cluster: Cluster, state: State, group: Group | None) -> bool | N
     return None if said is None else said.status == "True"
 
 
-def system_of(cluster: Cluster, group: Group | None) -> Adapter | None:
+def system_of(cluster: HasManifests, group: Group | None) -> Adapter | None:
     """The adapter for the system of `group`; None if that is Kubernetes, or there is no group."""
     if group is None or not group.foreign:
         return None

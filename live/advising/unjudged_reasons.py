@@ -33,6 +33,9 @@ _BEFORE_REASONS = "nodes are available: "
 _AFTER_THE_CHOICE = re.compile(r'running (?:Reserve|Permit|PreBind|Bind) plugin "[^"]*"')
 """The scheduler has found a node too, and a later step has failed."""
 
+_OF_EXTENDER = re.compile(r"\bextender\b|^(?:Post|Failed) .*https?://", re.IGNORECASE)
+"""The call of a scheduler extender has failed."""
+
 _JUDGED = (
     *(plugin.reason.removesuffix("(s)") for plugin in NODE_FILTERS),
     *(plugin.conflict for plugin in NODE_FILTERS if plugin.conflict),
@@ -114,6 +117,8 @@ def _unjudged(message: str) -> Iterator[str]:
         yield f"{step[0]} failed"
     _, found, rest = message.partition(_BEFORE_REASONS)
     if not found:
+        if _OF_EXTENDER.search(message):
+            yield "a scheduler extender failed"
         return
     for item in rest.partition(". ")[0].removesuffix(".").split(", "):
         count, _, reason = item.partition(" ")

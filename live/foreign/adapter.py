@@ -41,7 +41,7 @@ class ForeignGang(NamedTuple):
     `owners` are uids of objects whose Pods belong to it though they do not name it. `priority_class` is that
     of its object, where it has one; its Pods have a priority in any case. `pod_sets` are known for gangs
     that may have no Pods while they wait. If they are not, `requests` can have what all its Pods request
-    together.
+    together. `not_judged` are the fields that it sets, that limit where its Pods go, and that are not read.
     """
 
     minimum: int | None
@@ -52,6 +52,7 @@ class ForeignGang(NamedTuple):
     topology_key: str | None = None
     pod_sets: Sequence[PodSet] = ()
     requests: Mapping[str, str] = {}
+    not_judged: Sequence[str] = ()
 
 
 def size_in(pod: KeptPod, annotation: str) -> int | None:
@@ -89,6 +90,12 @@ class Adapter(ABC):
 
     vague: ClassVar[re.Pattern[str] | None] = None
     """Messages that say that a Pod did not start, but not why."""
+
+    requests_in: ClassVar[tuple[str, ...]] = ()
+    """Annotations in which a Pod asks its scheduler for something that is no resource."""
+
+    topology_aliases: ClassVar[str] = ""
+    """The kind whose objects can give other names to the labels of nodes."""
 
     def owns_gate(self, name: str) -> bool:
         """Whether its controllers set and remove the scheduling gate `name`."""

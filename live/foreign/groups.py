@@ -50,6 +50,8 @@ def groups_of(
             spec["podSets"] = [msgspec.to_builtins(each._asdict()) for each in gang.pod_sets]
         if gang.requests and part is root:
             spec["requests"] = gang.requests
+        if gang.not_judged and part is root:
+            spec["notJudged"] = list(gang.not_judged)
         if gang.priority_class:
             spec["priorityClassName"] = gang.priority_class
         own = msgspec.to_builtins(metadata)

@@ -58,6 +58,8 @@ class Kai(Adapter):
     kinds = frozenset({("scheduling.run.ai", "PodGroup")})
     schedulers = frozenset({_SCHEDULER})
     has_queues = True
+    requests_in = ("gpu-fraction", "gpu-memory")
+    topology_aliases = "Topology"
 
     def gang(self, metadata: KeptMetadata, body: dict[str, Any]) -> ForeignGang:
         """Its PodGroup."""

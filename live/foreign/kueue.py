@@ -24,11 +24,17 @@ class _KueueTemplate(Kept):
     spec: KeptPodSpec = msgspec.field(default_factory=KeptPodSpec)
 
 
+class _KueueTopologyRequest(Kept):
+    pod_set_slice_required_topology: str = ""
+    required: str = ""
+
+
 class _KueuePodSet(Kept):
     count: int = 1
     min_count: int | None = None
     name: str = ""
     template: _KueueTemplate = msgspec.field(default_factory=_KueueTemplate)
+    topology_request: _KueueTopologyRequest = msgspec.field(default_factory=_KueueTopologyRequest)
 
 
 class _KueueSpec(Kept):
@@ -87,6 +93,7 @@ class Kueue(Adapter):
         workload = msgspec.convert(body, _KueueWorkload)
         admitted = {each.name: each.count for each in workload.status.admission.pod_set_assignments}
         sets = workload.spec.pod_sets
+        needs_domain = any(each.topology_request != _KueueTopologyRequest() for each in sets)
         return ForeignGang(
             sum(
                 admitted.get(each.name) or each.min_count or each.count for each in sets
@@ -94,6 +101,7 @@ class Kueue(Adapter):
             verdicts=[_admission(workload)],
             owners=[owner.uid for owner in metadata.owner_references or ()],
             pod_sets=[_pod_set(each) for each in sets],
+            not_judged=["spec.podSets.topologyRequest"] if needs_domain else (),
         )
 
     def gang_of(self, pod: KeptPod) -> str | None:

@@ -4,7 +4,7 @@ ganger reads no ClusterQueues, so the message is all that is known of them.
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from ganger.domain.kube.readable_amounts import readable
@@ -52,7 +52,19 @@ class MissingQuota(NamedTuple):
 
 def missing_quota(message: str) -> list[MissingQuota]:
     """The quota that a gang lacks, as `message` says; nothing if that is about something else."""
-    return [*_too_small(message), *_in_use(message)]
+    return list(dict.fromkeys((*_too_small(message), *_in_use(message))))
+
+
+def quota_clauses(lacking: Sequence[MissingQuota]) -> list[str]:
+    """One clause for each quota. They name their flavors if there are several."""
+    several = len({each.flavor for each in lacking}) > 1
+    return [f"in flavor {each.flavor}, {each.text}" if several else each.text for each in lacking]
+
+
+def quota_remedies(lacking: Sequence[MissingQuota]) -> list[str]:
+    """One remedy for each flavor, since either flavor is enough."""
+    flavors = dict.fromkeys(each.flavor for each in lacking)
+    return [" and ".join(each.remedy for each in lacking if each.flavor == flavor) for flavor in flavors]
 
 
 def _too_small(message: str) -> Iterator[MissingQuota]:

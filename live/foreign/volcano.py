@@ -22,16 +22,25 @@ from ganger.live.kept_objects import (
 )
 from ganger.live.verdicts import ADMITTED, SCHEDULED, Verdict, how_often, verdict_in, verdict_of
 
+MINIMUM_OF_TASKS = "spec.minTaskMember"
+"""It decides only if some Pods of the gang get no node."""
+
 _SCHEDULER = "volcano"
 _OF_GANG = " tasks in gang unschedulable: "
 """Stands in what the plugin `gang` says: in a condition, and in an Event even when the gang starts."""
+
+
+class _VolcanoTopology(Kept):
+    mode: str = "hard"
 
 
 class _VolcanoSpec(Kept):
     min_member: int = 1
     min_resources: dict[str, Quantity] = msgspec.field(default_factory=dict)
     min_task_member: dict[str, int] = msgspec.field(default_factory=dict)
+    network_topology: _VolcanoTopology | None = None
     priority_class_name: str = ""
+    sub_group_policy: tuple[dict[str, Any], ...] = ()
 
 
 class _VolcanoStatus(Kept):
@@ -70,6 +79,7 @@ class Volcano(Adapter):
             priority_class=group.spec.priority_class_name,
             pod_sets=pod_sets,
             requests={} if pod_sets else requests,
+            not_judged=list(_not_judged(group.spec)),
         )
 
     def gang_of(self, pod: KeptPod) -> str | None:
@@ -94,6 +104,16 @@ def _verdicts(status: _VolcanoStatus) -> Iterator[Verdict]:
     if newest is not None and newest.type in ("Unschedulable", "Scheduled"):
         scheduled = "False" if newest.type == "Unschedulable" else "True"
         yield verdict_in(newest, _SCHEDULER)._replace(condition=SCHEDULED, status=scheduled)
+
+
+def _not_judged(spec: _VolcanoSpec) -> Iterator[str]:
+    """The minimum of a task counts only if those of all tasks do not exceed `minMember`."""
+    if spec.min_task_member and 0 < sum(spec.min_task_member.values()) <= spec.min_member:
+        yield MINIMUM_OF_TASKS
+    if spec.network_topology is not None and spec.network_topology.mode == "hard":
+        yield "spec.networkTopology"
+    if spec.sub_group_policy:
+        yield "spec.subGroupPolicy"
 
 
 def _requests(spec: _VolcanoSpec) -> dict[str, str]:

@@ -4,26 +4,28 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain
-from typing import Any, TypeVar, cast
+from typing import Any, Final, TypeVar, cast
 
 from ganger.domain.errors import Refused
 from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.scheduler_verdicts import Refusal, refusal_of
+from ganger.live.advising.scheduler_verdicts import Refusal
 from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.view import JobView
 from ganger.live.jobs.viewing import view_of
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.events import events_about
 from ganger.live.read_kinds.objects import is_kind_read, object_of, objects_of_kind
+from ganger.queries.stages.waiter import Waiter
 from ganger.queries.trials.trial import Trial
 from ganger.worker.cluster import Cluster
-from ganger.worker.object_views import record_of
+
+SCHEDULED_KINDS: Final = (POD.name, POD_GROUP.name, COMPOSITE_POD_GROUP.name)
 
 T = TypeVar("T")
 
@@ -54,31 +56,28 @@ class Case:
     def record(self) -> Pod | Group | None:
         """The Pod or group that the answer is about: `ref`, else the first of the job that waits."""
         state, job = self.state, self.job
-        asked = record_of(state, self.ref.kind, self.ref.key) if not job.parts else None
-        if isinstance(asked, Pod | Group):
-            return asked
+        if self.ref.kind in SCHEDULED_KINDS:
+            return state.pods[self.ref.key] if self.ref.kind == POD.name else state.group_of(self.ref.subject)
         waiting = (group for group in job.groups if state.entity_with(group.kind, group.key) is not None)
-        return next(chain(waiting, job.pending, job.groups, job.bound, job.pods), None)
+        refused_first = sorted(job.pending, key=lambda pod: (pod.deletion is not None, pod.condition is None))
+        return next(chain(waiting, refused_first, job.groups, job.bound, job.pods), None)
 
     @cached_property
+    def waiter(self) -> Waiter | None:
+        """`record` on its way to nodes."""
+        if self.record is None:
+            return None
+        return Waiter(self.trial(), self.record, self.now, self.level, is_fork=self.forked_at is not None)
+
+    @property
     def refusal(self) -> Refusal | None:
         """Why another scheduler or a queue refuses `record`; None if none says so."""
-        if self.record is None or self.state.observed is None or self.forked_at is not None:
-            return None
-        return refusal_of(self.cluster, self.state, self.record)
+        return None if self.waiter is None else self.waiter.refusal
 
-    @cached_property
+    @property
     def placement(self) -> Explanation | None:
         """The placement analysis of `record`, with its cause and tables; None if it does not wait."""
-        from ganger.queries.observed_why import why_observed
-        from ganger.queries.why import PastCluster
-
-        if self.record is None or not self.job.pending:
-            return None
-        kind, key = kind_named(self.record.subject.partition("/")[0]), self.record.key
-        if self.state.observed is None:
-            return PastCluster(self.cluster, self.state, self.now).why(kind, key)
-        return why_observed(self.cluster, self.state, kind, key, now=self.now, level=self.level, budget=None)
+        return None if self.waiter is None or self.waiter.entity is None else self.waiter.analysis
 
     def once(self, compute: Callable[["Case"], T]) -> T:
         """`compute(self)`, for what several checks need. It is computed at the first call."""

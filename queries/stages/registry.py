@@ -11,9 +11,7 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
     Stage.CONTROLLER: (
         #
     ),
-    Stage.QUEUE: (
-        #
-    ),
+    Stage.QUEUE: ("held",),
     Stage.CREATION: (
         "service_account",
         "priority_class",
@@ -31,7 +29,11 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         "scheduler_name",
         "deadlock",
         "missing_resource",
+        "not_tried",
+        "no_room",
         "autoscaler",
+        "fits",
+        "room_ahead",
     ),
     Stage.BINDING: (
         "claims",

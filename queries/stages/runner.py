@@ -9,6 +9,7 @@ from ganger.live.advising.unread_kinds import how_to_read
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
 from ganger.queries.stages.registry import checks_of
+from ganger.queries.stages.started import has_started
 
 
 def findings_of(case: Case) -> list[Finding]:
@@ -19,9 +20,23 @@ def findings_of(case: Case) -> list[Finding]:
     for check in every:
         if check.is_last_resort and not any(finding.holds for finding in found):
             found += check.run(case)
+    if not any(each.holds or each.not_judged for each in found) and not has_started(case, found):
+        found.insert(0, _nothing_found(case))
     for stage, some in checks.items():
         found += _not_read(case, stage, some)
     return headline_first(found)
+
+
+def _nothing_found(case: Case) -> Finding:
+    """For what has not started, although no check finds what holds it."""
+    waiter = case.waiter
+    stands = "it has no Pods" if waiter is None else waiter.logged.note
+    return Finding(
+        code=f"{Stage.SCHEDULING if case.job.pending else Stage.CONTROLLER}.nothingFound",
+        status=Effect.UNKNOWN,
+        summary=("ganger found no cause",),
+        clauses=((stands,),),
+    )
 
 
 def _not_read(case: Case, stage: Stage, checks: Sequence[Check]) -> Iterator[Finding]:

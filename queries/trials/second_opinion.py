@@ -4,8 +4,8 @@ It decides on any State of the cluster, in memory: now, and as it was when the o
 Nothing is written, nothing is bound, and no Pod ends that has not ended there.
 """
 
-from collections.abc import Iterator
-from typing import Final, NamedTuple
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -68,17 +68,25 @@ class SecondOpinion:
     """What ganger decides about one Pod or group, at the time `now` or before.
 
     With `admitted` it is taken as admitted by a system that holds it. With `single` its Pods need not wait
-    for each other.
+    for each other. `made` has the manifests of a State that is a copy.
     """
 
     def __init__(
-        self, cluster: Cluster, subject: str, now: int, *, admitted: bool = False, single: bool = False
+        self,
+        cluster: Cluster,
+        subject: str,
+        now: int,
+        *,
+        admitted: bool = False,
+        single: bool = False,
+        made: Mapping[int, Mapping[str, Any]] | None = None,
     ) -> None:
         self.cluster = cluster
         self.subject = subject
         self.now = now
         self.admitted = admitted
         self.single = single
+        self.made = made
         self._opinion: tuple[State, Opinion | None] | None = None
 
     def on(self, state: State) -> Opinion | None:
@@ -87,14 +95,19 @@ class SecondOpinion:
             self._opinion = state, self._decide(state)
         return self._opinion[1]
 
+    @property
+    def last(self) -> Opinion | None:
+        """The opinion that was formed last. After `refused` has said True, it is that refusal."""
+        return None if self._opinion is None else self._opinion[1]
+
     def _decide(self, state: State) -> Opinion | None:
         entity = self._entity(state)
         group = self._group(state)
         if self.admitted and group is not None:
-            state = if_admitted(Trial(self.cluster, state, 0), group).state
+            state = if_admitted(Trial(self.cluster, state, 0, self.made), group).state
             entity = self._entity(state)
         if entity is not None and entity.hold is not None and self.single and group is not None:
-            state = one_by_one(Trial(self.cluster, state, 0), group).state
+            state = one_by_one(Trial(self.cluster, state, 0, self.made), group).state
             entity = self._entity(state)
         if entity is None or entity.hold is not None:
             return None
@@ -189,7 +202,7 @@ class SecondOpinion:
         """A list is one moment after the refusal: `state` without the nodes that came in between."""
         later = [node for node in state.node_records.values() if node.created_us > refusal.at]
         gone = [NodeDeleted(key=node.key, uid=node.uid) for node in later]
-        return Trial(self.cluster, state, 0).assume(gone).state
+        return Trial(self.cluster, state, 0, self.made).assume(gone).state
 
     def _entity(self, state: State) -> Entity | None:
         record = record_of(state, *self.subject.split("/", 1))

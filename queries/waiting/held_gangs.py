@@ -6,11 +6,9 @@ from typing import NamedTuple
 from ganger.domain.log.events import VerdictObserved
 from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import SYSTEM
-from ganger.live.advising.scheduler_verdicts import admission_of, refusal_of
+from ganger.live.advising.scheduler_verdicts import admission_of, refusal_of, system_of
 from ganger.live.foreign.adapter import Adapter
-from ganger.live.foreign.missing_quota import missing_quota
-from ganger.live.foreign.registry import adapter_of
+from ganger.live.foreign.missing_quota import missing_quota, quota_clauses
 from ganger.worker.cluster import Cluster
 
 
@@ -27,8 +25,7 @@ class HeldGang(NamedTuple):
         given_up = self.system.given_up(self.group.name, self.said.reason)
         if given_up:
             return given_up
-        lacking = missing_quota(self.said.message)
-        why = "; ".join(each.text for each in lacking) or self.said.message
+        why = "; ".join(quota_clauses(missing_quota(self.said.message))) or self.said.message
         return ": ".join(filter(None, (f"when {self.system.lets_go}", why)))
 
 
@@ -48,10 +45,3 @@ def held_gangs(cluster: Cluster, state: State) -> Iterator[HeldGang]:
             continue
         refusal = refusal_of(cluster, state, group)
         yield HeldGang(group, system, admission if refusal is None else refusal.words)
-
-
-def system_of(cluster: Cluster, group: Group) -> Adapter | None:
-    """The adapter for the system of `group`; None if that is Kubernetes."""
-    if not group.foreign:
-        return None
-    return adapter_of(cluster.manifest_at(group.manifest)["metadata"]["annotations"][SYSTEM])

@@ -18,8 +18,9 @@ from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import lacks_other_namespaces
+from ganger.queries.past.past_cluster import PastCluster
 from ganger.queries.times import moments
-from ganger.queries.why import PastCluster, why
+from ganger.queries.why import why
 from ganger.replay.comparing.gangs_below_minimum import BelowMinimum, below_minimum
 from ganger.replay.comparing.held_gangs import HeldOutcome, held_outcomes
 from ganger.replay.comparing.submitted_jobs import SubmittedJob, release, submit

@@ -1,0 +1,51 @@
+"""Whether another scheduler refuses something for the cause that ganger finds.
+
+The words are those of kube-scheduler's plugins, which Volcano and KAI use too, and a few of their own.
+"""
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from ganger.domain.explaining.explanation import Cause, CauseKind
+
+_SIGNS: Final = {
+    CauseKind.RESOURCES: r"insufficient|too many pods|enough resources|overused|resource fit",
+    CauseKind.CORDONS: r"node\(s\) were unschedulable",
+    CauseKind.TAINTS: r"taint",
+    CauseKind.AFFINITY: r"(?<!volume node )(?<!volume's node )affinity|selector|requested node name",
+    CauseKind.PORTS: r"free ports",
+    CauseKind.TOPOLOGY: r"topology|hypernode",
+    CauseKind.VOLUMES: r"volume|pvc|storage",
+    CauseKind.RESOURCE_CLAIMS: r"resource ?claim|allocate all claims|device ?class|resource pools?",
+}
+_SHORT_OF: Final = re.compile(r"(?:Insufficient|overused) ([^\s,;:]*[^\s,;:.])")
+
+
+def causes_in(messages: Sequence[str]) -> set[CauseKind]:
+    """The causes that `messages` name. A resource that a quota lacks is not one that the nodes lack."""
+    found = set()
+    for text in map(str.lower, messages):
+        if "quota" in text:
+            found.add(CauseKind.QUOTA)
+        else:
+            found.update(kind for kind, sign in _SIGNS.items() if re.search(sign, text))
+    return found
+
+
+def is_same_cause(cause: Cause | None, messages: Sequence[str]) -> bool | None:
+    """Whether `messages` name `cause`; None if they name none that could be compared with it."""
+    named = causes_in(messages)
+    if cause is None or not named:
+        return None
+    short_of = {name for message in messages for name in _SHORT_OF.findall(message)}
+    if CauseKind.RESOURCES in named and cause.resource in short_of:
+        return True
+    if cause.kind is CauseKind.RESOURCES and short_of and cause.resource not in (None, "pods"):
+        return False
+    if cause.kind in named:
+        return True
+    lacks_in_domain = cause.kind is CauseKind.TOPOLOGY and cause.resource is not None
+    if lacks_in_domain and CauseKind.RESOURCES in named and not short_of:
+        return True
+    return False if cause.kind in _SIGNS and CauseKind.QUOTA not in named else None

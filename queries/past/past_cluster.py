@@ -1,0 +1,245 @@
+"""Reads from the log what an explanation of placement needs in addition to the State."""
+
+from collections.abc import Callable, Iterator
+from itertools import takewhile
+
+from ganger.domain.errors import NotFound
+from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt, tells_more
+from ganger.domain.explaining.detail.levels import as_logged, decided_again, eviction_in_detail
+from ganger.domain.explaining.explain import attempt_at, explain, explain_deleted, explain_system_class
+from ganger.domain.explaining.explanation import Explanation, LogMoment
+from ganger.domain.explaining.question import Binding, Evicted
+from ganger.domain.explaining.recorded_attempt import RecordedAttempt
+from ganger.domain.kube.kinds import Kind, not_found
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.kube.wording import number_of, pods_named
+from ganger.domain.log.envelope import decode_line
+from ganger.domain.log.events import PodEvicted
+from ganger.domain.log.scheduler_version import RULES, rules_of
+from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.state.state import State
+from ganger.live.advising.unread_objects import was_read
+from ganger.queries.lookup.find import found_in, namespaces_with
+from ganger.queries.past.history import BOUND, NODE_DECIDED, attempt_in, newest_of
+from ganger.queries.waiting.wait import WaitInState, wait_in, with_wait
+from ganger.store.chain import StoredEvent
+from ganger.store.tables import ATTEMPT
+from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import Record, SystemClass, record_of, visible_of
+
+
+def with_details(cluster: Cluster, explanation: Explanation, level: int) -> Explanation:
+    """`explanation` with the details that repeating its attempt adds at `level`."""
+    if explanation.attempt is not None and (level > 1 or (level == 1 and tells_more(explanation))):
+        again = _attempt_again(cluster, explanation.attempt.position)
+        same = _is_same(cluster, again)
+        explanation = decided_again(explanation, again, level) if same else as_logged(explanation, again)
+    if explanation.evicted is not None and level > 1:
+        again = _attempt_again(cluster, explanation.evicted.attempt_position)
+        same = _is_same(cluster, again)
+        explanation = eviction_in_detail(explanation, again) if same else as_logged(explanation, again)
+    return explanation
+
+
+def _is_same(cluster: Cluster, again: RepeatedAttempt) -> bool:
+    """Whether repeating the attempt gives what the log has. Under the same rules it always does."""
+    if rules_of(again.attempt.scheduler) == RULES:
+        return True
+    return again.gives([cluster.event(each).payload for each in _batch_at(cluster, again.recorded.position)])
+
+
+def _batch_at(cluster: Cluster, position: int) -> range:
+    """The positions of the batch that begins at `position`."""
+    rest = takewhile(lambda stored: decode_line(stored.line).batch == position, cluster.log.read(position))
+    return range(position, position + 1 + sum(1 for _ in rest))
+
+
+def _attempt_again(cluster: Cluster, position: int) -> RepeatedAttempt:
+    """The attempt at `position`, ready to be repeated."""
+    recorded = _recorded(cluster, position)
+    return RepeatedAttempt(recorded, cluster.state_at(recorded.attempt.snapshot))
+
+
+def _recorded(cluster: Cluster, position: int) -> RecordedAttempt:
+    """The attempt at `position` with its findings, which may be in an earlier event."""
+    attempt = attempt_in(cluster.event(position))
+    if attempt.same_as is None:
+        return RecordedAttempt(position, attempt, position, attempt)
+    findings = attempt_in(cluster.event(attempt.same_as))
+    return RecordedAttempt(position, attempt, attempt.same_as, findings)
+
+
+class PastCluster:
+    """A State, the time for which it is explained, and the log up to its position."""
+
+    def __init__(self, cluster: Cluster, state: State, now: int) -> None:
+        self.cluster = cluster
+        self.state = state
+        self.now = now
+
+    def why(self, kind: Kind, key: str, *, next_step: str = "") -> Explanation:
+        """The explanation of an object; `next_step` as for `explain`. Raises NotFound if it never existed."""
+        record = record_of(self.state, kind.name, key)
+        if record is None:
+            return self.gone(kind, key, lambda last: last.with_wait(kind, key))
+        bound = self._bound(record) if isinstance(record, Pod) else None
+        binding = None
+        if bound is not None and isinstance(record, Pod) and record.node is not None:
+            binding = Binding(bound.position, bound.at, record.node)
+        attempt = self.attempt(kind, record)
+        return explain(
+            self.state,
+            kind.name,
+            key,
+            now=self.now,
+            attempt=attempt,
+            binding=binding,
+            eviction=self._eviction(record),
+            next_step=next_step,
+            unread_nodes=self.unread_nodes_of(record),
+        )
+
+    def with_wait(self, kind: Kind, key: str) -> Explanation:
+        """The explanation of an object, and since when it waits."""
+        return with_wait(self.cluster, self.why(kind, key), self.wait(kind, key))
+
+    def unread_nodes_of(self, record: Record) -> frozenset[str]:
+        """The Nodes of its Pods that were never read. They are not gone."""
+        state = self.state
+        if state.observed is None or not isinstance(record, Pod | Group):
+            return frozenset()
+        pods = [record] if isinstance(record, Pod) else state.bound_below(record.kind, record.key)
+        missing = {pod.node for pod in pods if pod.node is not None} - state.node_records.keys()
+        return frozenset(node for node in missing if not was_read(self.cluster, state, f"Node/{node}"))
+
+    def wait(self, kind: Kind, key: str) -> WaitInState | None:
+        """What the State says of the wait of an object; None if it does not wait."""
+        record = record_of(self.state, kind.name, key)
+        return wait_in(self.state, record) if isinstance(record, Pod | Group) else None
+
+    def gone(self, kind: Kind, key: str, before: Callable[["PastCluster"], Explanation]) -> Explanation:
+        """The explanation of what is not in the State. `before` explains it at its last moment."""
+        system = visible_of(self.state, kind.name, key)
+        if isinstance(system, SystemClass):
+            return explain_system_class(self.state, key, system.body, now=self.now)
+        return self._deleted(kind, key, before)
+
+    def _eviction(self, record: Record) -> Evicted | None:
+        """Which entity preempted a Pod, or a group as a whole, that is marked as disrupted.
+
+        For a PodGroup that runs on below its minimum, the eviction of the newest victim among its members.
+        """
+        if not isinstance(record, Pod | Group):
+            return None
+        if record.disruption is None and not self._runs_short(record):
+            return None
+        subject = record.subject if isinstance(record, Pod) else self._first_leaf(record)
+        stored = self._newest(PodEvicted.__name__, subject, after=record.arrival)
+        if stored is None:
+            return None
+        event = self.cluster.event(stored.position).payload
+        assert isinstance(event, PodEvicted)
+        return Evicted(stored.position, event, _recorded(self.cluster, decode_line(stored.line).batch))
+
+    def _runs_short(self, record: Pod | Group) -> bool:
+        """Whether it is a PodGroup with running members, but fewer than its minimum."""
+        if isinstance(record, Pod) or record.kind != POD_GROUP:
+            return False
+        return 0 < len(self.state.members_of(record.key).bound) < record.min_count
+
+    def _first_leaf(self, group: Group) -> str:
+        """A subject of the events for an eviction of all Pods of a group."""
+        leaves = self.state.leaves_of(group.kind, group.key)
+        evicted = [leaf for leaf in leaves if self.state.members_of(leaf).bound]
+        return f"PodGroup/{(evicted or leaves or [group.key])[0]}"
+
+    def attempt(self, kind: Kind, record: Record) -> RecordedAttempt | None:
+        """The attempt that last refused an object, or else the one that placed it."""
+        if not isinstance(record, Pod | Group):
+            return None
+        position = attempt_at(self.state, kind.name, record.key)
+        if position is None:
+            position = self._placed_by(record) if isinstance(record, Pod) else self._last_of(record)
+        return None if position is None else _recorded(self.cluster, position)
+
+    def _placed_by(self, pod: Pod) -> int | None:
+        """The attempt that bound `pod`: the first event of the batch."""
+        if pod.node is None or self.state.observed is not None:
+            return None
+        bound = self._newest(NODE_DECIDED, pod.subject, after=pod.arrival)
+        return None if bound is None else decode_line(bound.line).batch
+
+    def _bound(self, pod: Pod) -> StoredEvent | None:
+        """The binding of `pod`; None if it has no node or was created on it."""
+        if pod.bound_to is None:
+            return None
+        return self._newest(BOUND, pod.subject, after=pod.arrival)
+
+    def _last_of(self, group: Group) -> int | None:
+        """The last attempt of a group without waiting members: the one that bound its newest Pod."""
+        if self.state.entity_with(group.kind, group.key) is not None:
+            return None
+        leaves = set(self.state.leaves_of(group.kind, group.key))
+        placed = [pod for pod in self.state.pods.values() if pod.group in leaves and pod.node is not None]
+        if placed:
+            position = self._placed_by(max(placed, key=_placed_since))
+            if position is not None:
+                return position
+        found = self._newest(ATTEMPT, group.subject, after=group.arrival)
+        return None if found is None else found.position
+
+    def _newest(
+        self, event_type: str | tuple[str, ...], subject: str, *, after: int = 0
+    ) -> StoredEvent | None:
+        """The newest event of a type among those that concern `subject`."""
+        return newest_of(self.cluster.log, event_type, subject, after=after, until=self.state.position)
+
+    def _deleted(self, kind: Kind, key: str, before: Callable[["PastCluster"], Explanation]) -> Explanation:
+        gone = self._newest(f"{kind.name}Deleted", f"{kind.name}/{key}")
+        if gone is None:
+            raise self._not_found(kind, key)
+        last = self._before(gone.position)
+        record = record_of(last.state, kind.name, key)
+        assert record is not None, "a deleted object existed before"
+        attempt = last.attempt(kind, record)
+        carried = self.cluster.log.begins_after()
+        if attempt is not None and isinstance(record, Group) and attempt.position > carried:
+            last = self._before(_batch_at(self.cluster, attempt.position).stop)
+        explanation = before(last)
+        return explain_deleted(
+            explanation.object,
+            at=LogMoment(position=self.state.position, time=rfc3339_micro(self.now)),
+            position=gone.position,
+            gone_us=gone.at,
+            before=explanation,
+            attempt=attempt,
+        )
+
+    def _before(self, position: int) -> "PastCluster":
+        """The State right before the event at `position`."""
+        state = self.cluster.state_at(position - 1)
+        return PastCluster(self.cluster, state, state.at)
+
+    def _not_found(self, kind: Kind, key: str) -> NotFound:
+        name = key.rpartition("/")[2]
+        text = str(not_found(kind, name))
+        if self.state.observed is None:
+            begins, ends = self.cluster.log.begins_after(), self.state.position
+            covered = f"which begins after position {begins}" if begins else f"up to position {ends}"
+            text += f": not in the log, {covered}"
+        text += "".join(f"; {hint}" for hint in self._hints(kind, key))
+        return NotFound(text, name=name, group=kind.group, kind=kind.plural)
+
+    def _hints(self, kind: Kind, key: str) -> Iterator[str]:
+        """Pods that refer to a missing PodGroup, and objects with the same name in other namespaces."""
+        if kind.name == POD_GROUP:
+            waiting = [self.state.pods[pod] for pod in self.state.members_of(key).pending]
+            if waiting:
+                verbs = number_of(len(waiting), "refers to it and waits", "refer to it and wait")
+                yield f"{pods_named(waiting)} {verbs}"
+        if elsewhere := namespaces_with(self.state, kind, key.rpartition("/")[2]):
+            yield found_in(elsewhere)
+
+
+def _placed_since(pod: Pod) -> tuple[int, int]:
+    return ((pod.assumed or 0) if pod.condition is None else pod.condition.since, pod.arrival)

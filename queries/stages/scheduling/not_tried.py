@@ -1,0 +1,89 @@
+"""Pods that the scheduler does not try: they have gates, or lack members, their group or a claim."""
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.explaining.next_try import missing_below, next_step_of
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.phrase import Phrase
+from ganger.domain.kube.wording import named
+from ganger.domain.state.queue import Lane
+from ganger.live.advising.same_cause import causes_in
+from ganger.queries.stages.case import Case
+from ganger.queries.stages.check import Check
+from ganger.queries.stages.scheduling.placement_words import its_pods
+from ganger.queries.stages.waiter import Standing, Waiter
+
+
+class NotTried(Check):
+    codes = (
+        "scheduling.gates",
+        "scheduling.minimum",
+        "scheduling.missingGroup",
+        "scheduling.missingClaim",
+        "scheduling.inLine",
+    )
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        waiter = case.waiter
+        if waiter is None:
+            return
+        if waiter.standing is Standing.GATED:
+            yield _gated(case, waiter)
+        elif waiter.standing is Standing.UNTRIED and waiter.entity is not None:
+            yield Finding(
+                code="scheduling.inLine",
+                status=Effect.WAITS,
+                summary=its_pods(case, len(case.job.pending), "was not tried yet", "were not tried yet"),
+                clauses=((next_step_of(case.state, waiter.entity, case.now),),),
+            )
+        elif waiter.standing is Standing.DONE and not case.job.parts and not case.job.pods:
+            yield _finding(waiter, "minimum", ("it has no Pods",), ("no Pod names it as its group",))
+        elif waiter.standing is Standing.HELD and waiter.group is not None:
+            quorum = waiter.logged.quorum
+            if quorum is not None and quorum.created and missing_below(case.state, waiter.group):
+                exist = f"{quorum.created} of {quorum.min_count} Pods exist"
+                found = _finding(waiter, "minimum", ("it has too few Pods",), (exist,))
+                yield replace(found, status=Effect.WOULD_BLOCK)
+
+
+def _gated(case: Case, waiter: Waiter) -> Finding:
+    entity, waiting = waiter.entity, len(waiter.pods)
+    assert entity is not None, "what is gated is in the queue"
+    if not waiter.is_logged and not waiter.has_own_gates and waiter.claim_gate is not None:
+        lacks = its_pods(case, waiting, "lacks a claim", "lack a claim")
+        return _finding(waiter, "missingClaim", lacks, (waiter.claim_gate.text,))
+    stands = next_step_of(case.state, entity, case.now)
+    if entity.hold is not None and entity.hold.lane is Lane.INCOMPLETE:
+        unread = "" if case.state.observed is None else ", or it is not among the objects that were read"
+        return _finding(waiter, "missingGroup", ("a group of it is missing",), (f"{stands}{unread}",))
+    if gates := sorted({gate for pod in waiter.pods for gate in pod.spec.gates}):
+        gated = sum(bool(pod.spec.gates) for pod in case.job.pending)
+        summary = its_pods(case, gated or waiting, "has scheduling gates", "have scheduling gates")
+        whole = () if entity.is_pod else ((stands,),)
+        return _finding(waiter, "gates", summary, *whole, (f"nothing has removed {named(gates)}",))
+    cause = waiter.logged.cause
+    below = () if cause is None else ((f"{cause.path[-1].rpartition('/')[2]}: {cause.text}",),)
+    if (cause is not None and cause.kind is CauseKind.RESOURCE_CLAIMS) or entity.is_pod:
+        lacks = its_pods(case, waiting, "lacks a claim", "lack a claim")
+        return _finding(waiter, "missingClaim", lacks, *(below or ((stands,),)))
+    return _finding(waiter, "minimum", ("it has too few Pods",), (stands,), *below)
+
+
+def _finding(waiter: Waiter, cause: str, summary: Phrase, *clauses: Phrase) -> Finding:
+    """A scheduler that blames the nodes or a quota has tried it, so it has found another cause."""
+    is_said = waiter.refusal is not None and not causes_in(waiter.messages)
+    agrees = (waiter.holder is not None or waiter.refused_then) if is_said else None
+    return Finding(
+        code=f"scheduling.{cause}",
+        status=Effect.BLOCKS,
+        summary=summary,
+        clauses=clauses,
+        said=waiter.said,
+        agrees=True if waiter.has_own_gates and waiter.state.observed is not None else agrees,
+    )
+
+
+CHECK = NotTried()

@@ -1,0 +1,146 @@
+"""Whether there is room for a job that has not come to the scheduler yet."""
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from ganger.domain.explaining.explain import explain
+from ganger.domain.explaining.explanation import FITS_NOW
+from ganger.domain.explaining.next_try import missing_below
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.phrase import Phrase
+from ganger.domain.kube.wording import so_many
+from ganger.domain.state.objects import POD_GROUP
+from ganger.live.advising.not_judged import UNREAD_NODES
+from ganger.live.advising.unread_kinds import about_unread, unread_kinds
+from ganger.live.advising.unread_objects import unread_nodes
+from ganger.live.foreign.adapter import Adapter
+from ganger.queries.stages.case import Case
+from ganger.queries.stages.check import Check
+from ganger.queries.stages.scheduling.placement_words import cause_clauses, cause_objects
+from ganger.queries.stages.waiter import Standing, Waiter
+from ganger.queries.trials.second_opinion import Opinion
+from ganger.queries.trials.unknown_room import shortage_in_all, why_unknown
+
+
+class RoomAhead(Check):
+    codes = ("scheduling.room", "scheduling.roomByPreemption")
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        waiter, job = case.waiter, case.job
+        standing = Standing.DONE if waiter is None else waiter.standing
+        if waiter is not None and waiter.holder is not None and waiter.group is not None:
+            if waiter.is_fork or (waiter.opinion is None and job.missing):
+                yield from _if_planned(case, Effect.BLOCKS if waiter.is_held_for_room else Effect.WOULD_BLOCK)
+            else:
+                yield from _if_admitted(waiter, waiter.holder)
+        elif standing in (Standing.REFUSED, Standing.UNKNOWN) or (
+            job.needed and len(job.bound) >= job.needed
+        ):
+            return
+        elif job.missing:
+            yield from _if_planned(case, Effect.WOULD_BLOCK)
+        elif waiter is not None and standing is Standing.FITS and len(waiter.pods) < len(job.pending):
+            # Its first Pod fits. That says nothing of the others.
+            yield from (each for each in _if_planned(case, Effect.BLOCKS) if each.needs_change)
+
+
+def _if_planned(case: Case, status: Effect) -> Iterator[Finding]:
+    """The room for all Pods that the job wants. `status` is that of a finding that there is none."""
+    from ganger.queries.trials.planned_pods import planned
+
+    plan = planned(case)
+    if plan.reason:
+        yield _cannot_tell(plan.reason)
+    if plan.entity is None or plan.entity.hold is not None:
+        return
+    before, decision = plan.trial.state, plan.trial.decide(plan.entity)
+    if decision.attempt.outcome == "scheduled":
+        opinion, unread = Opinion(before, before, decision), unread_kinds(before, plan.pods)
+        doubts = [
+            *plan.left_out,
+            *([f"its claims may decide. {about_unread(before, unread)}"] if unread else ()),
+        ]
+        if doubts:
+            yield _cannot_tell(f"{opinion.room} by what ganger judges, but {doubts[0]}")
+        else:
+            yield _room(Effect.CLEARED, _room_for(opinion), (opinion.room,))
+    elif case.state.observed is not None and (nodes := unread_nodes(case.cluster, case.state)) is not None:
+        yield _cannot_tell(nodes.text, (UNREAD_NODES,))
+    elif victims := decision.attempt.victims:
+        yield _by_preemption(len(victims), "", Effect.CLEARED)
+    else:
+        opinion = Opinion(before, plan.trial.fork().assume([decision.attempt]).state, decision)
+        told = explain(
+            opinion.after, plan.entity.kind, plan.entity.key, now=case.now, attempt=opinion.recorded
+        )
+        yield replace(_room(status, _room_for(opinion), *cause_clauses(told)), objects=cause_objects(told))
+
+
+def _if_admitted(waiter: Waiter, system: Adapter) -> Iterator[Finding]:
+    """The room for a gang that `system` holds. The lack of it is the cause if `system` says so, too."""
+    cluster, state, group, quorum = waiter.cluster, waiter.state, waiter.group, waiter.logged.quorum
+    assert group is not None
+    if quorum is None or (quorum.created and missing_below(state, group)):
+        return
+    opinion = waiter.opinion
+    status = Effect.BLOCKS if waiter.is_held_for_room else Effect.WOULD_BLOCK
+    if unknown := why_unknown(cluster, state, group, opinion):
+        yield _cannot_tell(unknown)
+    elif opinion is None:
+        if shortage := shortage_in_all(cluster, state, group):
+            yield _room(status, "there is no room for it", (shortage,))
+    elif not opinion.refuses:
+        yield _room_for_held(waiter, system, opinion)
+    elif victims := opinion.decision.attempt.victims:
+        then = f", but {system.system} evicts none for a gang that it holds" if system.schedules else ""
+        found = _by_preemption(len(victims), then, status if then else Effect.CLEARED)
+        yield replace(found, agrees=waiter.agrees or None)
+    else:
+        found = _room(status, _room_for(opinion), *cause_clauses(waiter.decided))
+        yield replace(found, objects=cause_objects(waiter.decided), agrees=waiter.agrees or None)
+
+
+def _room_for_held(waiter: Waiter, system: Adapter, opinion: Opinion) -> Finding:
+    if fields := waiter.unread_fields:
+        return _cannot_tell(f"{opinion.room} by what ganger judges, but {fields.text}", fields.names)
+    found = replace(_room(Effect.CLEARED, _room_for(opinion), (opinion.room,)), agrees=waiter.agrees or None)
+    if not (found.agrees and system.schedules):
+        return found
+    clauses = (f"{FITS_NOW}: {opinion.room}",), (f"{system.system} has not let it into its queue since",)
+    return replace(found, code="scheduling.fitsNow", clauses=clauses)
+
+
+def _room_for(opinion: Opinion) -> str:
+    """`there is room on the nodes for both`, or `there is room for only 1 of the 2`."""
+    decision = opinion.decision
+    wanted = len(decision.pods)
+    leaves = (each for each in decision.attempt.groups if each.group.startswith(f"{POD_GROUP}/"))
+    fit = len(decision.bindings) or sum(each.placed for each in leaves)
+    if not opinion.refuses and fit >= wanted:
+        return f"there is room on the nodes for {({1: 'it', 2: 'both'}).get(wanted, f'all {wanted}')}"
+    if 0 < fit < wanted:
+        return f"there is room for only {fit} of the {wanted}"
+    return f"there is no room for {'it' if wanted == 1 else f'the {wanted} Pods'}"
+
+
+def _by_preemption(victims: int, then: str, status: Effect) -> Finding:
+    return Finding(
+        code="scheduling.roomByPreemption",
+        status=status,
+        summary=("there is room only after a preemption",),
+        clauses=((f"there would be room if {so_many(victims, 'Pod')} of lower priority made way{then}",),),
+    )
+
+
+def _cannot_tell(why: str, names: tuple[str, ...] = ()) -> Finding:
+    return replace(
+        _room(Effect.UNKNOWN, "ganger cannot tell whether there is room", (why,)), not_judged=names
+    )
+
+
+def _room(status: Effect, summary: str, *clauses: Phrase) -> Finding:
+    return Finding(code="scheduling.room", status=status, summary=(summary,), clauses=clauses)
+
+
+CHECK = RoomAhead()
