@@ -10,7 +10,7 @@ from typing import Final
 from ganger.domain.explaining.explanation import Cause, CauseKind
 
 _SIGNS: Final = {
-    CauseKind.RESOURCES: r"insufficient|too many pods|enough resources|overused|resource fit",
+    CauseKind.RESOURCES: r"insufficient|too many pods|enough resources|overused|resource fit|pipelined",
     CauseKind.CORDONS: r"node\(s\) were unschedulable",
     CauseKind.TAINTS: r"taint",
     CauseKind.AFFINITY: r"(?<!volume node )(?<!volume's node )affinity|selector|requested node name",

@@ -110,7 +110,13 @@ def test_quota_is_read_in_what_kueue_says(message: str, texts: list[str], remedi
             ["raise the quota for nvidia.com/gpu in flavor h100 from 4 to 6"],
             id="the nodes have room",
         ),
-        pytest.param("kueue/preempted", 128, "default/job-batch-96345", [], id="there is no room either"),
+        pytest.param(
+            "kueue/preempted",
+            128,
+            "default/job-batch-96345",
+            ["raise the quota for nvidia.com/gpu in flavor h100 by 4"],
+            id="there is no room either",
+        ),
     ],
 )
 def test_why_says_which_quota_is_missing(

@@ -80,7 +80,8 @@ def test_an_answer_needs_each_of_its_kinds(
 
 def test_a_plain_lack_of_gpus_is_told_without_the_kinds(tmp_path: Path) -> None:
     wanted = gpu_user("p", "c", gpu=1, volumes=disk_user("p", "data")["spec"]["volumes"])
-    with observed(tmp_path, added(GPU_NODE[0], refused(wanted, "no")), listed=True) as cluster:
+    said = "0/1 nodes are available: 1 Insufficient nvidia.com/gpu."
+    with observed(tmp_path, added(GPU_NODE[0], refused(wanted, said)), listed=True) as cluster:
         told = why(cluster, POD, "default/p")
     assert (told.agrees, told.not_judged) == (True, ())
     assert "nvidia.com/gpu" in told.finding

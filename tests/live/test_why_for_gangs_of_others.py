@@ -164,7 +164,7 @@ MOMENTS = [
         "exceeding the maximum number of re-queuing retries",
         "there is no room for it: 2 of the 3 Pods it needs fit, member 3 does not: it requests 2 "
         "nvidia.com/gpu, the best node has 0 free",
-        agrees=True,
+        agrees=None,
     ),
     Moment(
         "kueue/no-such-queue",
@@ -200,7 +200,7 @@ MOMENTS = [
         HELD,
         "insufficient unused quota for nvidia.com/gpu",
         "there is no room for it: it needs room for 3 Pods with 2 nvidia.com/gpu each, there is room for 1",
-        agrees=True,
+        agrees=None,
     ),
     Moment(
         "lws/lacks-gpus",
@@ -347,7 +347,7 @@ def test_nothing_that_kueue_gates_is_to_be_let_go_by_hand(tmp_path: Path) -> Non
     with observed(tmp_path, recorded("kueue/pod-group-incomplete")[:14]) as cluster:
         for kind, name in (("podgroup", "ring"), ("pod", "ring-0")):
             told = why(cluster, kind_named(kind), f"default/{name}", budget=until(5))
-            assert told.would_help == ()
+            assert [(each.kind, each.proved) for each in told.would_help] == [("create", False)]
             assert told.hold is not None
             assert told.quorum is not None
             assert told.quorum.missing == ("1 Pod",)
