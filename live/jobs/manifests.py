@@ -44,6 +44,12 @@ class Section(NamedTuple):
             raise ValueError(f"{dotted((*self.path, name))}: Invalid value: must be a list of objects")
         return [Section(item, (*self.path, name, index)) for index, item in enumerate(items)]
 
+    def required(self, name: str) -> list["Section"]:
+        """The objects of a list that must not be empty."""
+        if not (items := self.each(name)):
+            raise ValueError(f"{dotted((*self.path, name))}: Required value")
+        return items
+
     def text(self, name: str) -> str:
         return self._typed(name, str) or ""
 
@@ -69,10 +75,10 @@ class Section(NamedTuple):
         """The path of a field if it is 0, else an empty one."""
         return (*self.path, name) if self.number(name, None) == 0 else ()
 
-    def manager(self, usual: str) -> str:
-        """Its `managedBy`, unless that names the `usual` controller."""
+    def manager(self, *usual: str) -> str:
+        """Its `managedBy`, unless that names a `usual` controller."""
         named = self.text("managedBy")
-        return "" if named == usual else named
+        return "" if named in usual else named
 
     def deadline(self, start: int | None) -> int | None:
         """When its `activeDeadlineSeconds` are over."""
@@ -102,8 +108,7 @@ class Section(NamedTuple):
     ) -> PodRole:
         """The Pods of the template in `field`, to which their controller adds `marks` and `labels`."""
         template = self.at(field)
-        if not template.at("spec").each("containers"):
-            raise ValueError(f"{dotted(template.path)}.spec.containers: Required value")
+        template.at("spec").required("containers")
         metadata = template.at("metadata")
         labelled = {**metadata.fields, "labels": {**metadata.at("labels").fields, **labels, **marks}}
         whole = {**template.fields, "metadata": labelled}

@@ -6,7 +6,6 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Group, Pod
 from ganger.live.jobs.reader import JobPart, PodRole
 
-
 __all__ = ["JobPart", "JobView"]
 
 

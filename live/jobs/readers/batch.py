@@ -25,6 +25,12 @@ def pods_at_once(spec: Section, succeeded: int = 0) -> int:
     return max(0, min(parallelism, completions - succeeded))
 
 
+def pods_lacking(spec: Section, pods: Sequence[Pod], counted: int = 0) -> int:
+    """How many Pods a Job lacks. Its status has `counted` successes: late, but also those of deleted Pods."""
+    succeeded = max(counted, sum(pod.phase == "Succeeded" for pod in pods))
+    return max(0, pods_at_once(spec, succeeded) - sum(map(is_active, pods)))
+
+
 class BatchJobReader(JobReader):
     declared = ReadKind(
         Kind(name="Job", group="batch", versions=("v1",), plural="jobs"),
@@ -49,10 +55,8 @@ class BatchJobReader(JobReader):
     def missing(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole]:
-        """The status counts a Pod late, and still counts it when it is deleted."""
         _, spec, status = sections_of(manifest)
-        succeeded = max(status.number("succeeded", 0), sum(pod.phase == "Succeeded" for pod in pods))
-        return [facts.roles[0]._replace(number=pods_at_once(spec, succeeded) - sum(map(is_active, pods)))]
+        return [facts.roles[0]._replace(number=pods_lacking(spec, pods, status.number("succeeded", 0)))]
 
 
 class CronJobReader(JobReader):

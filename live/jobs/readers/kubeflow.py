@@ -14,6 +14,8 @@ _REPLICAS: Final[Fields] = {"*": fields("replicas restartPolicy", template=Value
 _RUN_POLICY: Final = fields(
     "suspend activeDeadlineSeconds", "managedBy", schedulingPolicy=fields("minAvailable")
 )
+_TRAINING_OPERATOR: Final = "kubeflow.org/training-operator"
+"""It also runs the MPIJobs of version v1."""
 _STATUS: Final = fields("startTime", conditions=CONDITIONS)
 
 
@@ -51,16 +53,12 @@ class _ReplicaSpecsReader(JobReader):
             succeeded=status.condition(self.controller, "Succeeded"),
             failed=status.condition(self.controller, "Failed"),
             deadline=None if suspended else policy.deadline(status.time("startTime")),
-            manager=policy.manager(f"kubeflow.org/{self.controller}").removeprefix(_TRAINING_OPERATOR),
+            manager=policy.manager(f"kubeflow.org/{self.controller}", _TRAINING_OPERATOR),
             order="the launcher is made when all workers are ready" if is_ordered else "",
         )
 
     def _default_replicas(self, role: str) -> int:
         return 1
-
-
-_TRAINING_OPERATOR: Final = "kubeflow.org/training-operator"
-"""It also runs the MPIJobs of version v1."""
 
 
 class PyTorchJobReader(_ReplicaSpecsReader):

@@ -1,0 +1,80 @@
+"""Deployment, ReplicaSet and StatefulSet. Source: Kubernetes 1.34, apps/v1 and their controllers."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from ganger.domain.kube.kinds import Kind
+from ganger.domain.state.objects import Pod
+from ganger.live.jobs.manifests import sections_of
+from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, PodRole, is_active, unfilled
+from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
+
+
+class ReplicaSetReader(JobReader):
+    declared = ReadKind(
+        Kind(name="ReplicaSet", group="apps", versions=("v1",), plural="replicasets", short=("rs",)),
+        fields(spec=fields("replicas", template=Value.POD_TEMPLATE), status=fields(conditions=CONDITIONS)),
+    )
+    controller = "replicaset-controller"
+    replaces_succeeded = True
+
+    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+        _, spec, _ = sections_of(manifest)
+        return JobFacts(
+            (spec.role("main", spec.number("replicas", 1), {}, {}),), zero=spec.if_zero("replicas")
+        )
+
+
+class DeploymentReader(ReplicaSetReader):
+    """In a rollout, it wants the Pods of all its ReplicaSets. Those that it lacks have the new template."""
+
+    declared = ReadKind(
+        Kind(name="Deployment", group="apps", versions=("v1",), plural="deployments", short=("deploy",)),
+        fields(
+            spec=fields("replicas paused", template=Value.POD_TEMPLATE),
+            status=fields("replicas", conditions=CONDITIONS),
+        ),
+    )
+    controller = "deployment-controller"
+
+    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+        """A paused Deployment still scales its ReplicaSets, but it makes no first one."""
+        _, spec, status = sections_of(manifest)
+        return (
+            super()
+            .facts(manifest)
+            ._replace(suspended=() if status.number("replicas", 0) else spec.if_true("paused"))
+        )
+
+    def current(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
+        return [each for each in children if each.pods or each.part.facts is None or not each.part.facts.zero]
+
+    def missing(
+        self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
+    ) -> Sequence[PodRole]:
+        """Without its ReplicaSets, only a condition tells that the surge of a rollout cannot be created."""
+        (role,) = unfilled(facts.roles, list(filter(is_active, pods)))
+        of_children = sum(each.number for child in children for each in child.missing or ())
+        is_refused = sections_of(manifest)[2].condition(self.controller, "ReplicaFailure") is not None
+        is_unseen = is_refused and not facts.zero and all(child.missing is None for child in children)
+        return [role._replace(number=max(role.number, of_children, int(is_unseen)))]
+
+
+class StatefulSetReader(ReplicaSetReader):
+    declared = ReadKind(
+        Kind(name="StatefulSet", group="apps", versions=("v1",), plural="statefulsets", short=("sts",)),
+        fields(spec=fields("replicas podManagementPolicy", template=Value.POD_TEMPLATE)),
+    )
+    controller = "statefulset-controller"
+
+    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+        is_parallel = sections_of(manifest)[1].text("podManagementPolicy") == "Parallel"
+        order = "" if is_parallel else "each Pod is made when the one before it is ready (OrderedReady)"
+        return super().facts(manifest)._replace(order=order)
+
+    def missing(
+        self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
+    ) -> Sequence[PodRole]:
+        """What its Pods own does not count: each leader of a LeaderWorkerSet owns its workers."""
+        below = {pod.key for child in children for pod in child.pods}
+        return unfilled(facts.roles, [pod for pod in pods if is_active(pod) and pod.key not in below])

@@ -1,0 +1,97 @@
+"""JobSet. Source: jobset.x-k8s.io/v1alpha2."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from ganger.domain.kube.kinds import Kind
+from ganger.domain.state.objects import Pod
+from ganger.live.jobs.manifests import Section, sections_of
+from ganger.live.jobs.owners import JOB_SET_NAME
+from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, PodRole, is_active
+from ganger.live.jobs.readers.batch import JOB_SPEC, pods_at_once, pods_lacking
+from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, fields
+
+_REPLICATED_JOB: Final = "jobset.sigs.k8s.io/replicatedjob-name"
+
+
+class JobSetReader(JobReader):
+    """A replicated job that waits until another is complete is not wanted before that."""
+
+    declared = ReadKind(
+        Kind(name="JobSet", group="jobset.x-k8s.io", versions=("v1alpha2",), plural="jobsets"),
+        fields(
+            spec=fields(
+                "suspend",
+                "managedBy",
+                replicatedJobs=fields(
+                    "replicas", "name", dependsOn=fields("status", "name"), template=fields(spec=JOB_SPEC)
+                ),
+                startupPolicy=fields("startupPolicyOrder"),
+            ),
+            status=fields(conditions=CONDITIONS, replicatedJobsStatus=fields("succeeded", "name")),
+        ),
+    )
+    controller = "jobset-controller"
+
+    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+        name, spec, status = sections_of(manifest)
+        replicated, succeeded = spec.required("replicatedJobs"), _succeeded(status)
+        left = {
+            each.text("name"): each.number("replicas", 1) - succeeded.get(each.text("name"), 0)
+            for each in replicated
+        }
+        roles = []
+        for each in replicated:
+            role, job = each.text("name"), each.at("template", "spec")
+            awaited = (one.text("name") for one in each.each("dependsOn") if one.text("status") == "Complete")
+            jobs = 0 if any(left.get(one, 0) > 0 for one in awaited) else max(0, left[role])
+            roles.append(
+                job.role(role, jobs * pods_at_once(job), {_REPLICATED_JOB: role}, {JOB_SET_NAME: name})
+            )
+        is_ordered = spec.at("startupPolicy").text("startupPolicyOrder") == "InOrder" or any(
+            each.each("dependsOn") for each in replicated
+        )
+        return JobFacts(
+            tuple(roles),
+            suspended=spec.if_true("suspend"),
+            succeeded=status.condition(self.controller, "Completed"),
+            failed=status.condition(self.controller, "Failed"),
+            manager=spec.manager("jobset.sigs.k8s.io/jobset-controller"),
+            order="each replicated job is made when those before it are ready" if is_ordered else "",
+        )
+
+    def missing(
+        self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
+    ) -> Sequence[PodRole]:
+        """Each of its Jobs is called `JOBSET-ROLE-INDEX`. One that was read knows best what it lacks."""
+        name, spec, status = sections_of(manifest)
+        found = []
+        for each, role in zip(spec.each("replicatedJobs"), facts.roles, strict=True):
+            job, prefix = each.at("template", "spec"), f"{name}-{role.name}"
+            made = [child for child in children if child.part.ref.name.rpartition("-")[0] == prefix]
+            number = sum(_lacking(job, child) for child in made)
+            if role.number:
+                unseen = max(
+                    0, _succeeded(status).get(role.name, 0) - sum(_is_done(job, child) for child in made)
+                )
+                number += max(0, each.number("replicas", 1) - len(made) - unseen) * pods_at_once(job)
+            found.append(role._replace(number=number))
+        return found
+
+
+def _succeeded(status: Section) -> dict[str, int]:
+    """How many Jobs of each replicated job have succeeded."""
+    return {each.text("name"): each.number("succeeded", 0) for each in status.each("replicatedJobsStatus")}
+
+
+def _lacking(job: Section, child: JobChild) -> int:
+    """A Job that has failed is made again, unless the JobSet fails with it."""
+    if child.part.facts is not None and child.part.facts.failed is not None:
+        return pods_at_once(job)
+    return (
+        pods_lacking(job, child.pods) if child.missing is None else sum(role.number for role in child.missing)
+    )
+
+
+def _is_done(job: Section, child: JobChild) -> bool:
+    return not _lacking(job, child) and not any(map(is_active, child.pods))

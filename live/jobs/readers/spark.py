@@ -1,0 +1,120 @@
+"""SparkApplication. Sources: sparkoperator.k8s.io/v1beta2, and Spark's "Running on Kubernetes".
+
+Spark composes the Pods. Their templates here have the requests and the placement that its fields give them.
+`sparkConf` can have secrets, so it is not read.
+"""
+
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+from ganger.domain.kube.kinds import Kind
+from ganger.live.jobs.manifests import Section, sections_of
+from ganger.live.jobs.owners import SPARK_NAME
+from ganger.live.jobs.reader import JobFacts, JobReader, PodRole
+from ganger.live.read_kinds.declaration import ReadKind, Value, fields
+
+_AS_IN_A_POD: Final = (
+    "affinity nodeSelector priorityClassName runtimeClassName schedulerName tolerations".split()
+)
+_POD: Final = fields(
+    "instances cores coreRequest coreLimit memory memoryOverhead",
+    "serviceAccount priorityClassName runtimeClassName schedulerName",
+    gpu=fields("quantity", "name"),
+    labels=Value.LABELS,
+    nodeSelector=Value.LABELS,
+    affinity={"*": Value.NAME},
+    tolerations=fields("effect operator tolerationSeconds", "key value"),
+    template=Value.POD_TEMPLATE,
+)
+_SIZE: Final = re.compile(r"(\d{1,12})(?:([kmgt])i?b?)?", re.IGNORECASE)
+_LEAST_OVERHEAD_MIB: Final = 384
+
+
+class SparkApplicationReader(JobReader):
+    declared = ReadKind(
+        Kind(
+            name="SparkApplication",
+            group="sparkoperator.k8s.io",
+            versions=("v1beta2",),
+            plural="sparkapplications",
+            short=("sparkapp",),
+        ),
+        fields(
+            spec=fields(
+                "type suspend memoryOverheadFactor",
+                "batchScheduler",
+                driver=_POD,
+                executor=_POD,
+                dynamicAllocation=fields("enabled initialExecutors minExecutors"),
+                nodeSelector=Value.LABELS,
+            ),
+            status=fields("terminationTime", applicationState=fields("state", errorMessage=Value.TEXT)),
+        ),
+    )
+    controller = "spark-operator"
+
+    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+        """With dynamic allocation, Spark lets executors go down to their minimum."""
+        name, spec, status = sections_of(manifest)
+        dynamic, application = spec.at("dynamicAllocation"), status.at("applicationState")
+        state, minimum = application.text("state"), None
+        executors = spec.at("executor").number("instances", 0 if dynamic.if_true("enabled") else 1)
+        if dynamic.if_true("enabled"):
+            least = dynamic.number("minExecutors", 0)
+            first = max(least, executors, dynamic.number("initialExecutors", 0))
+            executors, minimum = least if state == "RUNNING" else first, 1 + least
+        said = status.quoted(self.controller, state, application.text("errorMessage"), "terminationTime")
+        return JobFacts(
+            (_role(name, spec, "driver", 1), _role(name, spec, "executor", executors)),
+            minimum,
+            spec.if_true("suspend"),
+            succeeded=said if state in ("COMPLETED", "SUCCEEDING") else None,
+            failed=said if state in ("FAILED", "FAILING", "SUBMISSION_FAILED") else None,
+            order="the driver makes the executors when it runs",
+        )
+
+
+def _role(name: str, spec: Section, role: str, number: int) -> PodRole:
+    """Spark merges a Pod template with its own values. ganger does not, so such a role has no template."""
+    pod, marks = spec.at(role), {"spark-role": role}
+    if pod.at("template").fields:
+        return PodRole(role, number, None, (), tuple(marks.items()))
+    limits: dict[str, object] = {"memory": f"{_memory_mib(spec, pod)}Mi"}
+    requests = {**limits, "cpu": pod.text("coreRequest") or str(pod.number("cores", 1))}
+    if pod.text("coreLimit"):
+        limits["cpu"] = pod.text("coreLimit")
+    if (gpu := pod.at("gpu")).text("name"):
+        limits[gpu.text("name")] = str(gpu.number("quantity", 0))
+    placing = {
+        "nodeSelector": spec.at("nodeSelector").fields,
+        "schedulerName": spec.text("batchScheduler"),
+        "serviceAccountName": pod.text("serviceAccount"),
+        **{field: pod.fields[field] for field in _AS_IN_A_POD if field in pod.fields},
+    }
+    container = {"name": role, "image": "spark", "resources": {"requests": requests, "limits": limits}}
+    template = {
+        "metadata": {"labels": {**pod.at("labels").fields, SPARK_NAME: name, **marks}},
+        "spec": {"containers": [container], **{field: value for field, value in placing.items() if value}},
+    }
+    return PodRole(role, number, template, (), tuple(marks.items()))
+
+
+def _memory_mib(spec: Section, pod: Section) -> int:
+    """The heap and its overhead, which is a larger share for Python and R."""
+    heap = _mib(pod, "memory") or 1024
+    factor = spec.text("memoryOverheadFactor") or ("0.4" if spec.text("type") in ("Python", "R") else "0.1")
+    if not re.fullmatch(r"\d{0,3}\.?\d{1,9}", factor):
+        raise spec.invalid("memoryOverheadFactor", "must be a number such as 0.1")
+    overhead = _mib(pod, "memoryOverhead")
+    return heap + (max(int(heap * float(factor)), _LEAST_OVERHEAD_MIB) if overhead is None else overhead)
+
+
+def _mib(pod: Section, field: str) -> int | None:
+    """A size as Java writes it, such as `512m` or `2g`."""
+    if not pod.text(field):
+        return None
+    found = _SIZE.fullmatch(pod.text(field))
+    if found is None:
+        raise pod.invalid(field, "must be a size such as 512m or 2g")
+    return (int(found[1]) << 10 * "kmgt".index((found[2] or "m").lower())) >> 10

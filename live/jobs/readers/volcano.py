@@ -1,0 +1,61 @@
+"""Volcano's Job. Source: batch.volcano.sh/v1alpha1."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from ganger.domain.kube.kinds import Kind
+from ganger.live.jobs.manifests import Section, sections_of
+from ganger.live.jobs.owners import VOLCANO_JOB_NAME
+from ganger.live.jobs.reader import JobFacts, JobReader, PodRole
+from ganger.live.read_kinds.declaration import ReadKind, Value, fields
+
+
+class VolcanoJobReader(JobReader):
+    declared = ReadKind(
+        Kind(
+            name="Job", group="batch.volcano.sh", versions=("v1alpha1",), plural="jobs", short=("vcjob", "vj")
+        ),
+        fields(
+            spec=fields(
+                "minAvailable",
+                "schedulerName priorityClassName",
+                tasks=fields(
+                    "replicas minAvailable",
+                    "name",
+                    dependsOn=fields(names="name"),
+                    template=Value.POD_TEMPLATE,
+                ),
+            ),
+            status=fields(state=fields("phase reason lastTransitionTime", message=Value.TEXT)),
+        ),
+    )
+    controller = "vc-controller-manager"
+
+    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+        name, spec, status = sections_of(manifest)
+        tasks, state = spec.required("tasks"), status.at("state")
+        phase = state.text("phase")
+        said = state.quoted(self.controller, state.text("reason") or phase, state.text("message"))
+        minimum = sum(task.number("minAvailable", task.number("replicas", 0)) for task in tasks)
+        is_ordered = any(task.at("dependsOn").fields for task in tasks)
+        return JobFacts(
+            tuple(_role(name, spec, task, index) for index, task in enumerate(tasks)),
+            spec.number("minAvailable", 0) or minimum,
+            succeeded=said if phase in ("Completing", "Completed") else None,
+            failed=said if phase in ("Aborting", "Aborted", "Terminating", "Terminated", "Failed") else None,
+            order="a task is made when those that it depends on are ready" if is_ordered else "",
+        )
+
+
+def _role(name: str, spec: Section, task: Section, index: int) -> PodRole:
+    """The scheduler and the priority of the Job are the defaults of its Pods."""
+    called = task.text("name") or f"default{index}"
+    role = task.role(
+        called, task.number("replicas", 0), {"volcano.sh/task-spec": called}, {VOLCANO_JOB_NAME: name}
+    )
+    defaults = {"schedulerName": spec.text("schedulerName") or "volcano"}
+    if spec.text("priorityClassName"):
+        defaults["priorityClassName"] = spec.text("priorityClassName")
+    return role._replace(
+        template={**(role.template or {}), "spec": {**defaults, **task.at("template", "spec").fields}}
+    )

@@ -1,0 +1,188 @@
+"""Finds a job by its name or by a part of it, also if it has no Pods or is deleted.
+
+Where no job is known as such, the answer is a Pod or a group, as `made_by` and `named_like` find them.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from difflib import get_close_matches
+from itertools import islice
+from typing import Final, TypeAlias
+
+from ganger.domain.errors import NotFound
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.state import State
+from ganger.live.jobs.makers import Makers
+from ganger.live.jobs.owners import kind_word
+from ganger.live.jobs.ownership import JobNode, namespaces_in, ownership_in, records_in
+from ganger.live.jobs.registry import READER_OF
+from ganger.queries.lookup.deleted import NEWEST
+from ganger.queries.lookup.find import FoundObject, found_in, made_by, named_like
+from ganger.queries.lookup.jobs import job_of
+from ganger.store.catalog import keys_with
+from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import record_of
+
+Meant: TypeAlias = Ref | list[FoundObject]
+"""A job, or else Pods and groups."""
+
+_MOST_LISTED: Final = 10
+
+
+class JobFinder:
+    """Searches `state`: first `namespace`, then the others, unless `only` is set. Raises NotFound."""
+
+    def __init__(self, cluster: Cluster, state: State, namespace: str, *, only: bool) -> None:
+        self._cluster, self._state, self._namespace, self._only = cluster, state, namespace, only
+
+    def of_kind(self, kind: str, name: str) -> Meant:
+        """The job `kind/name`. `kind` is in singular, plural or short."""
+        word = kind_word(kind)
+        if found := self._called(word, name, self._namespace) or self._deleted(name, word, self._namespace):
+            return found[0]
+        try:
+            return self._made(made_by(self._cluster, self._state, kind, name, self._namespace, only=True))
+        except NotFound:
+            if not self._only and len(found := self._elsewhere(word, name)) == 1:
+                return found[0]
+        try:
+            return self._made(
+                made_by(self._cluster, self._state, kind, name, self._namespace, only=self._only)
+            )
+        except NotFound as error:
+            if not self._only and len(found := self._deleted(name, word, None)) == 1:
+                return found[0]
+            raise self._not_found(kind, name) or error from None
+
+    def here(self, kind: str, name: str) -> Meant:
+        """As `of_kind`, but nothing is told of other namespaces."""
+        try:
+            return self.of_kind(kind, name)
+        except NotFound:
+            text = f'{kind} "{name}" not found in namespace {self._namespace}, and no Pod belongs to it'
+            raise NotFound(text, name=name, kind=kind) from None
+
+    def of_any_kind(self, text: str) -> Meant:
+        """What `text` names, exactly or in part.
+
+        The exact name of a Pod or a group counts before that of a job whose object was not read.
+        """
+        exact = self._tops(self._namespace, lambda name: name == text)
+        read = [node.ref for node in exact if node.read is not None]
+        is_taken = any(record.name == text for record in records_in(self._state, self._namespace))
+        if not (read or is_taken):
+            read = [node.ref for node in exact] or self._deleted(text, None, self._namespace)
+        if read:
+            return _only_one(text, read)
+        try:
+            found = named_like(self._cluster, self._state, text, self._namespace, only=self._only)
+        except NotFound:
+            if not (jobs := self._like(text)):
+                raise
+            others = (each for each in records_in(self._state, jobs[0].namespace) if text in each.name)
+            if len(jobs) == 1 and any(job_of(self._cluster, self._state, each) != jobs[0] for each in others):
+                raise
+            return _only_one(text, jobs)
+        return found if is_taken else self._instead_of(found, text)
+
+    def _instead_of(self, found: list[FoundObject], text: str) -> Meant:
+        """The job that `text` means better than `found`: their own, or one that is nearer."""
+        place = Ref.of(found[0].subject)
+        if place.name == text and place.namespace in ("", self._namespace):
+            return found
+        record = self._record(found[0])
+        own = None if record is None else job_of(self._cluster, self._state, record)
+        for namespace in dict.fromkeys((self._namespace, place.namespace)):
+            jobs = [
+                node.ref
+                for node in self._tops(namespace, lambda name: text in name)
+                if node.read is not None or (node.ref.name == text != place.name)
+            ]
+            if len(jobs) == 1 and (own in (None, jobs[0]) or namespace != place.namespace):
+                return jobs[0]
+        return found
+
+    def _made(self, found: list[FoundObject]) -> Meant:
+        """The job of `found` where they name it only by a label, as the Pods of a TrainJob do."""
+        records = [self._record(each) for each in found]
+        jobs = {each and job_of(self._cluster, self._state, each) for each in records}
+        job = jobs.pop()
+        return found if jobs or job is None or job not in self._jobs(job.namespace) else job
+
+    def _record(self, found: FoundObject) -> Pod | Group | None:
+        record = record_of(self._state, found.kind.name, found.key)
+        return record if isinstance(record, Pod | Group) else None
+
+    def _jobs(self, namespace: str) -> dict[Ref, JobNode]:
+        return ownership_in(self._state, Makers.of(self._cluster), namespace).jobs
+
+    def _called(self, word: str, name: str, namespace: str) -> list[Ref]:
+        """The jobs with this name, the one of exactly this kind first."""
+        nodes = [node for node in self._of_kind(word, namespace) if node.ref.name == name]
+        return [node.ref for node in sorted(nodes, key=lambda node: kind_word(node.owner.qualified) != word)]
+
+    def _of_kind(self, word: str, namespace: str) -> Iterator[JobNode]:
+        return (node for node in self._jobs(namespace).values() if _is_called(node.owner.qualified, word))
+
+    def _elsewhere(self, word: str, name: str) -> list[Ref]:
+        return [ref for place in namespaces_in(self._state) for ref in self._called(word, name, place)[:1]]
+
+    def _tops(self, namespace: str, fits: Callable[[str], bool]) -> list[JobNode]:
+        """The jobs whose name `fits`, without the parts of such jobs."""
+        nodes = (node for node in self._jobs(namespace).values() if fits(node.ref.name))
+        return [node for node in nodes if not any(fits(above.ref.name) for above in node.line[1:])]
+
+    def _like(self, text: str) -> list[Ref]:
+        """The nearest jobs with `text` in their name: exact names first, and deleted jobs last."""
+        for places in [self._namespace], [] if self._only else namespaces_in(self._state):
+            if found := [
+                node.ref for place in places for node in self._tops(place, lambda name: text in name)
+            ]:
+                return [ref for ref in found if ref.name == text] or found
+        found = self._deleted(text, None, self._namespace, in_part=True)
+        return found or ([] if self._only else self._deleted(text, None, None, in_part=True))
+
+    def _deleted(
+        self, name: str, word: str | None, namespace: str | None, *, in_part: bool = False
+    ) -> list[Ref]:
+        """The jobs whose objects the log had before the position of the State."""
+        log, found = self._cluster.log, []
+        kinds = (kind for kind in READER_OF if kind in self._state.read_objects)
+        for kind in dict.fromkeys(each.partition(".")[0] for each in kinds if _is_called(each, word)):
+            keys = keys_with(log.store, log.stream, kind, name, page=NEWEST, newest_first=True)
+            refs = (Ref.of(f"{kind}/{key}") for key in keys)
+            named = (ref for ref in refs if name == ref.name or (in_part and name in ref.name))
+            near = (ref for ref in named if namespace in (None, ref.namespace) and self._is_gone(ref))
+            found += islice(near, _MOST_LISTED + 1)
+        return found
+
+    def _is_gone(self, ref: Ref) -> bool:
+        events = self._cluster.log.history(ref.subject, until=self._state.position, newest_first=True)
+        return ref not in self._jobs(ref.namespace) and any(each.type == "ObjectGone" for each in events)
+
+    def _not_found(self, kind: str, name: str) -> NotFound | None:
+        """An error which names jobs that may have been meant; None if none of those was read."""
+        word = kind_word(kind)
+        if not any(_is_called(each, word) for each in READER_OF if each in self._state.read_objects):
+            return None
+        similar = get_close_matches(
+            name, sorted(node.ref.name for node in self._of_kind(word, self._namespace))
+        )
+        hints = [f"similar: {', '.join(f'{word}/{each}' for each in similar)}"] if similar else []
+        if elsewhere := self._elsewhere(word, name):
+            hints = [found_in([ref.namespace for ref in elsewhere])]
+        text = f"no Pod and no PodGroup in namespace {self._namespace} belongs to {word}/{name}"
+        return NotFound("; ".join([f"{text}, and no such object was read", *hints]), name=name, kind=kind)
+
+
+def _is_called(qualified: str, word: str | None) -> bool:
+    """Whether `word` can mean this kind. `job` means that of Volcano, too."""
+    return word in (None, kind_word(qualified), qualified.partition(".")[0].lower())
+
+
+def _only_one(text: str, jobs: Sequence[Ref]) -> Ref:
+    if len(jobs) == 1:
+        return jobs[0]
+    names = [f"{ref.kind.lower()}/{ref.name} -n {ref.namespace}" for ref in sorted(jobs)[:_MOST_LISTED]]
+    more = " and more" if len(jobs) > _MOST_LISTED else ""
+    raise NotFound(f"{text!r} can be {', '.join(names)}{more}: give one of them", name=text)
