@@ -1,15 +1,18 @@
 """Objects by the names that people know: with or without a kind, or by what made them."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from ganger.cli.console import note
 from ganger.cli.options import is_given
-from ganger.cli.targets import NamedObject, split_name
+from ganger.cli.targets import NamedObject, NameParts, split_name
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD, POD_GROUP, WORKLOAD, Kind, known_kind
 from ganger.domain.kube.wording import so_many
 
 if TYPE_CHECKING:
+    from ganger.domain.state.state import State
+    from ganger.queries.lookup.find import FoundObject
     from ganger.worker.cluster import Cluster
 
 
@@ -34,18 +37,55 @@ def find_object(
             note(f"{name} is {kind.singular}/{key}")
         return kind, key
     if parts.kind is None:
-        first, *others = named_like(cluster, state, name, namespace, only=only)
-    else:
-        first, *others = made_by(cluster, state, parts.kind, name, namespace, only=only)
+        return _first(cluster, state, name, named_like(cluster, state, name, namespace, only=only))
+    return _first(cluster, state, name, made_by(cluster, state, parts.kind, name, namespace, only=only))
+
+
+def find_asked(
+    cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None
+) -> Ref | tuple[Kind, str]:
+    """The job that `words` mean, or else an object as `find_gang` finds it."""
+    from ganger.queries.lookup.named_jobs import JobFinder
+
+    parts = split_name(words)
+    if parts.kind is not None and _kind_of_gang(parts.kind) is not None:
+        return find_gang(cluster, words, namespace, position)
+    only = parts.namespace is not None or is_given("namespace")
+    namespace, name = parts.namespace or namespace, parts.name.lower()
+    state = cluster.state if position is None else cluster.state_at(position)
+    finder = JobFinder(cluster, state, namespace, only=only)
+    found = finder.of_any_kind(name) if parts.kind is None else finder.of_kind(parts.kind, name)
+    if not isinstance(found, Ref):
+        return _first(cluster, state, name, found)
+    if parts.kind is None or found.key != f"{namespace}/{name}":
+        note(f"{name} is {found.kind.lower()}/{found.key}")
+    if cluster.is_observed:
+        _note_lost_pods(cluster, state, found.name, found.namespace)
+    return found
+
+
+def job_in(words: tuple[str, ...]) -> NameParts | None:
+    """The parts of `words` if they begin with a kind that can only be that of a job."""
+    parts = split_name(words)
+    return parts if parts.kind is not None and _kind_of_gang(parts.kind) is None else None
+
+
+def _first(cluster: "Cluster", state: "State", name: str, found: "Sequence[FoundObject]") -> tuple[Kind, str]:
+    """The first of what was `found` for `name`, with a note."""
+    first, *others = found
     more = f", and {so_many(len(others), 'other object')}" if others else ""
     verb = "has made" if first.asked else "is"
     note(f"{first.asked or name} {verb} {first.kind.singular}/{first.key}{more}")
     if cluster.is_observed and first.kind is POD and not first.key.endswith(f"/{name}"):
-        from ganger.queries.observed_preemptions import lost_pods
-
-        if (lost := lost_pods(cluster, state, name, first.key.partition("/")[0])) is not None:
-            note(f"of its deleted Pods, {lost.text}")
+        _note_lost_pods(cluster, state, name, first.key.partition("/")[0])
     return first.kind, first.key
+
+
+def _note_lost_pods(cluster: "Cluster", state: "State", job: str, namespace: str) -> None:
+    from ganger.queries.observed_preemptions import lost_pods
+
+    if (lost := lost_pods(cluster, state, job, namespace)) is not None:
+        note(f"of its deleted Pods, {lost.text}")
 
 
 def find_gang(

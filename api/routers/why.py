@@ -1,5 +1,6 @@
 """`why`: the explanation of an object."""
 
+import time
 from functools import partial
 from typing import Annotated, Any
 
@@ -13,11 +14,15 @@ from ganger.api.queries import At, moment
 from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
 from ganger.api.subjects import kind_in_path
-from ganger.domain.counterfactuals.search_budget import DEADLINE_S
+from ganger.api.tenants.answers import sight_of
+from ganger.domain.counterfactuals.search_budget import DEADLINE_S, SearchBudget, decisions_for
 from ganger.domain.explaining.explanation import LEVELS, Brief, Explanation, at_level
-from ganger.domain.kube.kinds import Kind
-from ganger.queries.trials.kept_help import HelpQuestion
-from ganger.queries.why import until, why
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import Kind, known_kind
+from ganger.queries.lookup.named_jobs import JobFinder
+from ganger.queries.times.moments import Moment
+from ganger.queries.trials.kept_help import LONGEST_S, HelpQuestion
+from ganger.queries.why import until, why, why_job
 from ganger.replay.comparing.tried_help import TriedHelp
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
@@ -59,7 +64,10 @@ def why_it_is(
     level: Level = 1,
     deadline: Deadline = None,
 ) -> Response:
-    """Why it is scheduled, pending, gated, unschedulable or deleted, now or at a past moment."""
+    """Why a job has not started, or why an object is scheduled, waits or is deleted, now or in the past."""
+    if known_kind(kind) is None:
+        asked = None if at is None else moment(served.cluster, at)
+        return _why_job(request, served, Ref(kind, namespace, name), asked, level, deadline)
     found = kind_in_path(kind, namespaced=True)
     question = _question(served, found, found.key_of(namespace, name), at)
     return _why(request, served, question, level, deadline)
@@ -104,11 +112,36 @@ def _question(served: Served, kind: Kind, key: str, at: str | None) -> HelpQuest
     return HelpQuestion(kind, key, None if at is None else moment(served.cluster, at))
 
 
+def _check_level(level: int) -> None:
+    if level not in LEVELS:
+        raise bad_value("level", level, f"must be one of {', '.join(map(str, LEVELS))}")
+
+
+def _why_job(
+    request: Request, served: Served, named: Ref, at: Moment | None, level: int, deadline: float | None
+) -> Response:
+    """The kind of `named` is as the path has it. A job that left only its Pods is answered by one of them."""
+    _check_level(level)
+    cluster, (position, now) = served.cluster, at or (None, None)
+    state = cluster.state if position is None else cluster.state_at(position)
+    found = JobFinder(cluster, state, named.namespace, only=True).here(named.kind, named.name)
+    if not isinstance(found, Ref):
+        return _why(request, served, HelpQuestion(found[0].kind, found[0].key, at), level, deadline)
+    unwanted = partial(has_left, request)
+    budget = until(DEADLINE_S if deadline is None else deadline, unwanted)
+    if deadline is None and at is not None:
+        end = time.monotonic() + LONGEST_S
+        tries = decisions_for(len(state.node_records) + len(state.pods))
+        budget = SearchBudget(tries, lambda: time.monotonic() >= end or unwanted())
+    sees = sight_of(request.scope)
+    told = why_job(cluster, found, position=position, now=now, level=level, budget=budget, sees=sees)
+    return json_reply(at_level(told, level))
+
+
 def _why(
     request: Request, served: Served, question: HelpQuestion, level: int, deadline: float | None
 ) -> Response:
-    if level not in LEVELS:
-        raise bad_value("level", level, f"must be one of {', '.join(map(str, LEVELS))}")
+    _check_level(level)
     unwanted = partial(has_left, request)
     if deadline is None and question.at is not None:
         return json_reply(at_level(served.help.why(question, unwanted, level).explanation, level))

@@ -5,11 +5,12 @@ import click
 from ganger.cli import options
 from ganger.cli.console import print_json, print_text
 from ganger.cli.moments import moment_of
-from ganger.cli.named_objects import find_gang
+from ganger.cli.named_objects import find_asked, job_in
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.targets import parse_target
 from ganger.domain.counterfactuals.search_budget import DEADLINE_S
 from ganger.domain.explaining.explanation import LEVELS, Explanation, at_level
+from ganger.domain.findings.phrase import Ref
 
 
 def _check_level(context: click.Context, parameter: click.Parameter, level: int) -> int:
@@ -55,14 +56,14 @@ def command(
     at: str | None,
     server: str | None,
 ) -> int:
-    """Explain why an object is scheduled, pending or deleted.
+    """Explain why a job has not started, or why a Pod or a group is not scheduled.
 
-    KIND can also be what made the Pods: job/llama, pytorchjob/llama, jobset/llama, deployment/web. Without a
-    kind, any part of a name will do if only one object has it.
+    KIND can be any kind of job: job/llama, pytorchjob/llama, jobset/llama, deployment/web. Without a kind,
+    any part of a name will do if only one object has it.
 
     Without a name, it lists the jobs that have not started, by cause. Exit code 1: there is one.
 
-    Exit code 0: it is scheduled; 1: it is not; 2: it never existed.
+    Exit code 0: the job has started, or the Pod or group is scheduled; 1: it is not so; 2: it never existed.
     """
     if not words:
         from ganger.cli.overview import print_overview
@@ -75,12 +76,14 @@ def command(
     from ganger.cli.text.why import render_why
 
     wanted = deadline if level else 0.0
-    explanation = _explanation(settings, words, namespace, at=at, level=level, deadline=wanted, server=server)
+    explanation, is_job = _explanation(
+        settings, words, namespace, at=at, level=level, deadline=wanted, server=server
+    )
     if output == "json":
         print_json(at_level(explanation, level))
     else:
         print_text(render_why(explanation, level=level))
-    return 0 if explanation.placed else 1
+    return 0 if (explanation.started if is_job else explanation.placed) else 1
 
 
 def _explanation(
@@ -92,19 +95,26 @@ def _explanation(
     level: int,
     deadline: float,
     server: str | None,
-) -> Explanation:
+) -> tuple[Explanation, bool]:
+    """The answer, and whether it is about a job."""
     if server is not None:
         from ganger.cli.source.client import Client
 
-        kind, place, name = parse_target(words, namespace)
+        job = job_in(words)
+        kind, place, name = job or parse_target(words, namespace)
+        assert kind is not None
         client = Client(server, settings.cluster)
-        return client.why(kind, place, name, at=at, level=max(level, 1), deadline=deadline)
+        told = client.why(kind, place or namespace, name, at=at, level=max(level, 1), deadline=deadline)
+        return told, job is not None and told.job is not None
     from ganger.cli.open_cluster import open_for_reading
     from ganger.queries.past.gaps import naming_gaps
-    from ganger.queries.why import until, why
+    from ganger.queries.why import until, why, why_job
 
     with open_for_reading(settings) as cluster:
         position, now = moment_of(cluster, at) or (None, None)
         with naming_gaps(cluster.log, now or cluster.clock.now()):
-            kind, key = find_gang(cluster, words, namespace, position)
-        return why(cluster, kind, key, position=position, now=now, level=level, budget=until(deadline))
+            asked = find_asked(cluster, words, namespace, position)
+        budget = until(deadline)
+        if isinstance(asked, Ref):
+            return why_job(cluster, asked, position=position, now=now, level=level, budget=budget), True
+        return why(cluster, *asked, position=position, now=now, level=level, budget=budget), False

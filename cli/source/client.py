@@ -133,7 +133,7 @@ class Client:
 
     def why(
         self,
-        kind: Kind,
+        kind: Kind | str,
         namespace: str,
         name: str,
         *,
@@ -141,7 +141,7 @@ class Client:
         level: int = 1,
         deadline: float = 0.0,
     ) -> Explanation:
-        """The explanation of an object, now or as of `at`.
+        """The explanation of an object, now or as of `at`. The kind of a job is given as a word.
 
         The search for changes that would help takes at most `deadline` seconds. Raises FromServer.
         """
@@ -293,10 +293,13 @@ def path_of(kind: Kind, namespace: str, name: str | None = None, api_version: st
     return "/".join(parts)
 
 
-def _own_path(kind: Kind, namespace: str, name: str) -> str:
+def _own_path(kind: Kind | str, namespace: str, name: str) -> str:
     """The path of an object in ganger's own API."""
-    place = f"/namespaces/{quote(namespace, safe='')}" if kind.namespaced else ""
-    return f"{_OWN}{place}/{kind.plural}/{quote(name, safe='')}"
+    plural, namespaced = (
+        (quote(kind, safe=""), True) if isinstance(kind, str) else (kind.plural, kind.namespaced)
+    )
+    place = f"/namespaces/{quote(namespace, safe='')}" if namespaced else ""
+    return f"{_OWN}{place}/{plural}/{quote(name, safe='')}"
 
 
 def _warnings(headers: Iterable[str]) -> list[str]:

@@ -7,15 +7,19 @@ from weakref import WeakKeyDictionary
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
+from ganger.domain.log.unchecked_names import as_name, as_owner_kind
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.owners import VOLCANO_JOB, Maker, Owner, kind_word, named_above
 from ganger.live.jobs.registry import READER_OF
+from ganger.live.read_kinds.events import KUBE_EVENT
 
 _DEEPEST: Final = 16
 """No real job has so many levels."""
+
+_NOT_CREATED: Final = b'"reason":"FailedCreate'
 
 
 class JobNode:
@@ -46,10 +50,17 @@ class JobNode:
 
 
 class Ownership:
-    """The jobs of a namespace as trees. `node_of` has the direct owner of each Pod and group, by subject."""
+    """The jobs of a namespace as trees. `node_of` has the direct owner of each Pod and group, by subject.
+
+    `refused` are the jobs that only an Event names, which says that they could not make a Pod.
+    """
 
     def __init__(
-        self, namespace: str, read: Mapping[tuple[str, str], ReadObject], made: Mapping[str, "_MadeRecord"]
+        self,
+        namespace: str,
+        read: Mapping[tuple[str, str], ReadObject],
+        made: Mapping[str, "_MadeRecord"],
+        refused: Sequence[Owner],
     ) -> None:
         self.node_of: dict[str, JobNode] = {}
         self.members: dict[str, list[Pod]] = {}
@@ -69,6 +80,10 @@ class Ownership:
             if (node := direct[maker]) is not None:
                 node.records.append(record)
                 self.node_of[subject] = node
+        known = {node.owner.uid for node in self._nodes.values()}
+        for owner in refused:
+            if owner.uid not in known:
+                self._node(owner, Maker((), ()), 0)
         self.jobs: dict[Ref, JobNode] = {}
         """An object that was read hides what is left of an earlier one with its name."""
         for node in sorted(self._nodes.values(), key=lambda each: each.read is None):
@@ -147,6 +162,12 @@ class _Namespaces:
             for found in list(state.read_objects.get(kind, {}).values()):
                 namespace, _, name = found.key.partition("/")
                 self.read[namespace][kind, name] = found
+        self.refused: dict[str, list[Owner]] = defaultdict(list)
+        read_kinds = {POD.name, *(kind.partition(".")[0] for kind in state.read_objects)}
+        for found in list(state.read_objects.get(KUBE_EVENT.name, {}).values()):
+            if _NOT_CREATED in found.body and (about := found.manifest["about"])["kind"] not in read_kinds:
+                owner = Owner(as_owner_kind(about["kind"]), as_name(about["name"]), about["uid"])
+                self.refused[found.key.partition("/")[0]].append(owner)
 
 
 _OF_STATE: Final[WeakKeyDictionary[State, _Namespaces]] = WeakKeyDictionary()
@@ -158,7 +179,9 @@ def ownership_in(state: State, makers: Makers, namespace: str) -> Ownership:
     if namespace not in known.indexes:
         made = makers.each(known.records.get(namespace, ()))
         by_subject = {record.subject: _MadeRecord(record, maker) for record, maker in made}
-        known.indexes[namespace] = Ownership(namespace, known.read.get(namespace, {}), by_subject)
+        known.indexes[namespace] = Ownership(
+            namespace, known.read.get(namespace, {}), by_subject, sorted(known.refused.get(namespace, ()))
+        )
     return known.indexes[namespace]
 
 
@@ -170,7 +193,7 @@ def records_in(state: State, namespace: str) -> Sequence[Pod | Group]:
 def namespaces_in(state: State) -> list[str]:
     """The namespaces that have a Pod, a group or the object of a job, sorted."""
     known = _namespaces(state)
-    return sorted({*known.records, *known.read})
+    return sorted({*known.records, *known.read, *known.refused})
 
 
 def _namespaces(state: State) -> _Namespaces:

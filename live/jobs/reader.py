@@ -85,6 +85,9 @@ class JobReader(ABC):
     replaces_succeeded: ClassVar[bool] = False
     """Whether its controller makes a new Pod for one that has succeeded."""
 
+    can_be_queued: ClassVar[bool] = True
+    """Whether its suspension stops all of it, so that Kueue can hold it that way."""
+
     @abstractmethod
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         """Raises ValueError, with field and rule, if the object is not what its kind says."""

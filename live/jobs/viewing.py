@@ -48,6 +48,8 @@ def _view_of_job(state: State, node: JobNode) -> JobView:
     view = JobView(node.ref, tuple(parts.values()), tuple(pods), tuple(groups.values()))
     if top.facts is None or lacking is None:
         return view
+    if top.facts.manager and not (pods or top.facts.has_ended):
+        return view  # its Pods may be in another cluster
     wanted = sum(map(is_active, pods)) + sum(role.number for role in lacking)
     if top.facts.failed is not None:
         wanted = sum(role.number for role in top.facts.roles)

@@ -10,6 +10,7 @@ from typing import Final, TypeAlias
 
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.makers import Makers
@@ -17,7 +18,7 @@ from ganger.live.jobs.owners import kind_word
 from ganger.live.jobs.ownership import JobNode, namespaces_in, ownership_in, records_in
 from ganger.live.jobs.registry import READER_OF
 from ganger.queries.lookup.deleted import NEWEST
-from ganger.queries.lookup.find import FoundObject, found_in, made_by, named_like
+from ganger.queries.lookup.find import FoundObject, found_in, is_workload, made_by, named_like
 from ganger.queries.lookup.jobs import job_of
 from ganger.store.catalog import keys_with
 from ganger.worker.cluster import Cluster
@@ -59,6 +60,8 @@ class JobFinder:
         try:
             return self.of_kind(kind, name)
         except NotFound:
+            if not is_workload(kind):
+                kind_named(kind)
             text = f'{kind} "{name}" not found in namespace {self._namespace}, and no Pod belongs to it'
             raise NotFound(text, name=name, kind=kind) from None
 

@@ -9,7 +9,14 @@ from ganger.queries.stages.check import Check
 
 _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
     Stage.CONTROLLER: (
-        #
+        "deleted",
+        "ended",
+        "suspended",
+        "scaled_to_zero",
+        "no_job_yet",
+        "managed_elsewhere",
+        "not_understood",
+        "pods_not_made",
     ),
     Stage.QUEUE: ("held",),
     Stage.CREATION: (

@@ -36,6 +36,7 @@ class DeploymentReader(ReplicaSetReader):
         ),
     )
     controller = "deployment-controller"
+    can_be_queued = False
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         """A paused Deployment still scales its ReplicaSets, but it makes no first one."""

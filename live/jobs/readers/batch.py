@@ -70,6 +70,7 @@ class CronJobReader(JobReader):
         ),
     )
     controller = "cronjob-controller"
+    can_be_queued = False
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         _, spec, _ = sections_of(manifest)
