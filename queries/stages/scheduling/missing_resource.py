@@ -108,7 +108,7 @@ class MissingResource(Check):
     def _plugin_gone(self, resource: str, nodes: Sequence[str], *, is_offered: bool) -> _Lack:
         clauses = (
             f"no {'suitable ' if is_offered else ''}node has {resource}: its capacity is 0 on {named(nodes)}",
-            "the device plugin is gone there, or finds no device",
+            "the device plugin is gone there, or there is no such device",
         )
         remedy = f"restart the device plugin and check the driver, or add a node with {resource}"
         return _Lack(self.codes[1], clauses, advice("repairDevices", remedy))
