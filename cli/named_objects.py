@@ -23,7 +23,9 @@ def find_object(
 
     It can be in another namespace than `namespace`, which is the default one, unless the user has named one.
     """
-    from ganger.queries.lookup.find import key_of, made_by, named_like
+    from ganger.queries.lookup.find import key_of
+    from ganger.queries.lookup.made_by import made_by
+    from ganger.queries.lookup.named_like import named_like
 
     parts = split_name(words)
     only = parts.namespace is not None or is_given("namespace")

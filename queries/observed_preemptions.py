@@ -13,7 +13,8 @@ from ganger.domain.log.events import VerdictObserved
 from ganger.domain.state.objects import DISRUPTION_TARGET, Group, Pod
 from ganger.domain.state.state import State
 from ganger.live.advising.scheduler_verdicts import verdicts_about, verdicts_about_pod
-from ganger.queries.lookup.find import deleted_pods_of, owner_of
+from ganger.live.jobs.owners import owner_of
+from ganger.queries.lookup.made_by import deleted_pods_of
 from ganger.worker.cluster import Cluster
 
 PREEMPTION_REASONS: Final = ("Preempted", PREEMPTED)

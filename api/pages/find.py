@@ -13,7 +13,7 @@ from ganger.api.pages.links import ROOT, Links
 from ganger.api.queries import state_in
 from ganger.api.tenants.answers import sight_of
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.queries.lookup.find import similar_objects
+from ganger.queries.lookup.named_like import similar_objects
 from ganger.queries.lookup.search import search
 from ganger.queries.times.moments import is_moment
 from ganger.store.catalog import stream_summaries

@@ -6,7 +6,7 @@ Where no job is known as such, the answer is a Pod or a group, as `made_by` and 
 from collections.abc import Callable, Iterator, Sequence
 from difflib import get_close_matches
 from itertools import islice
-from typing import Final, TypeAlias
+from typing import TypeAlias
 
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
@@ -18,16 +18,16 @@ from ganger.live.jobs.owners import kind_word
 from ganger.live.jobs.ownership import JobNode, namespaces_in, ownership_in, records_in
 from ganger.live.jobs.registry import READER_OF
 from ganger.queries.lookup.deleted import NEWEST
-from ganger.queries.lookup.find import FoundObject, found_in, is_workload, made_by, named_like
+from ganger.queries.lookup.find import MOST_LISTED, FoundObject, found_in
 from ganger.queries.lookup.jobs import job_of
+from ganger.queries.lookup.made_by import is_workload, made_by
+from ganger.queries.lookup.named_like import named_like
 from ganger.store.catalog import keys_with
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
 Meant: TypeAlias = Ref | list[FoundObject]
 """A job, or else Pods and groups."""
-
-_MOST_LISTED: Final = 10
 
 
 class JobFinder:
@@ -156,7 +156,7 @@ class JobFinder:
             refs = (Ref.of(f"{kind}/{key}") for key in keys)
             named = (ref for ref in refs if name == ref.name or (in_part and name in ref.name))
             near = (ref for ref in named if namespace in (None, ref.namespace) and self._is_gone(ref))
-            found += islice(near, _MOST_LISTED + 1)
+            found += islice(near, MOST_LISTED + 1)
         return found
 
     def _is_gone(self, ref: Ref) -> bool:
@@ -186,6 +186,6 @@ def _is_called(qualified: str, word: str | None) -> bool:
 def _only_one(text: str, jobs: Sequence[Ref]) -> Ref:
     if len(jobs) == 1:
         return jobs[0]
-    names = [f"{ref.kind.lower()}/{ref.name} -n {ref.namespace}" for ref in sorted(jobs)[:_MOST_LISTED]]
-    more = " and more" if len(jobs) > _MOST_LISTED else ""
+    names = [f"{ref.kind.lower()}/{ref.name} -n {ref.namespace}" for ref in sorted(jobs)[:MOST_LISTED]]
+    more = " and more" if len(jobs) > MOST_LISTED else ""
     raise NotFound(f"{text!r} can be {', '.join(names)}{more}: give one of them", name=text)

@@ -9,7 +9,8 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, KINDS, NODE, POD, POD_
 from ganger.domain.log.events import PodAdded
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
-from ganger.queries.lookup.find import FoundObject, groups_above, is_workload, owned_like
+from ganger.queries.lookup.find import FoundObject, groups_above
+from ganger.queries.lookup.made_by import is_workload, owned_like
 from ganger.store.catalog import keys_with
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of

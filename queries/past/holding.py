@@ -18,7 +18,7 @@ from ganger.domain.log.events import PodDeleted, PodPlaced, VerdictObserved
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.queries.lookup.find import owner_of
+from ganger.live.jobs.owners import owner_of
 from ganger.queries.past.history import attempt_of, ends_pod, events_of
 from ganger.queries.times.moments import Moment
 from ganger.queries.waiting.wait import WaitInState, deleted_since, holder_of, merged, wait_in

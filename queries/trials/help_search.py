@@ -12,7 +12,7 @@ from ganger.domain.errors import Refused
 from ganger.domain.findings.edits import Edit
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.queries.lookup.find import owner_of
+from ganger.live.jobs.owners import owner_of
 from ganger.queries.trials.editing import make
 from ganger.queries.trials.trial import Trial
 from ganger.worker.cluster import Cluster

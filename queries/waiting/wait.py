@@ -27,7 +27,7 @@ from ganger.domain.log.events import PodAdded, PodAssumed, PodBound, PodPlaced
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.queries.lookup.find import owner_of
+from ganger.live.jobs.owners import owner_of
 from ganger.queries.past.history import attempt_of, newest_of
 from ganger.store.log import EventLog
 from ganger.store.tables import ATTEMPT, PLACEMENT

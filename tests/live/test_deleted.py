@@ -9,7 +9,8 @@ from ganger.cli.text.whatif import render_whatif
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import rfc3339
-from ganger.queries.lookup.find import made_by, named_like
+from ganger.queries.lookup.made_by import made_by
+from ganger.queries.lookup.named_like import named_like
 from ganger.queries.times.moments import Moment
 from ganger.queries.why import why
 from ganger.replay.comparing.whatif import whatif

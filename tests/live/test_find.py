@@ -7,7 +7,8 @@ import pytest
 
 from build import group, node, pod
 from ganger.domain.errors import NotFound
-from ganger.queries.lookup.find import made_by, named_like
+from ganger.queries.lookup.made_by import made_by
+from ganger.queries.lookup.named_like import named_like
 from observed import added, observed, recorded
 
 Manifest = dict[str, Any]

@@ -1,0 +1,129 @@
+"""Finds the gangs and Pods that a job has made, by their owner references and labels, also deleted ones."""
+
+from collections.abc import Iterable, Sequence
+from difflib import get_close_matches
+from itertools import islice
+from typing import Final
+
+from ganger.domain.errors import NotFound
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind, kind_named
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.state import State
+from ganger.live.jobs.makers import Makers
+from ganger.live.jobs.owners import KIND_WORDS, Maker, kind_word
+from ganger.live.jobs.viewing import root_of
+from ganger.queries.lookup.deleted import DeletedObject, deleted_like
+from ganger.queries.lookup.find import FoundObject, ambiguous, found_in
+from ganger.worker.cluster import Cluster
+
+_MOST_DELETED_PODS: Final = 100
+
+
+def made_by(
+    cluster: Cluster, state: State, workload: str, name: str, namespace: str, *, only: bool = False
+) -> list[FoundObject]:
+    """The gangs and single Pods of a workload, those that wait first: of a Pod in a group, the whole gang.
+
+    `workload` is a kind in singular, plural or short. If `namespace` has none, another one will do if no
+    third has some, unless `only` is set. Raises NotFound if there are none, with the namespaces that have
+    some, or else with similar names; also if nothing is known of such a kind. Deleted objects count where
+    no others are left.
+    """
+    kind = kind_word(workload)
+    asked = f"{kind}/{name}"
+    records: list[Pod | Group] = [*state.composites.values(), *state.groups.values(), *state.pods.values()]
+    near = [each for each in records if each.namespace == namespace]
+    found = _belonging(cluster, near, kind, name)
+    if not found:
+        if gone := _deleted_of(cluster, state, kind, name, namespace):
+            return gone
+        elsewhere = _belonging(cluster, records, kind, name)
+        namespaces = sorted({each.namespace for each in elsewhere})
+        if not (only or namespaces) and (gone := _deleted_of(cluster, state, kind, name, None)):
+            return gone
+        if only or len(namespaces) != 1:
+            if not namespaces and kind not in _known_workloads(cluster, records):
+                kind_named(workload)
+            text = f"no Pod and no PodGroup in namespace {namespace} belongs to {asked}"
+            hint = found_in(namespaces) if namespaces else _similar_workloads(cluster, records, kind, name)
+            raise NotFound(f"{text}; {hint}" if hint else text, name=name, kind=workload)
+        found = elsewhere
+    return [FoundObject(each_kind, key, asked) for each_kind, key in as_gangs(state, found)]
+
+
+def deleted_pods_of(cluster: Cluster, state: State, name: str, namespace: str) -> list[DeletedObject]:
+    """The newest deleted Pods of the workloads with this name."""
+    gone = islice(deleted_like(cluster, state, name, namespace, [POD]), _MOST_DELETED_PODS)
+    return [each for each in gone if Maker.of(each.metadata).has_name(name)]
+
+
+def owned_like(cluster: Cluster, state: State, part: str) -> list[FoundObject]:
+    """The gangs and single Pods of the workloads with `part` in their name, which may follow `namespace/`."""
+    records: list[Pod | Group] = [*state.composites.values(), *state.groups.values(), *state.pods.values()]
+    found: dict[FoundObject, None] = {}
+    for record, maker in Makers.of(cluster).each(records):
+        owner = maker.subject(record.namespace)
+        if owner is not None and part in (owner if "/" in part else owner.rpartition("/")[2]):
+            found[FoundObject(*_whole(state, record), owner)] = None
+    return list(found)
+
+
+def is_workload(word: str) -> bool:
+    """Whether `word` is a well-known kind of workload, in singular, plural or short."""
+    return kind_word(word) in KIND_WORDS
+
+
+def _known_workloads(cluster: Cluster, records: Sequence[Pod | Group]) -> set[str]:
+    """The kinds of workloads that ganger knows, and those that have made something in this cluster."""
+    owners = {owner.kind.lower() for _, each in Makers.of(cluster).each(records) for owner in each.owners}
+    return {*KIND_WORDS, *owners}
+
+
+def _similar_workloads(cluster: Cluster, records: Sequence[Pod | Group], kind: str, name: str) -> str:
+    known = {maker for _, each in Makers.of(cluster).each(records) for maker in each.names(kind)}
+    similar = get_close_matches(name, sorted(known))
+    return f"similar: {', '.join(f'{kind}/{each}' for each in similar)}" if similar else ""
+
+
+def _deleted_of(
+    cluster: Cluster, state: State, kind: str, name: str, namespace: str | None
+) -> list[FoundObject]:
+    """The deleted gangs and single Pods of a workload. Only those which are named after it are found."""
+    gone = deleted_like(cluster, state, name, namespace)
+    return deleted_gangs(
+        [each for each in gone if name in Maker.of(each.metadata).names(kind)], f"{kind}/{name}"
+    )
+
+
+def deleted_gangs(gone: Sequence[DeletedObject], asked: str) -> list[FoundObject]:
+    """`gone` with groups for members; what never started is first. Raises NotFound for several namespaces."""
+    wholes = (
+        FoundObject(POD_GROUP if each.group else each.kind, each.group or each.key, asked)
+        for each in sorted(gone, key=lambda each: each.started)
+    )
+    found = list(dict.fromkeys(wholes))
+    if len({each.key.partition("/")[0] for each in found}) > 1:
+        raise ambiguous(asked, found)
+    return found
+
+
+def _belonging(cluster: Cluster, records: Sequence[Pod | Group], kind: str, name: str) -> list[Pod | Group]:
+    """Those of `records` that a workload has made."""
+    return [record for record, each in Makers.of(cluster).each(records) if name in each.names(kind)]
+
+
+def as_gangs(state: State, records: Iterable[Pod | Group]) -> list[tuple[Kind, str]]:
+    """What to ask about instead of `records`: of members the root of their tree; those that wait first."""
+    found: dict[tuple[Kind, str], bool] = {}
+    for record in records:
+        kind, key = _whole(state, record)
+        waits = record.node is None and not record.terminal if isinstance(record, Pod) else False
+        found[kind, key] = found.get((kind, key), False) or waits
+    return sorted(found, key=lambda each: not found[each])
+
+
+def _whole(state: State, record: Pod | Group) -> tuple[Kind, str]:
+    root = root_of(state, record)
+    if root is None:
+        return POD, record.key
+    return (POD_GROUP if root.kind == POD_GROUP.name else COMPOSITE_POD_GROUP), root.key

@@ -1,0 +1,154 @@
+"""Finds a gang, a Pod or a Node by a part of its name, or by the name of the job that made it."""
+
+from collections.abc import Callable, Iterator, Sequence
+from difflib import get_close_matches
+from functools import cache
+from typing import Final
+
+from ganger.domain.errors import NotFound
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP
+from ganger.domain.kube.wording import so_many
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.state import State
+from ganger.live.jobs.makers import Makers
+from ganger.live.jobs.owners import Maker
+from ganger.queries.lookup.deleted import DeletedObject, deleted_like
+from ganger.queries.lookup.find import MOST_LISTED, FoundObject, ambiguous, groups_above, listed_objects
+from ganger.queries.lookup.made_by import as_gangs, deleted_gangs
+from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import all_visible, record_of
+
+_SIMILAR: Final = 0.75
+"""How much of two words must be the same, for difflib."""
+
+
+def named_like(
+    cluster: Cluster, state: State, text: str, namespace: str, *, only: bool = False
+) -> list[FoundObject]:
+    """The one object that `text` names: exactly, or as the only one with this part in its name.
+
+    A group counts before its members, the given namespace before others, and Nodes last; with `only` no other
+    namespace counts. Several are found only if they are all that a workload of this name has made: those that
+    wait come first. Raises NotFound, which lists the candidates, if there are others, or else similar names.
+    Deleted Pods and groups count last, but their exact name, or that of their workload, counts before a part.
+    """
+    candidates = list(_candidates(state))
+    near = [each for each in candidates if not each.kind.namespaced or each.key.startswith(f"{namespace}/")]
+    places = (namespace,) if only else (namespace, None)
+    deleted_in = cache(lambda place: list(deleted_like(cluster, state, text, place)))
+    for place in places:
+        like = [each for each in (near if place else candidates) if text in each.key.rpartition("/")[2]]
+        if not _has_name(cluster, state, like, text) and (gone := _deleted_named(deleted_in(place), text)):
+            return gone
+        if like:
+            break
+    if found := _named_like(cluster, state, near if only else candidates, text, namespace):
+        return found
+    for place in places:
+        if found := _only_deleted(deleted_in(place), text):
+            return found
+    where = f"in namespace {namespace} " if only else ""
+    elsewhere = [each for each in candidates if text in each.key.rpartition("/")[2]]
+    hint = f"; elsewhere: {listed_objects(_without_members(state, elsewhere))}" if elsewhere else ""
+    if not elsewhere and (similar := _similar(candidates, text)):
+        hint = f"; similar: {listed_objects(_without_members(state, similar))}"
+    raise NotFound(f"nothing {where}has {text!r} in its name{hint}", name=text)
+
+
+def similar_objects(state: State, text: str, sees: Callable[[str], bool]) -> list[FoundObject]:
+    """Some objects which `text` may mean if it has a typing error, among the subjects that one `sees`."""
+    candidates = [each for each in _candidates(state) if sees(each.subject)]
+    return _without_members(state, _similar(candidates, text))[:MOST_LISTED]
+
+
+def _similar(candidates: Sequence[FoundObject], text: str) -> list[FoundObject]:
+    """The objects with a name, or with a word in it, that is nearly `text`."""
+    words = {each: _words_of(each) for each in candidates}
+    near = set(get_close_matches(text, sorted(set().union(*words.values())), cutoff=_SIMILAR))
+    return [each for each in candidates if near & words[each]]
+
+
+def _words_of(found: FoundObject) -> set[str]:
+    name = found.key.rpartition("/")[2]
+    return {name, *(word for word in name.split("-") if word.isalpha())}
+
+
+def _named_like(
+    cluster: Cluster, state: State, candidates: Sequence[FoundObject], text: str, namespace: str
+) -> list[FoundObject]:
+    """What `text` names among the `candidates`; nothing if none has it in its name."""
+    for matches in (
+        [each for each in candidates if each.key.rpartition("/")[2] == text],
+        [each for each in candidates if text in each.key.rpartition("/")[2]],
+    ):
+        scheduled = [each for each in matches if each.kind is not NODE]
+        near = [each for each in scheduled if each.key.startswith(f"{namespace}/")]
+        for some in (near, scheduled, matches):
+            found = _without_members(state, some)
+            if len(found) == 1:
+                return found
+            if found and (made := _made_by_one(cluster, state, found, text)):
+                return made
+            if found and (group := _missing_group(state, found)):
+                members = so_many(len(found), "Pod")
+                told = f"{text!r} is {members} of PodGroup {group}, which does not exist or was not read"
+                raise NotFound(f"{told}: save the PodGroups, too", name=text)
+            if found:
+                raise ambiguous(text, found)
+    return []
+
+
+def _has_name(cluster: Cluster, state: State, found: Sequence[FoundObject], name: str) -> bool:
+    """Whether one of `found`, or its workload, has exactly this name."""
+    if any(each.key.rpartition("/")[2] == name for each in found):
+        return True
+    records = (record_of(state, each.kind.name, each.key) for each in found)
+    owned = [each for each in records if isinstance(each, Pod | Group)]
+    return any(made.has_name(name) for _, made in Makers.of(cluster).each(owned))
+
+
+def _deleted_named(gone: Sequence[DeletedObject], text: str) -> list[FoundObject]:
+    """The deleted objects that `text` names: exactly, else as their workload."""
+    if exact := [each for each in gone if each.key.partition("/")[2] == text]:
+        return _only_deleted(exact, text)
+    return deleted_gangs([each for each in gone if Maker.of(each.metadata).has_name(text)], text)
+
+
+def _only_deleted(meant: Sequence[DeletedObject], text: str) -> list[FoundObject]:
+    """`meant` without the members of its groups. Raises NotFound if several are left."""
+    groups = {each.key for each in meant if each.kind is POD_GROUP}
+    found = [FoundObject(each.kind, each.key, "") for each in meant if each.group not in groups]
+    if len(found) > 1:
+        raise ambiguous(text, found)
+    return found
+
+
+def _missing_group(state: State, found: Sequence[FoundObject]) -> str | None:
+    """The one group that all of `found` name as theirs, if the State does not have it."""
+    groups = {state.pods[each.key].group if each.kind is POD else None for each in found}
+    group = groups.pop()
+    return None if groups or group is None or group in state.groups else str(group)
+
+
+def _made_by_one(
+    cluster: Cluster, state: State, found: Sequence[FoundObject], name: str
+) -> list[FoundObject]:
+    """`found` if a workload called `name` has made all of it, else nothing."""
+    if len({each.key.partition("/")[0] for each in found}) > 1 or any(each.kind is not POD for each in found):
+        return []
+    made = list(Makers.of(cluster).each([state.pods[each.key] for each in found]))
+    if not all(each.has_name(name) for _, each in made):
+        return []
+    return [FoundObject(kind, key, name) for kind, key in as_gangs(state, [record for record, _ in made])]
+
+
+def _without_members(state: State, found: Sequence[FoundObject]) -> list[FoundObject]:
+    """`found` without what is in a group that is found, too."""
+    subjects = {each.subject for each in found}
+    return [each for each in found if not subjects & groups_above(state, each)]
+
+
+def _candidates(state: State) -> Iterator[FoundObject]:
+    for kind in (COMPOSITE_POD_GROUP, POD_GROUP, POD, NODE):
+        for key in all_visible(state, kind.name):
+            yield FoundObject(kind, key, "")
