@@ -17,6 +17,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
@@ -48,6 +49,7 @@ def rebuilt_state(
     """`saved` as if all its events were `redacted`. Raises CorruptLog if `carried` are too few."""
     state = State()
     state.other_objects = {kind: {} for kind in saved.other_objects}
+    state.read_objects = {kind: {} for kind in saved.read_objects}
     present = (event for event in carried if _is_present(saved, event))
     last = (ev.Event(saved.position, saved.at, each) for each in not_carried(saved))
     for event in chain(present, last):
@@ -72,13 +74,15 @@ def not_carried(saved: State) -> Iterator[ev.Payload]:
 
 def _is_present(saved: State, event: ev.Event) -> bool:
     """Whether `event` is about the cluster or an object of `saved`, and not one that is gone."""
-    record: Pod | Group | None
+    record: Pod | Group | ReadObject | None
     match event.payload:
         case ev.PodAdded(key=key) | ev.PodUpdated(key=key) | ev.PodPlaced(pod=key) | ev.PodNominated(pod=key):
             record = saved.pods.get(key)
         case ev.VerdictObserved(subject=subject):
             kind, _, key = subject.partition("/")
             record = saved.pods.get(key) if kind == POD.name else saved.group_of(subject)
+        case ev.ObjectObserved(kind=kind, key=key):
+            record = saved.read_objects.get(kind, {}).get(key)
         case other:
             return isinstance(other, ev.Added | ev.Updated | ev.ClusterObserved)
     return record is not None and record.arrival <= event.position

@@ -86,6 +86,7 @@ _LEFT_OUT = frozenset(
     }
 )
 _RESOURCE = re.compile(r"[a-z]+(\.[a-z0-9.-]+)?")
+_KIND = re.compile(r"[A-Za-z]+(\.[a-z0-9.-]+)?")
 _WORDS = re.compile("[A-Za-z]+( and [a-z]+)*")
 
 _MAPS_OF_TEXTS = frozenset({"annotations", "labels", "matchLabels", "nodeSelector"})
@@ -208,6 +209,8 @@ class Redactor:
                 changed = {"namespace": self.name(payload.namespace) if payload.namespace else ""}
             case ev.NotUnderstood():
                 changed = {"key": self._key(payload.kind, payload.key)}
+            case ev.ObjectObserved() | ev.ObjectGone():
+                return msgspec.structs.replace(payload, uid=self.name(payload.uid), **self._only_read(payload))
             case ev.Added() | ev.Updated() | ev.Deleted():
                 changed = {"key": self._key(ev.kind_of(payload), payload.key)}
         if isinstance(payload, ev.PodEvicted):
@@ -220,6 +223,15 @@ class Redactor:
             if isinstance(raw, msgspec.Raw):
                 changed[field] = self._raw(raw)
         return msgspec.structs.replace(payload, **changed)
+
+    def _only_read(self, payload: ev.ObjectObserved | ev.ObjectGone) -> dict[str, Any]:
+        """The fields that change. Without the declaration of its kind, only the name of an object stays."""
+        named = {"key": self.name(payload.key), "kind": self.name(payload.kind)}
+        if isinstance(payload, ev.ObjectGone):
+            return named
+        namespace, _, name = named["key"].rpartition("/")
+        body = canonical({"metadata": {"name": name, "namespace": namespace}})
+        return {**named, "about": (), "object": msgspec.Raw(body)}
 
     def adopt(self, recorded: ev.Payload, decided: ev.Payload) -> None:
         """Let the names that `decided` has computed from pseudonyms stand for those in `recorded`."""
@@ -484,7 +496,7 @@ def without_texts(payload: ev.Payload) -> ev.Payload:
         case ev.NotUnderstood():
             return replace(payload, error=REDACTED, kind=_word(payload.kind))
         case ev.KindListed():
-            return replace(payload, kind=_word(payload.kind))
+            return payload if _KIND.fullmatch(payload.kind) else replace(payload, kind=REDACTED)
         case ev.NotWatched():
             kinds = (kind if _RESOURCE.fullmatch(kind) else REDACTED for kind in payload.kinds)
             return replace(payload, kinds=tuple(kinds))
@@ -519,7 +531,7 @@ def without_texts(payload: ev.Payload) -> ev.Payload:
             return payload
         case ev.Added() | ev.Updated() | ev.Deleted() | ev.SchedulerConfigured():
             return payload
-        case ev.PodPlaced() | ev.PodAssumed():
+        case ev.PodPlaced() | ev.PodAssumed() | ev.ObjectObserved() | ev.ObjectGone():
             return payload
         case ev.VolumeChosen() | ev.DevicesAllocated() | ev.ClaimReserved() | ev.DevicesDeallocated():
             return payload

@@ -86,6 +86,9 @@ def carried_positions(log: EventLog, state: State) -> list[int]:
         for record in records_of(state, kind.name).values():
             found.add(record.manifest)
             found.add(record.arrival)
+    for objects in state.read_objects.values():
+        for each in objects.values():
+            found.update((each.arrival, each.revision))
     for entity in state.queue.entities.values():
         found |= _attempts_of(entity)
     found.update(since.position for since in state.absent.values())

@@ -26,6 +26,7 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.live.advising.logged_advice import advice_in
+from ganger.live.read_kinds.redacting import ReadRedactor
 from ganger.replay.repeating.advise_again import AdviceAgain
 from ganger.replay.repeating.decide_again import DecisionsAgain, read_attempt
 from ganger.replay.simulating.simulate import ACTOR as TRACE
@@ -80,7 +81,7 @@ def redact_log(
     collector = Collector()
     numeric: dict[str, None] = {}
     selected: set[str] = set()
-    collecting = Redactor(collector, numeric)
+    collecting = ReadRedactor(collector, numeric)
     for payload in not_carried(saved):
         collecting.payload(payload)
     for stored in itertools.chain(log.carried(), log.read(saved.position, last)):
@@ -93,7 +94,7 @@ def redact_log(
         selected.update(selector_words(payload))
     codes = with_codes(codes, collector.pieces)
     writing = _RedactedLog(
-        log, saved, Redactor(Pseudonyms(codes), numeric, selected), after, frozenset(carried), last
+        log, saved, ReadRedactor(Pseudonyms(codes), numeric, selected), after, frozenset(carried), last
     )
     with spool() as rows:
         for row in writing.rows(progress):

@@ -57,6 +57,7 @@ from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_sta
 from ganger.domain.state.state import State
 from ganger.queries.past.history import attempt_in
 from ganger.replay.repeating.decide_again import read_attempt
+from ganger.live.read_kinds.checking import check_read_object
 from ganger.replay.replay import ArchivedLog
 from ganger.store.beginnings import Start
 from ganger.store.chain import StoredEvent
@@ -100,6 +101,9 @@ def _state_at(start: Start) -> State:
         ) from error
     if not whole or waiting != state.queue.entities.keys() or state.position != start.head.position:
         raise CorruptLog("the state at which the log begins contradicts itself")
+    for kind, objects in state.read_objects.items():
+        for each in objects.values():
+            check_read_object(kind, each.key, each.body)
     return state
 
 
@@ -167,6 +171,8 @@ class _Validation:
             case Added() | Updated() | PodAdded() | PodUpdated() as change:
                 if change.object is not UNSET:
                     self._manifests.check(kind_of(change), change.key, change.object)
+            case ObjectObserved() as seen:
+                check_read_object(seen.kind, seen.key, bytes(seen.object))
             case GroupAttempted() as attempt:
                 if not 0 <= attempt.snapshot < event.position:
                     raise CorruptLog(
@@ -194,7 +200,6 @@ class _Validation:
                 | NotUnderstood()
                 | NotWatched()
                 | KindListed()
-                | ObjectObserved()
                 | ObjectGone()
             ):
                 pass

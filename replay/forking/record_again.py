@@ -11,6 +11,10 @@ from ganger.domain.admission.groups import PROTECTION
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, Kind, kind_named
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical
+from ganger.domain.state.state import State
+from ganger.live.read_kinds.events import KUBE_EVENT
+from ganger.live.read_kinds.pod_status import POD_STATUS
 from ganger.replay.forking.pod_lives import PodLife
 from ganger.replay.forking.recorded_pods import RecordedPod, RecordedPods
 from ganger.replay.forking.requests_again import RequestsAgain, update_pod
@@ -72,6 +76,9 @@ class RecordAgain(RequestsAgain):
                 batch.remove(kind_named(ev.kind_of(group)), group.key)
                 batch.payloads.append(group)
                 return True
+            case ev.ObjectObserved() | ev.ObjectGone() as change:
+                batch.payloads += _as_requested(self._fork.state, change)
+                return False  # no request to the scheduler
             case _:
                 return super()._make(batch, event)
 
@@ -173,3 +180,16 @@ def _delete_when_empty(batch: Batch, kind: Kind, key: str) -> None:
     metadata.pop("deletionTimestamp", None)
     batch.overwrite(kind, key, {**group, "metadata": metadata})
     batch.delete(kind, key)
+
+
+def _as_requested(state: State, change: ev.ObjectObserved | ev.ObjectGone) -> list[ev.Payload]:
+    """What users did to an object that is only read. Statuses and Events tell of the record's own course."""
+    known = state.read_objects.get(change.kind, {}).get(change.key)
+    if isinstance(change, ev.ObjectGone):
+        return [] if known is None else [change]
+    if change.kind in (KUBE_EVENT.name, POD_STATUS.name):
+        return []
+    asked = {**msgspec.json.decode(change.object), "status": {}}
+    if known is not None and {**known.manifest, "status": {}} == asked:
+        return []
+    return [msgspec.structs.replace(change, object=msgspec.Raw(canonical(asked)))]
