@@ -1,6 +1,7 @@
 """Describes an event in one line, for the history of one of its subjects."""
 
 from collections.abc import Sequence
+from typing import Any
 
 import msgspec
 from msgspec import UNSET
@@ -79,10 +80,38 @@ def summary_of(
             return gap_sentence(payload)
         case ev.NotUnderstood():
             return _named(payload.kind, payload.key, subject, f"cannot be read: {payload.error}")
+        case ev.ObjectObserved() | ev.ObjectGone():
+            return _only_read(payload, subject)
         case ev.SchedulerConfigured():
             return "the scheduler was configured"
         case ev.Added() | ev.Updated() | ev.Deleted():
             return _named(ev.kind_of(payload), payload.key, subject, _changed(payload))
+
+
+def _only_read(payload: ev.ObjectObserved | ev.ObjectGone, subject: str) -> str:
+    kind = payload.kind.partition(".")[0]
+    if isinstance(payload, ev.ObjectGone):
+        gone = {"Event": "is no longer kept", "PodStatus": "shows no trouble any more"}.get(kind, "deleted")
+        return _named(kind, payload.key, subject, gone)
+    body = msgspec.json.decode(payload.object)
+    if kind == "Event":
+        about = body["about"]
+        of = _of(about["kind"], f"{body['metadata']['namespace']}/{about['name']}", subject)
+        return f"{body['by'] or 'an Event'} says{of}: {body['reason']}: {body['message']}"
+    if kind == "PodStatus":
+        status = body["status"]
+        return _named(
+            "Pod", payload.key, subject, f"is {status.get('phase', 'Pending')}: {_trouble_in(status)}"
+        )
+    return _named(kind, payload.key, subject, "created or changed")
+
+
+def _trouble_in(status: dict[str, Any]) -> str:
+    """The reasons in the status of a Pod and its containers."""
+    containers = (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ()))
+    states = (state for each in containers for state in each.get("state", {}).values())
+    reasons = dict.fromkeys(each.get("reason") for each in (status, *states))
+    return ", ".join(each for each in reasons if each and each != "Completed") or "no reason is given"
 
 
 def _named(kind: str, key: str, subject: str, text: str) -> str:

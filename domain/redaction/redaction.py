@@ -210,7 +210,9 @@ class Redactor:
             case ev.NotUnderstood():
                 changed = {"key": self._key(payload.kind, payload.key)}
             case ev.ObjectObserved() | ev.ObjectGone():
-                return msgspec.structs.replace(payload, uid=self.name(payload.uid), **self._only_read(payload))
+                return msgspec.structs.replace(
+                    payload, uid=self.name(payload.uid), **self._only_read(payload)
+                )
             case ev.Added() | ev.Updated() | ev.Deleted():
                 changed = {"key": self._key(ev.kind_of(payload), payload.key)}
         if isinstance(payload, ev.PodEvicted):

@@ -1,6 +1,4 @@
-"""Checks what a log from elsewhere has of an object that is only read."""
-
-from typing import Any
+"""Checks what a log has of an object that is only read."""
 
 import msgspec
 
@@ -26,8 +24,22 @@ class _ReadEvent(_AnyRead):
     about: _Concerned
 
 
+class _StateOfContainer(msgspec.Struct):
+    reason: str = ""
+
+
+class _ReadContainer(msgspec.Struct):
+    state: dict[str, _StateOfContainer] = {}
+
+
+class _Trouble(msgspec.Struct, rename="camel"):
+    container_statuses: list[_ReadContainer] = []
+    init_container_statuses: list[_ReadContainer] = []
+    reason: str = ""
+
+
 class _ReadStatus(_AnyRead):
-    status: dict[str, Any]
+    status: _Trouble
 
 
 def check_read_object(kind: str, key: str, body: bytes) -> None:

@@ -10,6 +10,7 @@ from ganger.live.journal import Journal
 from ganger.live.kept_objects import KeptPod, Reference, Source
 from ganger.live.needed_kinds import DECLARED, EVENTS
 from ganger.live.observed_manifests import digest_of, indexable, key_in
+from ganger.live.read_kinds.checking import check_read_object
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.event_slots import EventSlots
 from ganger.live.read_kinds.keeping import bounded, picked
@@ -72,6 +73,7 @@ class ReadObserver:
         named = {"name": metadata.name, "namespace": metadata.namespace, "uid": metadata.uid}
         body = bounded({"metadata": named, "status": status})
         if not self._is_told(POD_STATUS, key, metadata.uid, body):
+            check_read_object(POD_STATUS.name, key, body)
             yield from self._tell(POD_STATUS, key, metadata.uid, body, self._of_pod(key))
 
     def drop(self, declared: ReadKind, key: str) -> Iterator[ObjectGone]:

@@ -10,9 +10,9 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.kube.message_words import MESSAGE_WORDS
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import ObjectGone, ObjectObserved
+from ganger.domain.redaction.message_words import MESSAGE_WORDS
 from ganger.domain.redaction.redaction import Redactor
 from ganger.live.needed_kinds import DECLARED, GROUPS, OWN
 from ganger.live.read_kinds.declaration import Fields, Value

@@ -55,9 +55,9 @@ from ganger.domain.state.objects import PodStage
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
+from ganger.live.read_kinds.checking import check_read_object
 from ganger.queries.past.history import attempt_in
 from ganger.replay.repeating.decide_again import read_attempt
-from ganger.live.read_kinds.checking import check_read_object
 from ganger.replay.replay import ArchivedLog
 from ganger.store.beginnings import Start
 from ganger.store.chain import StoredEvent

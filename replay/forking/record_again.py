@@ -11,7 +11,6 @@ from ganger.domain.admission.groups import PROTECTION
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, Kind, kind_named
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
-from ganger.domain.log.envelope import canonical
 from ganger.domain.state.state import State
 from ganger.live.read_kinds.events import KUBE_EVENT
 from ganger.live.read_kinds.pod_status import POD_STATUS

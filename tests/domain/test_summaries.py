@@ -167,6 +167,27 @@ CASES = [
         "pods, nodes have not been watched since 1970-01-01T00:00:00Z: the recorder did not run",
         id="NotWatched",
     ),
+    *(
+        pytest.param(
+            ev.ObjectObserved(kind=kind, key="default/a", uid="u", object=msgspec.Raw(body)),
+            POD,
+            text,
+            id=kind,
+        )
+        for kind, body, text in [
+            ("Job.batch", b"{}", "Job a created or changed"),
+            ("PodStatus", b'{"status":{"phase":"Failed","reason":"OutOfcpu"}}', "is Failed: OutOfcpu"),
+            (
+                "Event",
+                (
+                    b'{"about":{"kind":"Pod","name":"a"},"by":"kubelet","message":"no","reason":"FailedMount",'
+                    b'"metadata":{"namespace":"default"}}'
+                ),
+                "kubelet says: FailedMount: no",
+            ),
+        ]
+    ),
+    pytest.param(ev.ObjectGone(kind="Job.batch", key="default/a", uid="u"), POD, "Job a deleted", id="Gone"),
     pytest.param(ev.KindListed(kind="CSINode"), POD, "each CSINode of the cluster was read", id="KindListed"),
     pytest.param(
         ev.Advised(

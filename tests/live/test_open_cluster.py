@@ -109,7 +109,7 @@ def test_volumes_and_devices_that_are_forbidden_are_one_lack(
 
 
 def test_a_user_without_any_right_is_refused(server: ScriptedApiServer, tmp_path: Path) -> None:
-    server.forbid(*(kind.plural for kind in KINDS))
+    server.forbid(*(kind.plural for kind in (*KINDS, *BUILT_IN)), "events")
     opened = open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url))
     with pytest.raises(RequestRefused, match="lets this user read nothing"), opened:
         pass

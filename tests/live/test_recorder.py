@@ -30,6 +30,8 @@ from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import RequestRefused
 from ganger.live.api_server.opening import find_access, open_cluster
 from ganger.live.following import follow
+from ganger.live.read_kinds.objects import is_kind_read, object_of
+from ganger.live.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.live.recording.arrivals import Scope
 from ganger.live.recording.recorder import OtherNamespaces, Recorder
 from ganger.live.recording.resources import RESOURCES
@@ -356,3 +358,24 @@ def test_a_node_which_the_list_lacks_does_not_exist(recording: Recording, exists
         recording.until_pods("a", "large", "stray")
 
     assert why(recording.cluster, POD, "default/large").finding.startswith("cannot tell") is exists
+
+
+def test_with_an_earlier_role_there_is_one_line_and_no_gap(
+    recording: Recording, caplog: pytest.LogCaptureFixture
+) -> None:
+    new = [RESOURCE_QUOTA.kind, LIMIT_RANGE.kind]
+    recording.server.kinds += new
+    recording.server.forbidden |= set(new)
+    recording.server.put(new[0], {"metadata": {"name": "cap", "namespace": "default"}})
+    with recording.running():
+        recording.skip(3)
+        recording.until(lambda: caplog.messages)
+        (line,) = caplog.messages
+        assert "`list` and `watch` on limitranges, resourcequotas" in line
+        assert not why(recording.cluster, POD, "default/a").not_watched
+        assert not is_kind_read(recording.cluster.state, RESOURCE_QUOTA)
+        recording.server.forbidden.clear()
+        recording.until(lambda: {("LimitRange", ""), ("ResourceQuota", "")} <= recording.cluster.state.listed)
+
+    assert object_of(recording.cluster.state, RESOURCE_QUOTA, "default/cap")
+    assert recording.gaps("forbidden") == []
