@@ -55,7 +55,7 @@ def access_rules() -> Mapping[str, AccessRule]:
             for subresource in ("why", "history", "map", "whatif")
         },
         f"GET {_OWN}/why": _overview,
-        f"GET {_OWN}/{_IN_NAMESPACE}/why": _why,
+        **{f"GET {_OWN}/{_IN_NAMESPACE}/{each}": partial(_also_of_job, each) for each in ("why", "history")},
         f"GET {_OWN}/log/head": log,
         f"GET {_OWN}/log/{{position}}": log,
         f"GET {_OWN}/attempts/{{position}}": _always(PathRight("get", f"{_OWN}/attempts")),
@@ -112,11 +112,11 @@ def _overview(request: Request) -> list[Right]:
     return [PathRight("get", f"{_OWN}/why"), *map(right_to_see, request.query_params.getlist("namespace"))]
 
 
-def _why(request: Request) -> list[Right]:
+def _also_of_job(subresource: str, request: Request) -> list[Right]:
     """The answer about a job of any kind is that about its Pods, so it takes the right for all Pods."""
     if known_kind(request.path_params["kind"]) is not None:
-        return _subresources(["why"], request)
-    return [ResourceRight("get", "pods", request.path_params["namespace"], subresource="why")]
+        return _subresources([subresource], request)
+    return [ResourceRight("get", "pods", request.path_params["namespace"], subresource=subresource)]
 
 
 def _list_page(request: Request) -> list[Right]:

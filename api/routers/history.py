@@ -12,15 +12,18 @@ from pydantic import BaseModel, Field
 from ganger.api.clusters import Existing
 from ganger.api.concurrency_limits import SlotRoute, Slots, slots_of
 from ganger.api.errors import bad_value
-from ganger.api.queries import check_reached, time
+from ganger.api.queries import check_reached, state_in, time
 from ganger.api.replies import bytes_reply, items_body, json_reply
 from ganger.api.schemas import LogPage, answers
 from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import known_kind
 from ganger.domain.log.events import PAYLOADS
+from ganger.queries.lookup.named_jobs import JobFinder
 from ganger.queries.story.excerpt import Edge, Excerpt
 from ganger.queries.story.items import StoryPage
+from ganger.queries.story.job_subjects import job_behind
 from ganger.queries.times.moments import FORMS
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
@@ -76,8 +79,11 @@ def history(
     known: Known = None,
 ) -> Response:
     """All events and attempts of an object, or of a whole job. Deleted objects keep their history."""
-    found = kind_in_path(kind, namespaced=True)
-    return _history(request, served.cluster, Ref(found.name, namespace, name), query, known)
+    if known_kind(kind) is None:
+        ref = _job(served.cluster, kind, namespace, name)
+    else:
+        ref = Ref(kind_in_path(kind, namespaced=True).name, namespace, name)
+    return _history(request, served.cluster, ref, query, known)
 
 
 @router.get("/{kind}/{name}/history", **_HISTORY)
@@ -88,6 +94,14 @@ def history_cluster_wide(
     return _history(
         request, served.cluster, Ref(kind_in_path(kind, namespaced=False).name, "", name), query, known
     )
+
+
+def _job(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
+    """Raises NotFound."""
+    cluster.read_beginning()
+    with state_in(cluster, None) as (state, _):
+        found = JobFinder(cluster, state, namespace, only=True).here(kind, name)
+    return found if isinstance(found, Ref) else job_behind(cluster, Ref.of(found[0].subject), kind, name)
 
 
 def _history(

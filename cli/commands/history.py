@@ -12,15 +12,17 @@ import msgspec
 from ganger.cli import options
 from ganger.cli.console import print_json, print_text
 from ganger.cli.moments import MomentText, moment_of
-from ganger.cli.named_objects import find_object
+from ganger.cli.named_objects import find_asked, find_object, job_in
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.targets import parse_target
+from ganger.cli.targets import parse_target, split_name
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import Kind, known_kind
 from ganger.domain.log.events import PAYLOADS
 from ganger.queries.past.history import Entry
 from ganger.queries.story.excerpt import Edge, Excerpt
 from ganger.queries.story.items import StoryPage
 from ganger.queries.tables.unsafe_characters import escaped
+from ganger.worker.cluster import Cluster
 
 
 @click.command()
@@ -102,8 +104,7 @@ def _entries(settings: Settings, selection: _Selection, server: str | None) -> I
     from ganger.cli.source.client import Client
 
     client = Client(server, settings.cluster)
-    kind, namespace, name = parse_target(selection.words, selection.namespace)
-    yield client.history(kind, namespace, name, since=selection.since, until=selection.until)
+    yield client.history(*_target(selection), since=selection.since, until=selection.until)
 
 
 @contextmanager
@@ -114,15 +115,35 @@ def _excerpt(settings: Settings, selection: _Selection) -> Iterator[Excerpt]:
     with open_for_reading(settings) as cluster:
         since = moment_of(cluster, selection.since, "--since", may_precede=True)
         until = moment_of(cluster, selection.until, "--until/--at")
-        kind, key = find_object(cluster, selection.words, selection.namespace, until and until.position)
-        first, last = (
-            Edge.of(selection.since, since and since.now),
-            Edge.of(selection.until, until and until.now),
-        )
-        excerpt = Excerpt(cluster, Ref.of(f"{kind.name}/{key}"), first, last)
-        if not excerpt.subjects:
-            raise missing(cluster.state, kind, key)
-        yield excerpt
+        ref = _asked(cluster, selection, until and until.position)
+        first = Edge.of(selection.since, since and since.now)
+        excerpt = Excerpt(cluster, ref, first, Edge.of(selection.until, until and until.now))
+        if not excerpt.subjects and (kind := known_kind(ref.kind)) is not None:
+            raise missing(cluster.state, kind, ref.key)
+        yield excerpt.existing()
+
+
+def _asked(cluster: Cluster, selection: _Selection, position: int | None) -> Ref:
+    words, namespace = selection.words, selection.namespace
+    job = job_in(words)
+    is_object = job is None and split_name(words).kind is not None
+    found = (find_object if is_object else find_asked)(cluster, words, namespace, position)
+    if isinstance(found, Ref):
+        return found
+    ref = Ref.of(f"{found[0].name}/{found[1]}")
+    if job is None or job.kind is None:
+        return ref
+    from ganger.queries.story.job_subjects import job_behind
+
+    return job_behind(cluster, ref, job.kind, job.name.lower())
+
+
+def _target(selection: _Selection) -> tuple[Kind | str, str, str]:
+    """Kind, namespace and name for a server."""
+    job = job_in(selection.words)
+    if job is None or job.kind is None:
+        return parse_target(selection.words, selection.namespace)
+    return job.kind, job.namespace or selection.namespace, job.name
 
 
 def _story(settings: Settings, selection: _Selection, server: str | None, limit: int | None) -> StoryPage:
@@ -137,8 +158,8 @@ def _story(settings: Settings, selection: _Selection, server: str | None, limit:
     from ganger.cli.source.client import Client
 
     query = {"since": selection.since, "until": selection.until, "type": selection.types}
-    target = parse_target(selection.words, selection.namespace)
-    return Client(server, settings.cluster).story(*target, query, newest_first=is_newest, limit=limit)
+    client = Client(server, settings.cluster)
+    return client.story(*_target(selection), query, newest_first=is_newest, limit=limit)
 
 
 def _between(entries: Iterable[Entry], since: str | None, until: str | None) -> Iterable[Entry]:

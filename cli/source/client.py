@@ -178,17 +178,32 @@ class Client:
         return self.request("PUT", f"{_OWN}/config", dict, {"dryRun": "All" if dry_run else None}, document)
 
     def history(
-        self, kind: Kind, namespace: str, name: str, *, since: str | None = None, until: str | None = None
+        self,
+        kind: Kind | str,
+        namespace: str,
+        name: str,
+        *,
+        since: str | None = None,
+        until: str | None = None,
     ) -> Iterator[Entry]:
         """The history of an object, read page by page, without hidden events. Raises FromServer."""
         return entries(
             self._events(f"{_own_path(kind, namespace, name)}/history", since=since, until=until),
-            f"{kind.name}/{kind.key_of(namespace, name)}",
+            f"{kind}/{namespace}/{name}"
+            if isinstance(kind, str)
+            else f"{kind.name}/{kind.key_of(namespace, name)}",
             self._event_at,
         )
 
     def story(
-        self, kind: Kind, namespace: str, name: str, query: Query, *, newest_first: bool, limit: int | None
+        self,
+        kind: Kind | str,
+        namespace: str,
+        name: str,
+        query: Query,
+        *,
+        newest_first: bool,
+        limit: int | None,
     ) -> StoryPage:
         """The story of an object, read page by page, up to `limit` items. Raises FromServer."""
         path = f"{_own_path(kind, namespace, name)}/history"

@@ -10,6 +10,7 @@ import msgspec
 
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.kube.kinds import known_kind
 from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload
 from ganger.live.jobs.reader import JobFacts
@@ -45,7 +46,7 @@ class ReadChanges:
             return None
         ref = Ref.of(f"{payload.kind.partition('.')[0]}/{payload.key}")
         if isinstance(payload, ObjectGone):
-            return ReadChange(f"{self._name(ref)} deleted".lstrip())
+            return ReadChange(f"{self._name(ref)} deleted")
         manifest = msgspec.json.decode(payload.object)
         if payload.kind == KUBE_EVENT.name:
             about = manifest["about"]
@@ -59,7 +60,7 @@ class ReadChanges:
             of = self._of(Ref("Pod", ref.namespace, ref.name))
             return ReadChange(f"kubelet says{of}: {words}", True, (POD_STATUS.name, words))
         change = self._of_job(payload, manifest)
-        return change._replace(text=f"{self._name(ref)} {change.text}".lstrip())
+        return change._replace(text=f"{self._name(ref)} {change.text}")
 
     def _of_job(self, seen: ObjectObserved, manifest: Mapping[str, Any]) -> ReadChange:
         changed = ReadChange("changed", said=(seen.kind, seen.key))
@@ -75,10 +76,10 @@ class ReadChanges:
         return ReadChange(", ".join(steps), bool(facts.suspended or facts.failed)) if steps else changed
 
     def _name(self, ref: Ref) -> str:
-        return "" if ref == self._asked else Audience(self._asked.namespace).text((ref,))
+        return Audience(self._asked.namespace).text((ref,))
 
     def _of(self, ref: Ref) -> str:
-        return "" if ref == self._asked else f" of {self._name(ref)}"
+        return "" if ref == self._asked and known_kind(ref.kind) else f" of {self._name(ref)}"
 
 
 def _steps(before: JobFacts | None, now: JobFacts) -> Iterator[str]:

@@ -15,7 +15,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.log.events import Added, ObjectObserved, PodAdded
 from ganger.domain.log.upcasters import CURRENT
 from ganger.live.jobs.makers import Makers
-from ganger.live.jobs.owners import Maker, kind_word
+from ganger.live.jobs.owners import Maker, kind_word, named_above
 from ganger.live.jobs.registry import READERS
 from ganger.live.jobs.viewing import view_of
 from ganger.store.catalog import keys_with
@@ -43,6 +43,21 @@ def subjects_of_job(cluster: Cluster, job: Ref) -> list[str]:
         found |= dict.fromkeys(sorted(name for each in made for name in (each.subject, each.group) if name))
     has_own_events = next(cluster.log.history(subject_in_log(job), limit=1), None) is not None
     return list(found)[0 if has_own_events else 1 :]
+
+
+def job_behind(cluster: Cluster, found: Ref, kind: str, name: str) -> Ref:
+    """The job `kind/name` that has made the Pod or group `found`; `found` itself if it names no such owner.
+
+    It is for a job whose object was never read, and whose Pods are gone.
+    """
+    for stored in cluster.log.history(found.subject):
+        if stored.type == f"{found.kind}Added":
+            maker = Maker.of(cluster.manifest_at(stored.position)["metadata"])
+            for owner in maker.owners:
+                for each in (owner, maker.above(owner), *named_above(owner)):
+                    if each is not None and (kind_word(each.qualified), each.name) == (kind_word(kind), name):
+                        return Ref(each.kind, found.namespace, name)
+    return found
 
 
 def subject_in_log(job: Ref) -> str:
