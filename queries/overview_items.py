@@ -20,8 +20,8 @@ class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def code(self) -> str:
-        """The code of its headline; empty if no check has found anything."""
-        return self.findings[0].code if self.findings else ""
+        """The code of its headline."""
+        return self.findings[0].code
 
 
 class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

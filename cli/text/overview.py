@@ -19,7 +19,7 @@ def render_overview(jobs: UnstartedJobs) -> Text:
     for code, same in groupby(jobs.items, key=lambda each: each.code):
         rows = [_row(each, is_near=jobs.namespace is not None) for each in same]
         page.gap()
-        page.line((code or "no cause was found", LABEL), f": {so_many(len(rows), 'job')}")
+        page.line((code, LABEL), f": {so_many(len(rows), 'job')}")
         page.columns(rows, align="<<")
     return page.text()
 
@@ -28,7 +28,4 @@ def _row(each: UnstartedJob, *, is_near: bool) -> list[Cell]:
     """The name is as `ganger why` takes it."""
     job = each.job
     name = f"{job.kind.lower()}/{job.name if is_near else f'{job.namespace}/{job.name}'}"
-    if not each.findings:
-        return [name, f"{so_many(job.created, 'Pod')} created, {job.bound} bound"]
-    headline = each.findings[0]
-    return [name, " ".join(headline.text.split())]
+    return [name, " ".join(each.findings[0].text.split())]

@@ -50,7 +50,7 @@ def _has_minimum(case: Case, group: Group) -> bool:
 
 def counts_of(case: Case) -> JobCounts:
     job = case.job
-    ref = job.parts[0].ref
+    ref = job.parts[0].ref if job.parts else case.ref
     return JobCounts(
         kind=ref.kind,
         namespace=ref.namespace,
