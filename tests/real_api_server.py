@@ -104,6 +104,7 @@ def real_api_server(
                 folder,
                 "kube-apiserver",
                 advertise_address="127.0.0.1",
+                allow_privileged=True,
                 authorization_mode="RBAC",
                 bind_address="127.0.0.1",
                 disable_admission_plugins="" if has_accounts else "ServiceAccount",

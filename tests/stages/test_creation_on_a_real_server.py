@@ -48,6 +48,8 @@ def _container(random, name):
         for side, step in zip(resources, sorted(random.choices(range(5), (1, 6, 6, 4, 2), k=2)), strict=True):
             if random.random() < 0.75:
                 resources[side][resource] = steps[step]
+    if random.random() < 0.1:  # above most default limits
+        resources = {"requests": {resource: steps[-1] for resource, steps in STEPS.items()}, "limits": {}}
     for resource, amount in ((GPU, "2"), (PAGES, "4Mi"), ("ephemeral-storage", "3Mi")):
         if random.random() < 0.2:
             resources["limits"][resource] = amount
@@ -190,7 +192,8 @@ def test_seeded_quotas_limit_ranges_and_templates(server, tmp_path):
         outcomes["some created"] += 0 < len(messages) < count
     assert wrong == []
     causes = ("quotaExceeded", "quotaNeedsResources", "limitRange", "invalidTemplate")
-    assert set(+outcomes) == {"created", "some created", *(f"creation.{cause}" for cause in causes)}
+    every = {"created", "some created", *(f"creation.{cause}" for cause in causes)}
+    assert set(+outcomes) >= rounds({"created", "creation.quotaExceeded"}, ci=every), outcomes
 
 
 def test_pod_security(server):
