@@ -104,7 +104,8 @@ def is_in_scope(spec: Json, quota: Json) -> bool:
 
 
 def _matches(spec: Json, scope: Json) -> bool:
-    match name := scope.get("scopeName"):
+    name: str = scope.get("scopeName") or ""
+    match name:
         case "Terminating" | "NotTerminating":
             return (spec.get("activeDeadlineSeconds") is not None) == (name == "Terminating")
         case "BestEffort" | "NotBestEffort":
@@ -115,7 +116,8 @@ def _matches(spec: Json, scope: Json) -> bool:
             return found == (operator in ("In", "Exists"))
         case "CrossNamespacePodAffinity":
             return _looks_at_other_namespaces(spec)
-    return False
+        case _:
+            return False
 
 
 def _is_best_effort(spec: Json) -> bool:

@@ -16,7 +16,7 @@ _FIGURES: Final = " ".join(rf"{word}: (?P<{word}>{_AMOUNTS})" for word in ("requ
 _WORDS: Final = (
     ("webhookDenied", r'admission webhook "(?P<name>[^"]+)" denied the request'),
     ("webhookFailed", r'failed calling webhook "(?P<name>[^"]+)"'),
-    ("policyDenied", r"(?P<kind>(?:Validating|Mutating)AdmissionPolicy) '(?P<name>[^']+)'.* denied request"),
+    ("policyDenied", r"ValidatingAdmissionPolicy '(?P<name>[^']+)'.* denied request"),
     ("quotaExceeded", rf"exceeded quota: (?P<name>[^,\s]+), {_FIGURES}"),
     ("quotaNeedsResources", r"failed quota: (?P<name>[^:\s]+): must specify (?P<what>[\w.]+)"),
     (

@@ -263,7 +263,7 @@ def test_a_job_with_all_of_its_pods_has_passed(found):
     ("spec", "policy", "field"),
     [
         (spec_of({"cpu": "many"}), quota({"cpu": "1"}), "quantities must match"),
-        ({"containers": "main"}, quota({"cpu": "1"}), "containers"),
+        (spec_of(hostNetwork="yes"), quota({"cpu": "1"}), "hostNetwork"),
         (TWO_GPUS, quota({"cpu": "many"}), "ResourceQuota cap: spec.hard.cpu: Invalid value: 'many'"),
         (TWO_GPUS, limit_range(max={"cpu": "many"}), "LimitRange usual: spec.limits.max.cpu"),
     ],

@@ -234,6 +234,37 @@ def test_pod_security(server):
             ), (spec, message)
 
 
+@pytest.mark.parametrize(
+    ("fields", "cause"),
+    [
+        ({"runtimeClassName": "kata"}, "runtimeClassMissing"),
+        ({"priorityClassName": "low"}, "priorityClassMissing"),
+        ({"priority": 5}, "priorityMismatch"),
+        ({"preemptionPolicy": "Never"}, "priorityMismatch"),
+        ({"nodeSelector": {"a b": "c"}}, "invalidTemplate"),
+    ],
+)
+def test_a_template_that_is_refused_anywhere(server, tmp_path, fields, cause):
+    with case_of(tmp_path, job(spec_of(**fields)), *_listed(server, *CLUSTER_WIDE)) as case:
+        [finding] = creation_findings(case)
+    assert finding.code == _code(_refusal(server, "default", spec_of(**fields))) == f"creation.{cause}"
+
+
+def test_the_words_of_an_admission_policy(server):
+    _prepare(server, "closed")
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
+    policy = {
+        "matchConstraints": {"resourceRules": [rule]},
+        "validations": [{"expression": "request.namespace != 'closed'"}],
+    }
+    binding = {"policyName": "p", "validationActions": ["Deny"]}
+    for plural, spec in (("policies", policy), ("policybindings", binding)):
+        path = f"/apis/admissionregistration.k8s.io/v1/validatingadmission{plural}"
+        server.post(path, {"metadata": {"name": "p"}, "spec": spec})
+    wait_until(lambda: _refusal(server, "closed", spec_of(), dryRun="All"), "the policy counts")
+    assert _code(_refusal(server, "closed", spec_of())) == "creation.policyDenied"
+
+
 def test_the_event_of_a_real_job_controller_agrees(tmp_path):
     with real_api_server(tmp_path, controllers="job,resourcequota,serviceaccount", scheduler=True) as server:
         team = "/api/v1/namespaces/team"

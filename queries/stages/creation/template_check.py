@@ -4,7 +4,7 @@ from abc import abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import reduce
 from operator import getitem
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Manifest
@@ -15,7 +15,7 @@ from ganger.live.creation.refusals import CreationRefusal
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
 
-MOST_CLAUSES = 4
+_MOST_CLAUSES: Final = 4
 
 
 class Objection(NamedTuple):
@@ -82,8 +82,8 @@ def refused(
 ) -> Finding:
     """The finding that `count` Pods cannot be created; None if only an Event says so."""
     clauses = list(dict.fromkeys(clause for each in objections for clause in each.clauses))
-    if len(clauses) > MOST_CLAUSES:
-        clauses[MOST_CLAUSES - 1 :] = [(f"and {len(clauses) - MOST_CLAUSES + 1} more reasons",)]
+    if len(clauses) > _MOST_CLAUSES:
+        clauses[_MOST_CLAUSES - 1 :] = [(f"and {len(clauses) - _MOST_CLAUSES + 1} more reasons",)]
     remedies = {remedy.phrase: remedy for each in objections for remedy in each.remedies}
     return Finding(
         code=code,

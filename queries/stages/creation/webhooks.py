@@ -27,7 +27,7 @@ class RefusedByWebhook(CreationCheck):
         if (refusal := self.refusal(case)) is None:
             return
         if refusal.code == "creation.policyDenied":
-            policy = Ref(refusal.words["kind"], "", refusal.name)
+            policy = Ref("ValidatingAdmissionPolicy", "", refusal.name)
             objection = Objection(((policy, " denies them"),), (resubmit(case, "as the policy demands"),))
             yield refused(case, refusal.code, None, [objection], refusal)
             return
