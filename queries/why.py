@@ -82,6 +82,25 @@ def why_job(
         return _with_limits(cluster, state, at, told)
 
 
+def decided_now(
+    cluster: Cluster, state: State, now: int, told: Explanation, sees: Callable[[str], bool] = sees_all
+) -> Explanation:
+    """`told` with the findings and the cause of a decision on `state`, in place of those of its last attempt.
+
+    Room can have changed since that attempt. In an observed cluster, ganger always decides anew.
+    """
+    is_refused = told.verdict in (VerdictKind.UNSCHEDULABLE, VerdictKind.PARTLY_SCHEDULED)
+    if state.observed is not None or not is_refused or told.attempt is None or told.entity is None:
+        return told
+    asked = Case(cluster, state, now, Ref.of(told.object.subject), 1)
+    case = asked.on(asked.trial())
+    try:
+        fresh = explanation_of(case, Remedied(findings_of(case)), Audience(case.ref.namespace, sees))
+    except PluginError as error:
+        return replace(told, plugin_error=str(error))
+    return replace(told, findings=fresh.findings, cause=fresh.cause, placements=fresh.placements)
+
+
 def until(deadline: float, unwanted: Callable[[], bool] = lambda: False) -> SearchBudget | None:
     """A budget with a `deadline` in seconds, which also ends when `unwanted` returns True; None for 0
     seconds."""

@@ -55,7 +55,9 @@ def access_rules() -> Mapping[str, AccessRule]:
             for subresource in ("why", "history", "map", "whatif")
         },
         f"GET {_OWN}/why": _overview,
-        **{f"GET {_OWN}/{_IN_NAMESPACE}/{each}": partial(_also_of_job, each) for each in ("why", "history")},
+        **{
+            f"GET {_OWN}/{_IN_NAMESPACE}/{each}": partial(_also_of_job, [each]) for each in ("why", "history")
+        },
         f"GET {_OWN}/log/head": log,
         f"GET {_OWN}/log/{{position}}": log,
         f"GET {_OWN}/attempts/{{position}}": _always(PathRight("get", f"{_OWN}/attempts")),
@@ -66,7 +68,7 @@ def access_rules() -> Mapping[str, AccessRule]:
         f"POST {_OWN}/whatif": _always(ResourceRight("create", "pods", subresource="whatif"), right_to_see()),
         **{f"GET {path}": _always(_PAGES) for path in ("/", "/ui/clusters", "/ui/find", "/ui/decisions")},
         "GET /ui/{kind}": _list_page,
-        f"GET /ui/{_IN_NAMESPACE}": partial(_subresources, ["why", "history", "map"]),
+        f"GET /ui/{_IN_NAMESPACE}": partial(_also_of_job, ["why", "history", "map"]),
         f"GET /ui/{_IN_NAMESPACE}/whatif": partial(_subresources, ["why", "map", "whatif"]),
         "GET /ui/{kind}/{name}": partial(_subresources, ["why", "history"]),
     }
@@ -112,11 +114,13 @@ def _overview(request: Request) -> list[Right]:
     return [PathRight("get", f"{_OWN}/why"), *map(right_to_see, request.query_params.getlist("namespace"))]
 
 
-def _also_of_job(subresource: str, request: Request) -> list[Right]:
+def _also_of_job(names: Sequence[str], request: Request) -> list[Right]:
     """The answer about a job of any kind is that about its Pods, so it takes the right for all Pods."""
     if known_kind(request.path_params["kind"]) is not None:
-        return _subresources([subresource], request)
-    return [ResourceRight("get", "pods", request.path_params["namespace"], subresource=subresource)]
+        return _subresources(names, request)
+    return [
+        ResourceRight("get", "pods", request.path_params["namespace"], subresource=each) for each in names
+    ]
 
 
 def _list_page(request: Request) -> list[Right]:

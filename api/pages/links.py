@@ -6,7 +6,7 @@ from urllib.parse import quote, urlencode
 from starlette.requests import Request
 
 from ganger.api.cluster_prefix import KEY
-from ganger.domain.kube.kinds import Kind, kind_named
+from ganger.domain.kube.kinds import Kind, known_kind
 
 ROOT = "/ui"
 
@@ -35,8 +35,7 @@ class Links:
 
     def of(self, subject: str, **query: object) -> str:
         """The page of the object `Kind/namespace/name`."""
-        kind, _, key = subject.partition("/")
-        return self.to(path_of(kind_named(kind), key), **query)
+        return self.to(_path_of_subject(subject), **query)
 
     def events(self, subjects: Sequence[str], *, after: int) -> str:
         """The events about `subjects` after a position; all events if there are no subjects."""
@@ -44,13 +43,18 @@ class Links:
 
     def json(self, subject: str, what: str) -> str:
         """The same as JSON: the route for `what` of an object, `why` or `history`."""
-        kind, _, key = subject.partition("/")
         query = "" if self._at is None else f"?{urlencode({'at': self._at})}"
-        return f"{self._prefix}/ganger/v1{path_of(kind_named(kind), key)}/{what}{query}"
+        return f"{self._prefix}/ganger/v1{_path_of_subject(subject)}/{what}{query}"
 
 
 def _prefix_of(cluster: str) -> str:
     return PageLink(f"/clusters/{quote(cluster, safe='')}")
+
+
+def _path_of_subject(subject: str) -> str:
+    """A job can be of any kind, whose plural may not be known. Routes take the singular, too."""
+    name, _, key = subject.partition("/")
+    return path_of(known_kind(name) or Kind(name=name, versions=(), plural=quote(name.lower(), safe="")), key)
 
 
 def path_of(kind: Kind, key: str) -> str:

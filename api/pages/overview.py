@@ -36,7 +36,7 @@ async def overview_part(
         return await page.later_part("happened.html", lambda: _happened(cluster, page, sees))
     oldest = sorted(waiters, key=lambda each: (each.since, each.entity))[:JOBS]
     return await page.later_part(
-        "waiting.html", lambda: {"waits": [_long_wait(cluster, page, each) for each in oldest]}
+        "waiting.html", lambda: {"waits": [_long_wait(cluster, page, each, sees) for each in oldest]}
     )
 
 
@@ -45,11 +45,15 @@ def runs_of(history: Iterable[Entry]) -> list[list[Entry]]:
     return [list(run) for _, run in groupby(history, lambda entry: (entry.type, entry.at))]
 
 
-def _long_wait(cluster: Cluster, page: PageFrame, waiter: QueuedEntity) -> _LongWait:
+def _long_wait(
+    cluster: Cluster, page: PageFrame, waiter: QueuedEntity, sees: Callable[[str], bool]
+) -> _LongWait:
     kind, _, key = waiter.entity.partition("/")
     position, now = page.moment
     try:
-        headline = headline_of(why(cluster, kind_named(kind), key, position=position, now=now, level=0))
+        headline = headline_of(
+            why(cluster, kind_named(kind), key, position=position, now=now, level=0, sees=sees)
+        )
     except NotFound:  # its Pods name a group that was never created
         headline = Headline("held", "Held back", waiter.waits_for)
     return _LongWait(waiter, now - parse_rfc3339(waiter.since), headline)

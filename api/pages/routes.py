@@ -12,6 +12,7 @@ from pydantic import BaseModel, Field
 from ganger.api.auth.access import access_of
 from ganger.api.cluster_prefix import KEY
 from ganger.api.clusters import AllClusters, Existing, Served
+from ganger.api.concurrency_limits import has_left
 from ganger.api.errors import bad_value
 from ganger.api.pages import find, static_files, would_help
 from ganger.api.pages.frame import At, PageFrame, page_router
@@ -34,17 +35,20 @@ from ganger.api.pages.would_help import help_part
 from ganger.api.queries import state_for, state_in
 from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
+from ganger.domain.counterfactuals.search_budget import DEADLINE_S
 from ganger.domain.errors import NotFound
-from ganger.domain.explaining.explanation import LEVELS, Explanation
+from ganger.domain.explaining.explanation import LEVELS, Explanation, VerdictKind, title
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube import wording
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, not_found
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, known_kind, not_found
 from ganger.domain.state.totals import totals_of
 from ganger.live.advising.logged_advice import newest_decisions
+from ganger.queries.lookup.named_jobs import JobFinder
 from ganger.queries.past.history import Entry, decision_of, entries, events_of
 from ganger.queries.past.job_progress import JobProgress, last_phases, progress_of
 from ganger.queries.trials.kept_help import HelpQuestion
 from ganger.queries.waiting.queue import queue_of
-from ganger.queries.why import why
+from ganger.queries.why import decided_now, until, why, why_job
 from ganger.store.log import stream_names
 from ganger.worker.cluster import Cluster
 
@@ -148,7 +152,9 @@ def objects(request: Request, served: Existing, kind: str, at: At = None, after:
 def one(
     request: Request, served: Existing, namespace: str, kind: str, name: str, query: ObjectQuery
 ) -> Response:
-    """The explanation of an object, and its history."""
+    """The explanation of a job, or that of an object with its history."""
+    if known_kind(kind) is None:
+        return _job(request, served, Ref(kind, namespace, name), query)
     found = kind_in_path(kind, namespaced=True)
     return _object(request, served, found, found.key_of(namespace, name), query)
 
@@ -161,6 +167,38 @@ def one_cluster_wide(
     return _object(request, served, kind_in_path(kind, namespaced=False), name, query)
 
 
+def _job(request: Request, served: Served, named: Ref, query: _ObjectQuery) -> Response:
+    """The kind of `named` is as the path has it. A job that left only its Pods is answered by one of them."""
+    cluster, sees = served.cluster, sight_of(request)
+    with state_in(cluster, query.at) as (state, now):
+        page = PageFrame(request, cluster, query.at, state, now)
+        page.follow(WHOLE_CLUSTER)
+        job = JobFinder(cluster, state, named.namespace, only=True).here(named.kind, named.name)
+    if not isinstance(job, Ref):
+        return _object(request, served, job[0].kind, job[0].key, query)
+    position = None if query.at is None else page.position
+    ask = partial(why_job, cluster, job, position=position, now=now, sees=sees)
+    told = ask()
+    has_help = not told.started and told.verdict is not VerdictKind.DELETED
+    answer = page.html(
+        "job.html",
+        title=title(job.subject),
+        later=LATER if has_help else "",
+        job=job.subject,
+        subject=told.object.subject,
+        has_object=known_kind(told.object.kind) is not None,
+        answer=told,
+        headline=headline_of(told),
+    )
+
+    def search() -> dict[str, object]:
+        return {"answer": ask(budget=until(DEADLINE_S, partial(has_left, request))), "path": ""}
+
+    nodes = [partial(map_part, cluster, page, told)] if told.entity is not None else []
+    tips = partial(page.later_part, "help.html", search)
+    return with_later_parts(answer, *nodes, tips) if has_help else answer
+
+
 def _object(request: Request, served: Served, kind: Kind, key: str, query: _ObjectQuery) -> Response:
     at, level, after = query.at, query.level, query.after
     if level not in LEVELS[1:]:
@@ -171,9 +209,11 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
         page.follow(followed_subjects(state, kind, key))
         members = members_of(state, kind, key, limit=MEMBERS)
         progress = progress_of(state, subject)
-    explanation = why(
-        cluster, kind, key, position=None if at is None else page.position, now=now, level=level
-    )
+    sees, position = sight_of(request), None if at is None else page.position
+    explanation = why(cluster, kind, key, position=position, now=now, level=level, sees=sees)
+    current = explanation
+    if explanation.entity is not None:  # the headline and the map tell of the same moment
+        current = decided_now(cluster, cluster.state_at(page.position), now, explanation, sees)
     stored = list(events_of(cluster.log, kind, key, after=after, until=page.position, limit=ROWS + 1))
     if not stored and after == 0:
         raise not_found(kind, key.rpartition("/")[2])
@@ -185,16 +225,17 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
         waits=waits,
         is_gang=is_gang,
         subject=subject,
-        answer=explanation,
+        answer=current,
+        attempted=explanation,
         level=level,
         after=after,
         members=members,
         history=runs_of(entries(stored[:ROWS], subject, cluster.event)),
         more=stored[ROWS - 1].position if len(stored) > ROWS else None,
-        **_top(cluster, explanation, progress),
+        **_top(cluster, current, progress),
     )
     chart = [partial(chart_part, cluster, page, (kind, key))] if is_gang else []
-    chart += [partial(map_part, cluster, page, explanation)] if is_gang or waits else []
+    chart += [partial(map_part, cluster, page, current)] if is_gang or waits else []
     chart += [partial(gantt_part, cluster, page, explanation)] if is_gang or waits else []
     question = HelpQuestion(kind, key, None if at is None else page.moment)
     tips = [partial(help_part, request, served, page, question)] if waits else []

@@ -13,6 +13,7 @@ from ganger.api.pages.links import Links, path_of
 from ganger.api.pages.templating import LATER, with_later_parts
 from ganger.api.queries import state_in
 from ganger.api.subjects import kind_in_path
+from ganger.api.tenants.answers import sight_of
 from ganger.queries.trials.kept_help import HelpQuestion, change_names
 from ganger.queries.why import why
 
@@ -23,7 +24,7 @@ async def help_part(request: Request, served: Served, page: PageFrame, question:
     """What would help an object, which takes longer to find than all the rest of its page."""
 
     def find() -> dict[str, object]:
-        answer = served.help.why(question, partial(has_left, request)).explanation
+        answer = served.help.why(question, partial(has_left, request), sees=sight_of(request)).explanation
         path = f"{path_of(question.kind, question.key)}/whatif"
         return {"answer": answer, "path": path, "names": list(change_names(answer.would_help))}
 

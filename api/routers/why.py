@@ -144,9 +144,20 @@ def _why(
     _check_level(level)
     unwanted = partial(has_left, request)
     if deadline is None and question.at is not None:
-        return json_reply(at_level(served.help.why(question, unwanted, level).explanation, level))
+        return json_reply(
+            at_level(served.help.why(question, unwanted, level, sight_of(request)).explanation, level)
+        )
     kind, key, at = question
     position, now = at or (None, None)
     budget = until(DEADLINE_S if deadline is None else deadline, unwanted)
-    explanation = why(served.cluster, kind, key, position=position, now=now, level=level, budget=budget)
+    explanation = why(
+        served.cluster,
+        kind,
+        key,
+        position=position,
+        now=now,
+        level=level,
+        budget=budget,
+        sees=sight_of(request),
+    )
     return json_reply(at_level(explanation, level))

@@ -19,6 +19,9 @@ from ganger.store.log import EventLog
 _NOTHING: Final = msgspec.Raw(b"")
 _FREE_TEXT: Final = re.compile(rb'"(?:message|reason)":("(?:[^"\\]++|\\.)*+")')
 _NUMBER_AS_NAME: Final = re.compile(r'"name":"(\d+)"')
+_OF_KUBELET: Final = re.compile(rb'"by":"kubelet"|"kind":"PodStatus"')
+_MISSING_HERE: Final = re.compile(rb'(?:configmap|secret) \\"([\w.-]+)\\" not found')
+"""A kubelet looks for these only in the namespace of the Pod, whose kept fields lack their names."""
 _RESTRICTED: Final = tuple(
     f"{kind.name}/" for kind in (VOLUME_ATTACHMENT, *(each.kind for each in WEBHOOK_CONFIGURATIONS))
 )
@@ -167,7 +170,8 @@ class NameIndex:
         elif event.type == ObjectObserved.__name__:
             # Of these kinds only declared fields are kept. So only a message can tell of other namespaces.
             own = _words_in(manifest.metadata, manifest.spec, _FREE_TEXT.sub(b"", bytes(manifest.status)))
-            self._words_of(home).own.add(own, self._position)
+            missing = _MISSING_HERE.findall(line) if _OF_KUBELET.search(line) else ()
+            self._words_of(home).own.add(chain(own, map(bytes.decode, missing)), self._position)
             self._words_of(home).add_free_text(line, self._position)
         else:
             # The words of its status are not its own: there a scheduler can name objects of other namespaces.

@@ -82,7 +82,7 @@ def command(
     if output == "json":
         print_json(at_level(explanation, level))
     else:
-        print_text(render_why(explanation, level=level))
+        print_text(render_why(explanation, level=level, searched=deadline > 0))
     return 0 if (explanation.started if is_job else explanation.placed) else 1
 
 

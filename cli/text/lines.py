@@ -12,7 +12,7 @@ FAINT = "dim"
 SHORT = "red"
 
 LABEL_WIDTH = 13
-_FACT_WIDTH = 85
+_FACT_WIDTH = 104
 """The width at which the text after a label is wrapped."""
 _GAP = "   "
 

@@ -23,7 +23,8 @@ from ganger.domain.explaining.waiting.answer import (
     state_of_job,
     why_no_help,
 )
-from ganger.domain.findings.finding import Effect
+from ganger.domain.findings.finding import Effect, Stage
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding
 
 MOST_LINES: Final = 12
@@ -79,13 +80,15 @@ class _Passage(NamedTuple):
         return lines
 
 
-def add_short_answer(page: TextLines, answer: Brief, *, level: int, past: bool) -> bool:
+def add_short_answer(page: TextLines, answer: Brief, *, level: int, past: bool, searched: bool) -> bool:
     """Add the answer to an empty `page`. Returns whether something was cut. `past`: the object is gone."""
     findings = findings_to_tell(answer)
     fits = _add_first_line(page, answer, findings, past=past)
     passages = [_Passage("Out of date?", [_Fact(gap)]) for gap in answer.not_watched or ()]
+    if past:  # the answer about its deletion has its findings
+        return False
     if isinstance(answer, Explanation):
-        passages = [*_passages(answer, findings, summary_is_told=fits, past=past), *passages]
+        passages = [*_passages(answer, findings, summary_is_told=fits, searched=searched), *passages]
     elif findings and answer.placed and answer.job is None:
         passages.insert(0, _Passage("Because", [_Fact(findings[0].text)]))
     elif answer.job is None:
@@ -119,22 +122,33 @@ def _add_first_line(page: TextLines, answer: Brief, findings: Sequence[ShownFind
 
 
 def _passages(
-    answer: Explanation, findings: Sequence[ShownFinding], *, summary_is_told: bool, past: bool
+    answer: Explanation, findings: Sequence[ShownFinding], *, summary_is_told: bool, searched: bool
 ) -> Iterator[_Passage]:
     if answer.job is not None:
         yield _Passage("Pods", [_Fact(pod_counts(answer.job))], turn=-3)
     if not is_in_doubt(answer):
         return
-    if not findings:
-        yield _Passage("Because", [_Fact(reason_without_findings(answer))], turn=-2)
-    elif summary_is_told and findings[0].clauses:
-        yield _Passage("Because", [*map(_Fact, findings[0].clauses)], turn=-2)
-    else:
-        yield _passage("Because", findings[0], turn=-2)._replace(shorter=())
+    yield _Passage("Because", _reasons(answer, findings, summary_is_told=summary_is_told), turn=-2)
     for finding in sorted(findings[1:], key=lambda each: each.status is Effect.UNKNOWN):
         yield _passage(LABELS[finding.status], finding, turn=2 if finding.status in _LATE else 0)
-    if not past and answer.verdict is not VerdictKind.DELETED:
-        yield _Passage("Would help", list(_help(answer)))
+    if answer.verdict is not VerdictKind.DELETED:
+        yield _Passage("Would help", list(_help(answer, searched=searched)))
+
+
+def _reasons(answer: Explanation, findings: Sequence[ShownFinding], *, summary_is_told: bool) -> list[_Fact]:
+    if not findings:
+        return [_Fact(reason_without_findings(answer))]
+    headline = findings[0]
+    is_placement = headline.stage is Stage.SCHEDULING and headline.status is not Effect.UNKNOWN
+    verdict_tells_it = is_placement and answer.job is None and not answer.placed
+    if not headline.clauses or not (summary_is_told or verdict_tells_it):
+        return list(_passage("", headline, turn=0).facts)
+    first, *more = headline.clauses
+    if is_placement and answer.cause is not None and answer.cause.path:
+        group = Ref.of(answer.cause.path[-1])
+        if group.kind != "Pod" and group.subject != answer.object.subject:
+            first = f"{group.kind} {group.name}: {first}"
+    return [*map(_Fact, (first, *more))]
 
 
 def _passage(label: str, finding: ShownFinding, *, turn: int) -> _Passage:
@@ -145,12 +159,12 @@ def _passage(label: str, finding: ShownFinding, *, turn: int) -> _Passage:
     return _Passage(label, facts, turn, [*map(_Fact, finding.clauses)] if stands_alone else ())
 
 
-def _help(answer: Explanation) -> Iterator[_Fact]:
+def _help(answer: Explanation, *, searched: bool) -> Iterator[_Fact]:
     for change in answer.would_help:
         result = f" ({result_of(change)})"
         yield _Fact(change.change + result) if change.remains else _Fact(change.change, result)
     if not answer.would_help:
-        yield _Fact(why_no_help(answer))
+        yield _Fact(why_no_help(answer) if searched else "not searched for, since --deadline is 0")
     if answer.would_help_cut_off:
         yield _Fact("the search for more reached its time limit; --deadline extends it")
 

@@ -31,16 +31,18 @@ from ganger.domain.kube.wording import number_of
 _MOST_NODES = 10
 
 
-def render_why(explanation: Explanation, *, level: int = 1) -> Text:
-    """`explanation` as text, with the details of `level`."""
-    text = _page(at_level(explanation, level), level).text()
+def render_why(explanation: Explanation, *, level: int = 1, searched: bool = True) -> Text:
+    """`explanation` as text, with the details of `level`. `searched`: for what would help."""
+    text = _page(at_level(explanation, level), level, searched=searched).text()
     text.rstrip()
     return text
 
 
-def _page(explanation: Brief, level: int, *, past: bool = False, indent: int = 0) -> TextLines:
+def _page(
+    explanation: Brief, level: int, *, searched: bool = True, past: bool = False, indent: int = 0
+) -> TextLines:
     page = TextLines(indent)
-    is_cut = add_short_answer(page, explanation, level=level, past=past)
+    is_cut = add_short_answer(page, explanation, level=level, past=past, searched=searched)
     if not isinstance(explanation, Explanation):
         return page
     if is_in_doubt(explanation):
@@ -72,7 +74,7 @@ def _voices(page: TextLines, explanation: Explanation) -> None:
     for quote, opinion in quotes.items():
         page.fact("Said by", "; ".join(filter(None, (f"{quote.by}, since {quote.since}", opinion))))
         page.fact("", (quote.message, FAINT))
-    if quotes or explanation.placed:
+    if quotes or explanation.placed or explanation.before is not None:
         return
     if explanation.rules is UNSET or explanation.hold is not None:
         page.fact("Message", (explanation.summary, FAINT))

@@ -40,10 +40,12 @@ def cause_of_hold(question: Question, group: Group) -> Cause | None:
     last = path[-1]
     gated = last.kind == POD_GROUP and bool(question.state.members_of(last.key).gated)
     why = uncounted(question.state, last) if last.kind == POD_GROUP else ()
+    said = (held(question, last), *why)
     return Cause(
         kind=CauseKind.GATES if gated else CauseKind.MINIMUM,
         path=tuple(each.subject for each in path),
-        text="; ".join((held(question, last), *why)),
+        text="; ".join(said),
+        clauses=said,
     )
 
 
@@ -136,8 +138,8 @@ def _cause(state: State, found: FindingsByGroup, path: list[GroupFinding]) -> Ca
     domain, misfit = None if held is None else held.domain, _misfit(state, last, shapes, alone=held is None)
     if last.placements and best is not None:
         domain = best.domain
-        text = domains_line(last, where=_inside(path[:-1])) + _where_others_run(state, last)
-        said = (text, *(misfit.reasons if misfit.kind in _OF_CLAIMS else ()))
+        text = domains_line(last, where=_inside(path[:-1]))
+        said = (text, *_where_others_run(state, last), *(misfit.reasons if misfit.kind in _OF_CLAIMS else ()))
         misfit = WhyNoneFits(CauseKind.TOPOLOGY, said, resource=best.resource or misfit.resource)
     text, *more = misfit.clauses
     if not last.placements and (where := _inside(path)):
@@ -146,6 +148,7 @@ def _cause(state: State, found: FindingsByGroup, path: list[GroupFinding]) -> Ca
         kind=misfit.kind,
         path=tuple(each.group for each in path),
         text="; ".join((text, *more)),
+        clauses=(text, *more),
         objects=misfit.objects,
         pods=names(pods),
         resource=misfit.resource,
@@ -162,7 +165,7 @@ def _inside(path: Sequence[GroupFinding]) -> str:
     return f" in {kind_of_domain(str(held.topology_key))} {held.domain}"
 
 
-def _where_others_run(state: State, last: GroupFinding) -> str:
+def _where_others_run(state: State, last: GroupFinding) -> tuple[str, ...]:
     """The note that only one domain was tried because members already run there; empty if there are none."""
     kind, _, key = last.group.partition("/")
     nodes = {pod.node for pod in state.bound_below(kind, key)}
@@ -172,9 +175,8 @@ def _where_others_run(state: State, last: GroupFinding) -> str:
         if node is not None and node in state.node_records
     }
     if len(last.placements) != 1 or held != {last.placements[0].domain}:
-        return ""
-    domain = last.placements[0].domain
-    return f"; members already run in {domain}, so the others must run there, too"
+        return ()
+    return (f"members already run in {last.placements[0].domain}, so the others must run there, too",)
 
 
 def _misfit(state: State, last: GroupFinding, shapes: Sequence[ShapeFinding], *, alone: bool) -> WhyNoneFits:
@@ -182,7 +184,7 @@ def _misfit(state: State, last: GroupFinding, shapes: Sequence[ShapeFinding], *,
     domain."""
     if not shapes:
         unlabelled = last.topology_key is not None and last.domain is None and last.refused_with is None
-        return WhyNoneFits(CauseKind.TOPOLOGY if unlabelled else CauseKind.MINIMUM, (_untried(state, last),))
+        return WhyNoneFits(CauseKind.TOPOLOGY if unlabelled else CauseKind.MINIMUM, _untried(state, last))
     shape = shapes[0]
     needed = _nodes_needed(state, last, shape) if alone else None
     if needed is not None:
@@ -231,6 +233,7 @@ def cause_of_misfit(state: State, shape: ShapeFinding) -> Cause | None:
         kind=misfit.kind,
         path=tuple(f"Pod/{key}" for key in shape.pods),
         text="; ".join(misfit.clauses),
+        clauses=misfit.clauses,
         objects=misfit.objects,
         pods=names(shape.pods),
         resource=misfit.resource,
@@ -259,20 +262,20 @@ def _had(last: GroupFinding, pod: str) -> str:
     return f"{last.scheduled} of the {last.minimum} Pods it needs {verb}, {pod} does not"
 
 
-def _untried(state: State, last: GroupFinding) -> str:
+def _untried(state: State, last: GroupFinding) -> tuple[str, ...]:
     """Why a group was refused although all its Pods that were tried fit."""
     if last.topology_key is not None and last.domain is None and last.refused_with is None:
         is_empty = any(last.topology_key in state.nodes.facts(name).labels for name in state.nodes.names())
-        return f"no node has {'a value for ' if is_empty else ''}the label {last.topology_key}"
+        return (f"no node has {'a value for ' if is_empty else ''}the label {last.topology_key}",)
     if lacks_places_for_more(last):
-        return _had(last, names(last.untried)[0])
+        return (_had(last, names(last.untried)[0]),)
     kind, _, key = last.group.partition("/")
     within_reach = last.scheduled + last.remaining
     if kind != POD_GROUP or within_reach >= last.minimum:
-        return last.text
+        return (last.text,)
     text = f"only {within_reach} of the {last.minimum} Pods it needs can be tried"
     group = state.groups.get(key)
-    return "; ".join((text, *(() if group is None else uncounted(state, group))))
+    return (text, *(() if group is None else uncounted(state, group)))
 
 
 def held(question: Question, group: Group) -> str:

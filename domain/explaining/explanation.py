@@ -234,14 +234,15 @@ class Cause(ExplanationPart, frozen=True, kw_only=True):
     """What caused a tree to be gated or refused: the last group in `path`, or a missing group above it.
 
     `path` has subjects, the root first. `pods` are the members that do not fit, `resource` is what they lack,
-    and `domain` where they were tried, a value of the label `topology_key`. `text` describes the cause in
-    clauses, separated by `; `. `objects` are the subjects of the nodes that are nearly suitable, and of the
-    Pods that are in the way there.
+    and `domain` where they were tried, a value of the label `topology_key`. `text` describes the cause.
+    If it has several facts, `clauses` has them one by one. `objects` are the subjects of the nodes that are
+    nearly suitable, and of the Pods that are in the way there.
     """
 
     kind: CauseKind
     path: tuple[str, ...]
     text: str
+    clauses: tuple[str, ...] = ()
     objects: tuple[str, ...] = ()
     pods: tuple[str, ...] = ()
     resource: str | None = None

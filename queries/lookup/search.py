@@ -5,10 +5,14 @@ from itertools import islice
 from typing import Final, Literal, NamedTuple
 
 from ganger.domain.errors import NotFound
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, KINDS, NODE, POD, POD_GROUP, Kind, kind_named
 from ganger.domain.log.events import PodAdded
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
+from ganger.live.jobs.makers import Makers
+from ganger.live.jobs.owners import kind_word
+from ganger.live.jobs.ownership import namespaces_in, ownership_in
 from ganger.queries.lookup.find import FoundObject, groups_above
 from ganger.queries.lookup.made_by import is_workload, owned_like
 from ganger.store.catalog import keys_with
@@ -39,10 +43,35 @@ def search(
     Only the subjects that the user `sees` are searched.
     """
     found = _matches(cluster, state, text.lower(), sees)
+    jobs = (
+        []
+        if any(not each.asked and _is_called(each.key, text.lower()) for each in found)
+        else _jobs(cluster, state, text.lower(), sees)
+    )
+    if exact := [job for job in jobs if _is_called(job.key, _kind_and_part(text.lower())[1])]:
+        return [SearchResult(job.subject, "exists", "") for job in exact[:limit]]
     subjects = {each.subject for each in found}
     outermost = (each for each in found if not subjects & _groups_of(cluster, state, each))
     listed = list(islice(outermost, limit)) or found[:limit]  # groups in a ring are members of each other
-    return [_result(cluster, state, each) for each in listed]
+    results = [_result(cluster, state, each) for each in listed]
+    return [*(SearchResult(job.subject, "exists", "") for job in jobs), *results][:limit]
+
+
+def _jobs(cluster: Cluster, state: State, text: str, sees: Callable[[str], bool]) -> list[Ref]:
+    """The jobs whose objects were read, with `text` in their name. The others are found by their Pods."""
+    kind, part = _kind_and_part(text)
+    if kind is not None or not state.read_objects:
+        return []
+    word = kind_word(text.partition("/")[0]) if part != text else None
+    return [
+        ref
+        for place in sorted(namespaces_in(state))
+        if sees(f"Namespace/{place}")
+        for ref, node in sorted(ownership_in(state, Makers.of(cluster), place).jobs.items())
+        if node.read is not None and node.parent is None
+        if part in (ref.key if "/" in part else ref.name)
+        if word in (None, kind_word(node.owner.qualified), ref.kind.lower())
+    ]
 
 
 def _matches(cluster: Cluster, state: State, text: str, sees: Callable[[str], bool]) -> list[FoundObject]:

@@ -7,6 +7,7 @@ from typing import Final, Generic, NamedTuple, TypeVar
 from ganger.domain.counterfactuals.search_budget import SearchBudget, decisions_for
 from ganger.domain.counterfactuals.would_help import HelpfulChanges
 from ganger.domain.explaining.explanation import Explanation, HelpfulChange
+from ganger.domain.findings.phrase import sees_all
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.state import State
 from ganger.queries.bounded_store import BoundedStore
@@ -73,7 +74,13 @@ class KeptHelp:
         self.cluster = cluster
         self._kept: KeptAnswers[HelpfulChanges] = KeptAnswers()
 
-    def why(self, question: HelpQuestion, unwanted: Callable[[], bool], level: int = 1) -> FoundHelp:
+    def why(
+        self,
+        question: HelpQuestion,
+        unwanted: Callable[[], bool],
+        level: int = 1,
+        sees: Callable[[str], bool] = sees_all,
+    ) -> FoundHelp:
         """The explanation with what would help. The search ends if it is `unwanted`. Raises as `why`."""
         found = HelpfulChanges()
 
@@ -89,7 +96,9 @@ class KeptHelp:
 
         kind, key, at = question
         position, now = at or (None, None)
-        explanation = why(self.cluster, kind, key, position=position, now=now, level=level, budget=search)
+        explanation = why(
+            self.cluster, kind, key, position=position, now=now, level=level, budget=search, sees=sees
+        )
         return FoundHelp(explanation, found)
 
 

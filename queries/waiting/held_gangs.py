@@ -8,7 +8,6 @@ from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
 from ganger.live.advising.scheduler_verdicts import admission_of, refusal_of, system_of
 from ganger.live.foreign.adapter import Adapter
-from ganger.live.foreign.missing_quota import missing_quota, quota_clauses
 from ganger.worker.cluster import Cluster
 
 
@@ -18,15 +17,6 @@ class HeldGang(NamedTuple):
     group: Group
     system: Adapter
     said: VerdictObserved
-
-    @property
-    def waits_for(self) -> str:
-        """What has to happen first: `when Kueue admits it: quota for nvidia.com/gpu is 4, it requests 6`."""
-        given_up = self.system.given_up(self.group.name, self.said.reason)
-        if given_up:
-            return given_up
-        why = "; ".join(quota_clauses(missing_quota(self.said.message))) or self.said.message
-        return ": ".join(filter(None, (f"when {self.system.lets_go}", why)))
 
 
 def held_gangs(cluster: Cluster, state: State) -> Iterator[HeldGang]:

@@ -14,12 +14,17 @@ from ganger.domain.explaining.queue_listing import (
     no_attempt_needed,
     what_helps,
 )
+from ganger.domain.findings.finding import Stage
+from ganger.domain.findings.headline import headline_first
+from ganger.domain.findings.phrase import Audience, Ref, joined
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.pre_bind import not_ready
 from ganger.domain.state.queue import Lane, SortKey
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import is_list
 from ganger.queries.past.gaps import not_watched_at
+from ganger.queries.stages.case import Case
+from ganger.queries.stages.registry import checks_of
 from ganger.queries.trials.admitted_gangs import planned_pods
 from ganger.queries.waiting.held_gangs import HeldGang, held_gangs
 from ganger.worker.cluster import Cluster
@@ -34,7 +39,7 @@ def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
     if not cluster.log.is_fork():
         rows = [_as_observed(state, row) for row in rows]
     rows = [_as_agreed(state, row) for row in rows]
-    rows += (_row(cluster, state, gang) for gang in held_gangs(cluster, state))
+    rows += (_row(cluster, state, gang, now) for gang in held_gangs(cluster, state))
     places = {lane: count(1) for lane in _LANES}
     rows.sort(key=lambda row: _turn(state, row))
     return replace(listing, waiters=tuple(replace(row, place=next(places[row.lane])) for row in rows))
@@ -71,7 +76,7 @@ def _as_agreed(state: State, waiter: QueuedEntity) -> QueuedEntity:
     return replace(waiter, waits_for=f"when one of its own Pods or groups changes: {cause.text}")
 
 
-def _row(cluster: Cluster, state: State, gang: HeldGang) -> QueuedEntity:
+def _row(cluster: Cluster, state: State, gang: HeldGang, now: int) -> QueuedEntity:
     pods, priority = planned_pods(cluster, state, gang.group)
     return QueuedEntity(
         entity=gang.group.subject,
@@ -82,5 +87,21 @@ def _row(cluster: Cluster, state: State, gang: HeldGang) -> QueuedEntity:
         attempts=gang.said.attempts,
         since=rfc3339_micro(gang.group.created_us),
         due=None,
-        waits_for=gang.waits_for,
+        waits_for=_waits_for(Case(cluster, state, now, Ref.of(gang.group.subject), 0), gang),
     )
+
+
+def _waits_for(case: Case, gang: HeldGang) -> str:
+    """What has to happen first: `when Kueue admits it: quota for nvidia.com/gpu is 4, it requests 6`.
+
+    Where ganger knows no remedy, the message of the queue says more than its finding.
+    """
+    checks = (each for each in checks_of(Stage.QUEUE) if each.applies(case))
+    first = next(iter(headline_first(found for each in checks for found in each.run(case))), None)
+    why = gang.said.message
+    if first is not None:
+        ours = Audience().text(joined(first.clauses, "; "))
+        if first.code == "queue.deactivated":
+            return ours
+        why = ours if first.remedies else why
+    return ": ".join(filter(None, (f"when {gang.system.lets_go}", why)))

@@ -10,6 +10,7 @@ from api_world import GROUPS, NODES, PODS, Api
 from build import group, node, pod
 from ganger.api.pages.bars import BarChart, BarRow, Period
 from ganger.api.pages.words import length_of_time, with_gpus, with_times
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from html_pages import Page
 
@@ -173,3 +174,16 @@ def test_a_page_says_when_its_log_has_had_no_event_for_long(waiting: Api) -> Non
     _later(waiting, 48)
     assert said in _text(waiting)
     assert said not in _text(waiting, f"{GANG}?at={waiting.served.cluster.position}")
+
+
+def test_the_headline_and_the_map_tell_of_the_same_moment(api: Api) -> None:
+    """A node has become free since the last attempt."""
+    nodes = [node(f"n{index}", gpu=8) for index in range(4)]
+    holders = [pod(f"holder-{index}", gpu=8, node=f"n{index}") for index in range(2)]
+    members = [pod(f"m{index}", gpu=8, group="g") for index in range(4)]
+    api.served.cluster.apply([*nodes, *holders, group("g", 4), *members])
+    api.settle()
+    api.served.cluster.delete([(POD, "default/holder-0")], grace=0)
+    text = _text(api)
+    assert "Cannot start: it needs 4 nodes with 8 GPUs free, 3 have that" in text
+    assert "There is room for 3." in text

@@ -24,7 +24,7 @@ def findings_to_tell(answer: Brief) -> tuple[ShownFinding, ...]:
     if answer.job is not None:
         return () if answer.started else answer.findings
     is_held = any(each.status in HOLDING for each in answer.findings)
-    return answer.findings if is_held or not answer.placed else ()
+    return answer.findings if is_held or _waits(answer) else ()
 
 
 def reason_without_findings(answer: Explanation) -> str:
@@ -40,8 +40,12 @@ def is_in_doubt(answer: Brief) -> bool:
     """Whether there is something to explain: what was asked about waits, or may not run."""
     if answer.job is not None:
         return not answer.started
+    return bool(findings_to_tell(answer)) or _waits(answer)
+
+
+def _waits(answer: Brief) -> bool:
     has_no_wait = answer.placed or answer.verdict in (VerdictKind.DELETED, VerdictKind.PRESENT)
-    return bool(findings_to_tell(answer)) or not (has_no_wait or answer.object.kind == "Node")
+    return not (has_no_wait or answer.object.kind == "Node")
 
 
 def state_of_job(answer: Brief) -> str:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from ganger.domain.explaining.explanation import CauseKind, VerdictKind
+from ganger.domain.explaining.misfits.obstacles import private_clauses
 from ganger.domain.explaining.next_try import awaited_victims
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.kube.wording import so_many
@@ -43,7 +44,7 @@ class NoRoom(Check):
             code=f"scheduling.{code}",
             status=status,
             summary=summary,
-            clauses=clauses,
+            clauses=(*clauses, *private_clauses(case.state, told)),
             objects=cause_objects(told),
             said=waiter.said,
             agrees=None if waiter.is_logged else waiter.agrees,

@@ -19,8 +19,9 @@ def its_pods(case: Case, number: int, one: str, many: str) -> Phrase:
 
 def cause_clauses(told: Explanation) -> tuple[Phrase, ...]:
     """What decided a refusal. Without a cause, that is the message of the plugin."""
-    text = (told.summary or told.note) if told.cause is None else told.cause.text
-    return tuple((clause,) for clause in text.split("; "))
+    if told.cause is None:
+        return ((told.summary or told.note,),)
+    return tuple((clause,) for clause in told.cause.clauses or (told.cause.text,))
 
 
 def cause_objects(told: Explanation) -> tuple[Ref, ...]:
