@@ -20,6 +20,7 @@ from ganger.queries.stages.case import Case
 from ganger.queries.stages.runner import findings_of
 from ganger.queries.stages.started import counts_of, has_started
 from ganger.queries.times.moments import Moment
+from ganger.queries.trials.second_opinion import SharedCopy
 from ganger.worker.cluster import Cluster
 
 
@@ -50,8 +51,11 @@ def unstarted_jobs(
 
     They are grouped by the code of their headline, the largest group first. `state` must not change.
     """
+    shared = SharedCopy(cluster, state, now)
     cases = (
-        Case(cluster, state, now, ref) for ref in all_jobs(cluster, state, namespace) if sees(ref.subject)
+        Case(cluster, state, now, ref, shared=shared)
+        for ref in all_jobs(cluster, state, namespace)
+        if sees(ref.subject)
     )
     judged = (_judged(case, sees) for case in cases if not _plainly_runs(case))
     found = [each for each in judged if not each.started]

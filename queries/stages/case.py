@@ -22,6 +22,7 @@ from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.events import events_about
 from ganger.live.read_kinds.objects import is_kind_read, object_of, objects_of_kind
 from ganger.queries.stages.waiter import Waiter
+from ganger.queries.trials.second_opinion import SharedCopy
 from ganger.queries.trials.trial import Trial
 from ganger.worker.cluster import Cluster
 
@@ -46,6 +47,8 @@ class Case:
     forked_at: int | None = None
     made: Mapping[int, Mapping[str, Any]] | None = None
     original: "Case | None" = None
+    shared: SharedCopy | None = None
+    """Set where all jobs are asked about. Then no check may need a State of its own."""
 
     @cached_property
     def job(self) -> JobView:
@@ -67,7 +70,9 @@ class Case:
         """`record` on its way to nodes."""
         if self.record is None:
             return None
-        return Waiter(self.trial(), self.record, self.now, self.level, is_fork=self.forked_at is not None)
+        return Waiter(
+            self.trial(), self.record, self.now, self.level, self.forked_at is not None, self.shared
+        )
 
     @property
     def refusal(self) -> Refusal | None:

@@ -38,7 +38,7 @@ from ganger.live.advising.unread_objects import unread_nodes, was_read
 from ganger.live.foreign.adapter import Adapter
 from ganger.live.foreign.registry import ADAPTERS
 from ganger.queries.past.past_cluster import PastCluster, with_details
-from ganger.queries.trials.second_opinion import Opinion, SecondOpinion, entity_of, group_of
+from ganger.queries.trials.second_opinion import Opinion, SecondOpinion, SharedCopy, entity_of, group_of
 from ganger.queries.trials.trial import Trial
 from ganger.worker.cluster import Cluster
 
@@ -76,6 +76,7 @@ class Waiter:
     now: int
     level: int
     is_fork: bool = False
+    shared: SharedCopy | None = None
 
     @property
     def cluster(self) -> Cluster:
@@ -222,7 +223,14 @@ class Waiter:
                 self.cluster, self.group.subject, self.now, admitted=True, made=self.trial.made
             )
         single = self.system is not None and not self.system.schedules
-        return SecondOpinion(self.cluster, self.record.subject, self.now, single=single, made=self.trial.made)
+        return SecondOpinion(
+            self.cluster,
+            self.record.subject,
+            self.now,
+            single=single,
+            shared=self.shared,
+            made=self.trial.made,
+        )
 
     @cached_property
     def opinion(self) -> Opinion | None:

@@ -64,11 +64,29 @@ class Opinion(NamedTuple):
         return None
 
 
+class SharedCopy:
+    """One copy of `state` on which the refusals of many entities are assumed.
+
+    A refusal takes no room, so it changes nothing for the next one.
+    """
+
+    def __init__(self, cluster: Cluster, state: State, now: int) -> None:
+        self.trial = Trial(cluster, state, now)
+        self._state = state
+
+    def takes(self, state: State, entity: Entity) -> bool:
+        """Whether it is a copy of `state` on which `entity` was not refused yet."""
+        return (
+            state is self._state and self.trial.state.queue.entities[entity.name].attempts == entity.attempts
+        )
+
+
 class SecondOpinion:
     """What ganger decides about one Pod or group, at the time `now` or before.
 
     With `admitted` it is taken as admitted by a system that holds it. With `single` its Pods need not wait
-    for each other. `made` has the manifests of a State that is a copy.
+    for each other. `made` has the manifests of a State that is a copy. `shared` is for questions about many
+    jobs: with it, neither a copy nor a past State is made for a refusal.
     """
 
     def __init__(
@@ -80,6 +98,7 @@ class SecondOpinion:
         admitted: bool = False,
         single: bool = False,
         made: Mapping[int, Mapping[str, Any]] | None = None,
+        shared: SharedCopy | None = None,
     ) -> None:
         self.cluster = cluster
         self.subject = subject
@@ -87,6 +106,7 @@ class SecondOpinion:
         self.admitted = admitted
         self.single = single
         self.made = made
+        self.shared = shared
         self._opinion: tuple[State, Opinion | None] | None = None
 
     def on(self, state: State) -> Opinion | None:
@@ -115,7 +135,9 @@ class SecondOpinion:
         decision = decide_for(state, entity, now)
         if decision.attempt.outcome == "scheduled":
             return Opinion(state, state, decision)
-        attempted = Trial(self.cluster, state, now).assume([decision.attempt])  # alone: no Pod is evicted
+        shared = self.shared
+        trial = shared.trial if shared and shared.takes(state, entity) else Trial(self.cluster, state, now)
+        attempted = trial.assume([decision.attempt])  # alone: no Pod is evicted
         return Opinion(state, attempted.state, decision)
 
     def refused(self, state: State, refusal: Refusal, *, listed: bool = False) -> bool | None:
@@ -126,6 +148,9 @@ class SecondOpinion:
         """
         sources = "" if state.observed is None else state.observed.source
         has_history = bool({"watch", "audit"} & set(sources.split()))
+        if self.shared is not None and has_history:
+            entity = self._entity(state)
+            return (entity is not None and not state.queue.awake(entity) and self._refuses(state)) or None
         if listed and has_history and self._refused_when_recorded(state, refusal):
             return True
         if listed or not has_history:
