@@ -1,7 +1,7 @@
 """Clusters that are read where they are, for one command: nothing is written but a folder that goes again."""
 
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -9,14 +9,14 @@ from ganger.cli.archives import kept, name_of
 from ganger.cli.console import note
 from ganger.cli.errors import CannotDo
 from ganger.cli.files import counted
-from ganger.cli.open_cluster import open_for_writing
-from ganger.cli.settings import DEFAULT_CLUSTER, ObservedCluster, Settings
+from ganger.cli.settings import DEFAULT_CLUSTER, ObservedCluster
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.live.files import Source, Tally, opened_source
 from ganger.live.following import follow
 from ganger.live.later_list import LISTS, two_lists
 from ganger.queries.times.moments import Moment as LogMoment
+from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 
@@ -27,9 +27,7 @@ _MOST_UNREAD = 5
 def open_observed(observed: ObservedCluster) -> Iterator[Cluster]:
     """The cluster that `observed` names, as it is there. Notes say what was read."""
     clock = VirtualClock(0)
-    with TemporaryDirectory(prefix="ganger-") as folder, ExitStack() as files:
-        beside = Settings(str(Path(folder) / "observed.db"), DEFAULT_CLUSTER)
-        cluster = files.enter_context(open_for_writing(beside, clock=clock, durable=False))
+    with _temporary_cluster(clock) as cluster, ExitStack() as files:
         tally = Tally()
         sources = _sources(observed, files, tally)
         unread = follow(cluster, clock, sources)
@@ -48,9 +46,7 @@ def open_compared(
     Raises CannotDo if one of them is not a list.
     """
     clock = VirtualClock(0)
-    with TemporaryDirectory(prefix="ganger-") as folder, ExitStack() as files:
-        beside = Settings(str(Path(folder) / "compared.db"), DEFAULT_CLUSTER)
-        cluster = files.enter_context(open_for_writing(beside, clock=clock, durable=False))
+    with _temporary_cluster(clock) as cluster, ExitStack() as files:
         tallies = Tally(), Tally()
         sources = [
             _lists(observed, files, tally) for observed, tally in zip((first, second), tallies, strict=True)
@@ -64,6 +60,18 @@ def open_compared(
             LogMoment(cluster.log.position_at(compared.before), compared.before),
             LogMoment(cluster.state.position, compared.after),
         )
+
+
+@contextmanager
+def _temporary_cluster(clock: VirtualClock) -> Iterator[Cluster]:
+    with (
+        TemporaryDirectory(prefix="ganger-") as folder,
+        closing(open_store(str(Path(folder) / "observed.db"), create=True, durable=False)) as store,
+    ):
+        cluster = Cluster.open(store, DEFAULT_CLUSTER, clock=clock)
+        yield cluster
+        for each in dict.fromkeys(cluster.notes):
+            note(each)
 
 
 def _lists(observed: ObservedCluster, opened: ExitStack, tally: Tally) -> list[Source]:

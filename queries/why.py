@@ -13,11 +13,13 @@ from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.counterfactuals.would_help import HelpfulChanges, with_help
 from ganger.domain.errors import PluginError
 from ganger.domain.explaining.explanation import AppliedRules, Explanation, VerdictKind
+from ganger.domain.findings.finding import Effect
 from ganger.domain.findings.phrase import Audience, Ref, sees_all
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD, Kind
+from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.queries.lookup.deleted import before_deletion
+from ganger.queries.lookup.deleted import before_deletion, deletion_of_job
 from ganger.queries.observed_preemptions import preemption_of_pod
 from ganger.queries.past.gaps import naming_gaps, not_watched_at
 from ganger.queries.past.past_cluster import PastCluster
@@ -76,7 +78,10 @@ def why_job(
     budget: SearchBudget | HelpKeeper | None = None,
     sees: Callable[[str], bool] = sees_all,
 ) -> Explanation:
-    """Why the job `ref` has not started. The arguments are those of `why`."""
+    """Why the job `ref` has not started; if it is deleted, first why it waited until then.
+
+    The other arguments are those of `why`.
+    """
     with _moment(cluster, position, now, lambda state: True) as (state, at):
         told = _Asker(cluster, level, sees).about_job(state, at, ref, budget)
         return _with_limits(cluster, state, at, told)
@@ -151,7 +156,19 @@ class _Asker:
     def about_job(
         self, state: State, now: int, ref: Ref, budget: SearchBudget | HelpKeeper | None
     ) -> Explanation:
-        return self._answer(Case(self.cluster, state, now, ref, self.level), budget)
+        case = Case(self.cluster, state, now, ref, self.level)
+        told = self._answer(case, budget)
+        deleted = [each for each in told.findings if each.code == "controller.deleted"]
+        began = deletion_of_job(self.cluster.log, ref, state.position) if deleted else None
+        if began is None or began.position <= self.cluster.log.begins_after():
+            return told
+        then = Case(self.cluster, self.cluster.state_at(began.position - 1), began.at, ref, self.level)
+        before = self._answer(then, None)
+        waited = [each for each in before.findings if each.status in (Effect.BLOCKS, Effect.WAITS)]
+        told = replace(told, findings=(*waited, *deleted))
+        if case.record is not None:
+            return told
+        return replace(told, verdict=VerdictKind.DELETED, since=rfc3339_micro(began.at), before=before)
 
     def about_object(
         self,

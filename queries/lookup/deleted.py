@@ -5,10 +5,12 @@ from itertools import islice, takewhile
 from typing import Any, Final, NamedTuple
 
 from msgspec import UNSET
+from msgspec.json import decode
 
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import PodAdded, PodBound, PodPlaced, PodUpdated
+from ganger.domain.log.events import ObjectGone, ObjectObserved, PodAdded, PodBound, PodPlaced, PodUpdated
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_pod
@@ -89,6 +91,24 @@ def before_deletion(log: EventLog, kind: Kind, key: str, last: int) -> int:
     ends = list(filter(_ends_or_marks_pod, takewhile(lambda stored: stored.type not in begins, events)))
     together = (each for each in ends if kind is POD or ends[0].at - each.at <= _TOGETHER_US)
     return min((each.position - 1 for each in together), default=last)
+
+
+def deletion_of_job(log: EventLog, job: Ref, until: int) -> StoredEvent | None:
+    """The event with which the deletion of `job` began; None if the log has no earlier state of it."""
+    began = None
+    for stored in log.history(job.subject, until=until, newest_first=True):
+        payload = CURRENT.event(stored.type, stored.line).payload
+        if not isinstance(payload, ObjectObserved | ObjectGone):
+            continue
+        if (payload.kind.partition(".")[0], payload.key) != (job.kind, job.key):
+            continue
+        if (
+            isinstance(payload, ObjectObserved)
+            and "deletionTimestamp" not in decode(payload.object)["metadata"]
+        ):
+            return began
+        began = stored
+    return None
 
 
 def _ends_or_marks_pod(stored: StoredEvent) -> bool:

@@ -222,6 +222,8 @@ def _not_refused(waiter: Waiter, told: Explanation, said: _Findings) -> _Fields:
     fields |= {"summary": waiter.message, "cause": None}
     if told.verdict is not VerdictKind.PARTLY_SCHEDULED:
         fields["verdict"] = verdict
+    if (unserved := said.first("scheduling.noScheduler")) is not None:
+        fields["note"] = said.audience.text(unserved.summary)
     if waiter.opinion is None:
         return fields | {"hold": None}
     if said.first("scheduling.nodesChosen"):

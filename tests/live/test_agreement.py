@@ -8,6 +8,7 @@ from advising import Advising, refused
 from build import group, node, pod
 from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.log.events import VerdictObserved
+from ganger.live.advising.same_cause import causes_in
 from ganger.queries.why import why
 from ganger.store.engine import Store
 from ganger.worker.cluster import Cluster
@@ -44,7 +45,7 @@ def test_ganger_refuses_what_the_scheduler_refuses(path: Path, tmp_path: Path) -
 
 
 def test_why_has_both_opinions_of_every_refused_pod(tmp_path: Path) -> None:
-    count = 0
+    count = agreed = 0
     for path in NATIVE:
         changes = read_changes(path)
         for real in first_refusals(changes):
@@ -53,9 +54,10 @@ def test_why_has_both_opinions_of_every_refused_pod(tmp_path: Path) -> None:
             assert told.scheduler is not None
             assert told.scheduler.message == real.message
             assert told.finding, real
-            assert told.agrees, real
+            assert told.agrees or (told.agrees is None and not causes_in([real.message])), real
+            agreed += bool(told.agrees)
             count += 1
-    assert count == 47
+    assert (count, agreed) == (47, 46)
 
 
 @pytest.mark.parametrize(

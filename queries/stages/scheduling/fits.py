@@ -37,7 +37,7 @@ def _fits(case: Case, waiter: Waiter) -> Finding:
     if awaited := waiter.opinion.awaited:
         code, clauses, agrees = "nodesChosen", [f"{room}, but {awaited}"], agrees or None
     elif (doubt := _doubt_of_room(waiter, room)) is not None:
-        return _cannot_tell(case, waiter, doubt, agrees=agrees or None)
+        return _cannot_tell(case, waiter, doubt, agrees=None if waiter.unread_fields else agrees or None)
     elif waiter.refused_then:
         code, summary = (
             "fitsNow",
@@ -86,10 +86,11 @@ def _doubt_of_refusal(waiter: Waiter) -> Doubt | None:
 
 def _cannot_tell(case: Case, waiter: Waiter, doubt: Doubt, *, agrees: bool | None = None) -> Finding:
     pods = its_pods(case, len(case.job.pending), "has no node", "have no node")
+    is_untried = waiter.refusal is None and waiter.standing is Standing.FITS
     return Finding(
         code="scheduling.notJudged",
         status=Effect.UNKNOWN,
-        summary=(*pods, ", and ganger cannot tell why"),
+        summary=(*pods, " yet" if is_untried else ", and ganger cannot tell why"),
         clauses=((doubt.text,),),
         said=waiter.said,
         agrees=agrees,
