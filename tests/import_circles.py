@@ -13,9 +13,9 @@ class NoCircles(Contract):
         for package in self.packages:
             modules = graph.find_descendants(package)
             for module in sorted(modules):
-                for imported in sorted(graph.find_modules_directly_imported_by(module) & modules):
-                    if back := graph.find_shortest_chain(imported, module):
-                        circles.append((module, *back))
+                imported = sorted(graph.find_modules_directly_imported_by(module) & modules)
+                ways_back = (graph.find_shortest_chain(each, module) for each in imported)
+                circles += [(module, *back) for back in ways_back if back]
         return ContractCheck(kept=not circles, metadata={"circles": circles})
 
     def render_broken_contract(self, check):

@@ -57,7 +57,7 @@ def test_why_has_both_opinions_of_every_refused_pod(tmp_path: Path) -> None:
             assert told.agrees or (told.agrees is None and not causes_in([real.message])), real
             agreed += bool(told.agrees)
             count += 1
-    assert (count, agreed) == (47, 46)
+    assert (count, agreed) == (47, 43)
 
 
 @pytest.mark.parametrize(

@@ -80,7 +80,9 @@ class MissingResource(Check):
             room.give(node, resource, lost)
         if unhealthy and (not is_offered or room.places(pods, resource) > before):
             return self._unhealthy(resource, unhealthy, sum(capacities[node] for node in unhealthy))
-        if reported and not any(reported.values()):
+        # A Pod that selects no nodes is kept from those with the resource by their taints, not by a plugin.
+        selects = bool(pods[0].spec.shape.node_selector) or pods[0].spec.shape.required is not None
+        if reported and not any(reported.values()) and (selects or not is_offered):
             return self._plugin_gone(resource, list(reported), is_offered=is_offered)
         if is_offered:
             return None
