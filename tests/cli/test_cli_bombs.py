@@ -80,7 +80,7 @@ def test_a_small_file_that_holds_gigabytes(
             "more than 500,000 objects",
             id="objects",
         ),
-        pytest.param(["apply", "-f"], [b'{"a":', *[b"[" * MIB] * 20], "nested too deep", id="nesting"),
+        pytest.param(["apply", "-f"], [b'{"a":', *[b"[" * MIB] * 9], "nested too deep", id="nesting"),
         pytest.param(
             ["apply", "-f"],
             [b"a: &a [x]\n", *(ALIASES % (n + 1, n + 1, *[n] * 9) for n in range(97, 109))],

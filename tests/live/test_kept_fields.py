@@ -103,7 +103,10 @@ def test_a_damaged_object_is_refused_or_can_be_scheduled_with_and_shown(kind: Ki
     for path in _paths(example(kind.name)):
         for value in (None, -1):
             damaged = example(kind.name, {path: value})
-            (payload,) = _told(damaged)
-            if not isinstance(payload, NotUnderstood):
+            payload, *instead = _told(damaged)
+            if instead:  # a slice that is not understood stays in the State, without its devices
+                assert (kind.name, type(payload)) == ("ResourceSlice", NotUnderstood)
+                MemoryCluster(*others).append(*instead).settle()
+            elif not isinstance(payload, NotUnderstood):
                 MemoryCluster(*others).append(payload).settle()
                 table_of(kind.name, [_kept(damaged)], Facts(0))

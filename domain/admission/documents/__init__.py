@@ -288,7 +288,8 @@ class _Values:
             return None
         if tag in ("bool", "letter"):
             return text[:1] in "yYtT" or text.lower() == "on"
-        if node.tag in ("int", "float") and _is_no_number(text):  # these tags were not written
+        is_untagged_number = node.tag in ("int", "float")
+        if is_untagged_number and len(text) <= _MAX_DIGITS and _is_no_number(text):
             return text
         try:
             if tag == "int":
