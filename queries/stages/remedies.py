@@ -66,6 +66,12 @@ def _shown(remedy: Remedy, audience: Audience) -> HelpfulChange:
     )
 
 
+def doubts_placement(finding: Finding) -> bool:
+    """Whether `finding` says that ganger cannot tell if the Pods get nodes."""
+    is_unknown = finding.status is Effect.UNKNOWN and not finding.code.endswith(".notRead")
+    return is_unknown and finding.stage is Stage.SCHEDULING
+
+
 class _RemedyTests:
     def __init__(self, case: Case, findings: Sequence[Finding], budget: SearchBudget) -> None:
         self._case, self._findings, self._budget = case, list(findings), budget
@@ -135,12 +141,7 @@ def _is_for_search(finding: Finding) -> bool:
 
 def _judged(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
     """`remedy`, after which the checks find `left`. It is no proof if ganger cannot tell whether Pods fit."""
-    unsure = (
-        each
-        for each in left
-        if each.status is Effect.UNKNOWN
-        and each.stage is Stage.SCHEDULING
-        and not each.code.endswith(".notRead")
+    remains = next((each for each in left if each.needs_change), None) or next(
+        filter(doubts_placement, left), None
     )
-    remains = next((each for each in left if each.needs_change), None) or next(unsure, None)
     return replace(remedy, proved=remains is None, remains=() if remains is None else remains.summary)

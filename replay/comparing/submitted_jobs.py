@@ -11,11 +11,12 @@ from msgspec.structs import replace
 from ganger.domain.findings.edits import PutObject
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.headline import headline_first
-from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.findings.phrase import Audience, Ref, joined
 from ganger.domain.findings.shown import ShownFinding, shown_finding
 from ganger.live.jobs.registry import READER_OF
 from ganger.queries.lookup.jobs import all_jobs
 from ganger.queries.stages.case import Case
+from ganger.queries.stages.remedies import doubts_placement
 from ganger.queries.stages.runner import findings_of
 from ganger.queries.trials.planned_pods import created_pods
 from ganger.queries.trials.read_edits import declared_for, read_edit, ref_of
@@ -28,6 +29,7 @@ from ganger.worker.cluster import USER, Cluster
 _EARLY: Final = (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION)
 """The stages that decide whether a job gets Pods."""
 
+_NO_SCHEDULER: Final = "scheduling.noScheduler"
 _QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
 
 
@@ -78,26 +80,27 @@ class Submission(NamedTuple):
 
     def result(self, fork: Fork) -> SubmittedJob:
         """What has become of it at the end of `fork`."""
-        findings, starts = list(self.findings), False
+        findings, is_placed = self.findings, False
         if not self.is_stopped:
             case = case_in(fork, self.ref)
             placed = sum(pod.bound_to is not None and pod.phase != "Failed" for pod in case.job.pods)
-            starts = placed >= self.needed
-            if case.job.pods:
-                later = () if starts else (each for each in findings_of(case) if each.stage not in _EARLY)
-                kept = (each for each in findings if not starts or each.status is not Effect.WOULD_BLOCK)
-                findings = [*(each for each in kept if starts or each.stage in _EARLY), *later]
-        is_known = not self.not_judged or any(each.needs_change for each in findings)
+            is_placed = placed >= self.needed
+            if is_placed:  # room can have come with time. But a fork also places the Pods of any scheduler
+                findings = [each for each in findings if not each.needs_change or each.code == _NO_SCHEDULER]
+            elif case.job.pods and not any(each.needs_change for each in findings):
+                findings = [*findings, *(each for each in findings_of(case) if each.holds)]
+        audience = Audience(self.ref.namespace)
         ahead = (replace(each, status=Effect.WOULD_BLOCK) if each.needs_change else each for each in findings)
+        doubts = (audience.text(joined(each.clauses, "; ")) for each in findings if doubts_placement(each))
+        is_blocked = any(each.needs_change for each in findings)
+        doubt = "" if is_blocked else self.not_judged or next(doubts, "")
         return SubmittedJob(
             kind=self.ref.kind,
             namespace=self.ref.namespace,
             name=self.ref.name,
-            starts=starts and not any(each.needs_change for each in findings) if is_known else None,
-            findings=tuple(
-                shown_finding(each, Audience(self.ref.namespace)) for each in headline_first(ahead)
-            ),
-            not_judged="" if is_known else self.not_judged,
+            starts=None if doubt else is_placed and not is_blocked,
+            findings=tuple(shown_finding(each, audience) for each in headline_first(ahead)),
+            not_judged=doubt,
         )
 
 

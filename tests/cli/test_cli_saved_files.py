@@ -270,3 +270,12 @@ def test_each_limit(ganger, folder, monkeypatch, limit, content, told):
     (folder / "f").write_bytes(content)
     assert told in ganger.error("why", "train", "-f", "f")
     assert told in ganger.error("apply", "-f", "f")
+
+
+@pytest.mark.parametrize("name", ["job.yaml", "jobset.yaml"])
+def test_a_job_stands_for_its_pods(ganger, name):
+    manifest = str(SAVED / name)
+    assert ganger("apply", "-f", manifest).out == "pod/tune-0 created\npod/tune-1 created\n"
+    assert ganger("apply", "-f", manifest).out == "pod/tune-0 unchanged\npod/tune-1 unchanged\n"
+    told = ganger("whatif", "--from", str(SAVED / "cluster.json"), "-f", manifest, "-n", "team")
+    assert " team/tune would start\n" in told.out
