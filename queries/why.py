@@ -4,13 +4,11 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.counterfactuals.would_help import HelpfulChanges, with_help
 from ganger.domain.errors import PluginError
 from ganger.domain.explaining.explanation import AppliedRules, Explanation, VerdictKind
 from ganger.domain.findings.finding import Effect
@@ -27,14 +25,10 @@ from ganger.queries.stages.case import SCHEDULED_KINDS, Case
 from ganger.queries.stages.explanation_fields import explanation_of
 from ganger.queries.stages.remedies import HelpKeeper, Remedied, with_remedies
 from ganger.queries.stages.runner import findings_of
-from ganger.queries.stages.waiter import Standing
 from ganger.queries.trials.second_opinion import entity_of
 from ganger.queries.waiting.wait import wait_in, with_wait
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
-
-HelpSearch: TypeAlias = Callable[[State, str, str, int], HelpfulChanges]
-"""A search with a budget of its own. It gets a State, kind and key of an object that waits, and the time."""
 
 
 def why(
@@ -45,7 +39,7 @@ def why(
     position: int | None = None,
     now: int | None = None,
     level: int = 1,
-    budget: SearchBudget | HelpKeeper | HelpSearch | None = None,
+    budget: SearchBudget | HelpKeeper | None = None,
     sees: Callable[[str], bool] = sees_all,
 ) -> Explanation:
     """Why the object is placed, waits or is deleted, as of `position` (None: the newest).
@@ -176,7 +170,7 @@ class _Asker:
         now: int,
         kind: Kind,
         key: str,
-        budget: SearchBudget | HelpKeeper | HelpSearch | None = None,
+        budget: SearchBudget | HelpKeeper | None = None,
     ) -> Explanation:
         kind = _kind_in_log(state, kind, key)
         record, past = record_of(state, kind.name, key), PastCluster(self.cluster, state, now)
@@ -185,21 +179,7 @@ class _Asker:
         if record is None:
             return self._gone(past, kind, key)
         case = Case(self.cluster, state, now, Ref.of(f"{kind.name}/{key}"), self.level)
-        if not callable(budget):
-            return self._answer(case, budget)
-        told, waiter = self._answer(case, None), case.waiter
-        if waiter is None or waiter.entity is None or not self.level:
-            return told
-        if not waiter.is_logged:
-            if waiter.standing is not Standing.REFUSED or waiter.opinion is None:
-                return told
-            state = waiter.opinion.after
-        try:
-            return with_help(told, budget(state, kind.name, key, now))
-        except PluginError as error:
-            if self.level > 1:
-                raise
-            return replace(told, plugin_error=str(error))
+        return self._answer(case, budget)
 
     def _answer(self, case: Case, budget: SearchBudget | HelpKeeper | None) -> Explanation:
         findings, failure = findings_of(case), ""

@@ -186,6 +186,7 @@ def _update(
 ) -> Admitted:
     rules = RULES[kind.name]
     old = rules.read(stored)
+    rules.set_defaults(old)  # an observed or a planned object can lack them
     _check_identity(world, kind, key, made.meta, old.meta)
     _keep_meta(kind, made.meta, old.meta, keep_protection=applied or made.meta.finalizers is None)
     if applied:

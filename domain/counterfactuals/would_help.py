@@ -26,7 +26,7 @@ from ganger.domain.counterfactuals.search_budget import CutOff
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.smaller_requests import lower_requests
 from ganger.domain.counterfactuals.trials import Prover, TrialFork
-from ganger.domain.explaining.explanation import Explanation, HelpfulChange, title
+from ganger.domain.explaining.explanation import title
 from ganger.domain.kube.wording import named, so_many
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -180,23 +180,3 @@ def _releases(context: SearchContext, fork: TrialFork) -> Iterator[TriedChange]:
         for find in _AFTER_RELEASE:
             for proved in find(context, Prover(fork, before=release.edits)):
                 yield TriedChange(together(release, proved.candidate), proved.evicted)
-
-
-def with_help(explanation: Explanation, found: HelpfulChanges) -> Explanation:
-    """`explanation` with the changes that were found."""
-    changes = tuple(map(_change, found.changes))
-    return replace(explanation, would_help=changes, would_help_cut_off=found.cut_off)
-
-
-def _change(proved: TriedChange) -> HelpfulChange:
-    candidate = proved.candidate
-    evicting = f" (preempts {proved.victims})" if proved.evicted else ""
-    return HelpfulChange(
-        change=f"{candidate.text}{evicting}",
-        proved=True,
-        kind=candidate.kind,
-        subjects=candidate.subjects,
-        before=candidate.before,
-        after=candidate.after,
-        evicts=proved.evicted,
-    )

@@ -3,8 +3,6 @@
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
-from msgspec.structs import replace
-
 from ganger.domain.counterfactuals.goal import goal_for
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.counterfactuals.would_help import HelpfulChanges, what_helps
@@ -13,7 +11,6 @@ from ganger.domain.findings.edits import Edit
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.owners import owner_of
-from ganger.queries.trials.editing import make
 from ganger.queries.trials.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import SystemClass, as_stored, visible_of
@@ -61,13 +58,3 @@ def help_on(
         return f"{kind}/{key}" if pod.key in job else owner_of(trial.manifest_at(pod.manifest)["metadata"])
 
     return what_helps(state, kind, key, stored=stored, workload_of=workload_of, fork=fork)
-
-
-def written_out(cluster: Cluster, state: State, found: HelpfulChanges, *, now: int) -> HelpfulChanges:
-    """`found` with whole manifests in place of each Rewrite. They can be shown, and refer to no State."""
-    changes = []
-    for tried in found.changes:
-        batch = Trial(cluster, state, now).new_batch()
-        edits = tuple(plain for edit in tried.candidate.edits for plain in make(batch, edit))
-        changes.append(replace(tried, candidate=replace(tried.candidate, edits=edits)))
-    return found._replace(changes=tuple(changes))

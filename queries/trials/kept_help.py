@@ -4,15 +4,19 @@ import time
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from typing import Final, Generic, NamedTuple, TypeVar
 
+from msgspec.structs import replace
+
 from ganger.domain.counterfactuals.search_budget import SearchBudget, decisions_for
-from ganger.domain.counterfactuals.would_help import HelpfulChanges
+from ganger.domain.errors import Refused
 from ganger.domain.explaining.explanation import Explanation, HelpfulChange
+from ganger.domain.findings.edits import Edit
+from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import sees_all
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.state.state import State
 from ganger.queries.bounded_store import BoundedStore
+from ganger.queries.stages.case import Case
+from ganger.queries.stages.remedies import Remedied
 from ganger.queries.times.moments import Moment
-from ganger.queries.trials.help_search import help_for, written_out
 from ganger.queries.why import why
 from ganger.worker.cluster import Cluster
 
@@ -61,10 +65,10 @@ class HelpQuestion(NamedTuple):
 
 
 class FoundHelp(NamedTuple):
-    """An explanation, and the edits of the changes in it that are proved."""
+    """An explanation, and the remedies in it with their edits written out."""
 
     explanation: Explanation
-    found: HelpfulChanges
+    remedies: list[Remedy]
 
 
 class KeptHelp:
@@ -72,7 +76,7 @@ class KeptHelp:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
-        self._kept: KeptAnswers[HelpfulChanges] = KeptAnswers()
+        self._kept: KeptAnswers[Remedied] = KeptAnswers()
 
     def why(
         self,
@@ -82,24 +86,47 @@ class KeptHelp:
         sees: Callable[[str], bool] = sees_all,
     ) -> FoundHelp:
         """The explanation with what would help. The search ends if it is `unwanted`. Raises as `why`."""
-        found = HelpfulChanges()
-
-        def search(state: State, kind: str, key: str, now: int) -> HelpfulChanges:
-            def find(stop: Callable[[], bool]) -> HelpfulChanges:
-                budget = SearchBudget(decisions_for(len(state.node_records) + len(state.pods)), stop)
-                changes = help_for(self.cluster, state, kind, key, now=now, budget=budget)
-                return written_out(self.cluster, state, changes, now=now)
-
-            nonlocal found
-            found = self._kept.get(question.at and (kind, key, question.at), find, unwanted)
-            return found
-
         kind, key, at = question
         position, now = at or (None, None)
+        keeper = _OneSearch(self._kept, at, unwanted)
         explanation = why(
-            self.cluster, kind, key, position=position, now=now, level=level, budget=search, sees=sees
+            self.cluster, kind, key, position=position, now=now, level=level, budget=keeper, sees=sees
         )
-        return FoundHelp(explanation, found)
+        return FoundHelp(explanation, keeper.remedies)
+
+
+class _OneSearch:
+    """The HelpKeeper of one question. Afterwards, it has the `remedies` of the answer."""
+
+    def __init__(
+        self, answers: KeptAnswers[Remedied], at: Moment | None, unwanted: Callable[[], bool]
+    ) -> None:
+        self._answers, self._at, self._unwanted = answers, at, unwanted
+        self.remedies: list[Remedy] = []
+
+    def kept(self, case: Case, find: Callable[[SearchBudget], Remedied]) -> Remedied:
+        def search(stop: Callable[[], bool]) -> Remedied:
+            state = case.state
+            found = find(SearchBudget(decisions_for(len(state.node_records) + len(state.pods)), stop))
+            return found._replace(findings=[_written_out(case, each) for each in found.findings])
+
+        answer = self._answers.get(self._at and (case.ref, self._at), search, self._unwanted)
+        self.remedies = answer.remedies
+        return answer
+
+
+def _written_out(case: Case, finding: Finding) -> Finding:
+    """`finding` with whole manifests in place of each Rewrite. They can be shown, and refer to no State."""
+    return replace(
+        finding, remedies=tuple(replace(each, edits=_plain(case, each)) for each in finding.remedies)
+    )
+
+
+def _plain(case: Case, remedy: Remedy) -> tuple[Edit, ...]:
+    try:
+        return tuple(case.trial().edit(remedy.edits))
+    except Refused:  # they change Pods that do not exist yet
+        return ()
 
 
 def change_names(changes: Sequence[HelpfulChange]) -> Iterator[str]:

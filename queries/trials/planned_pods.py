@@ -208,9 +208,9 @@ class _Planner:
 
     def _released(self, gang: str | None) -> Iterator[Payload]:
         """The waiting Pods without the gates of queues, and in `gang`."""
-        pods = [
-            pod for pod in self._waiting if gang or self._placings or any(map(_is_of_queue, pod.spec.gates))
-        ]
+        is_foreign = self._is_job and any(leaf.foreign for leaf in self._leaves)  # no Pod names such a group
+        changes_all = gang or self._placings or is_foreign
+        pods = [pod for pod in self._waiting if changes_all or any(map(_is_of_queue, pod.spec.gates))]
         manifests = self._trial.manifests_at(pod.manifest for pod in pods)
         for pod in pods:
             spec, group = dict(manifests[pod.manifest]["spec"]), gang or pod.group

@@ -32,7 +32,8 @@ LONGEST = 3_600 * SECOND
 class Trial:
     """`state` of `cluster` at `now`, in microseconds. The given State is copied before the first change.
 
-    If `state` is that of another Trial, `made` are the manifests which the log does not have.
+    If `state` is that of another Trial, `made` are the manifests which the log does not have. `payloads` are
+    all that has happened on it.
     """
 
     def __init__(
@@ -42,6 +43,7 @@ class Trial:
         self.state = state
         self.now = max(now, state.at)
         self.made = MadeManifests(made)
+        self.payloads: list[Payload] = []
         self._logged: dict[int, Mapping[str, Any]] = {}
         self._owns_state = False
         self._uids = 0
@@ -50,7 +52,7 @@ class Trial:
         """Another Trial that goes on from here."""
         self._owns_state = False
         other = copy(self)
-        other.made = MadeManifests(self.made)
+        other.made, other.payloads = MadeManifests(self.made), list(self.payloads)
         return other
 
     def manifests_at(self, positions: Iterable[int]) -> dict[int, Mapping[str, Any]]:
@@ -157,7 +159,7 @@ class Trial:
         if events:
             fold(self._own_state(), events)
         for event in events:
-            payload = event.payload
+            self.payloads.append(payload := event.payload)
             if isinstance(payload, Added | Updated | PodAdded | PodUpdated) and payload.object is not UNSET:
                 self.made.add(event.position, payload.object)
         return events

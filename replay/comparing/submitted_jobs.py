@@ -55,7 +55,7 @@ def apply_any(cluster: Cluster, manifests: Sequence[dict[str, Any]]) -> list[Req
             continue
         state, key = cluster.state, ref_of(declared, manifest).key
         change = "configured" if key in state.read_objects.get(declared.name, {}) else "created"
-        uid = Trial(cluster, state, 0).new_uid()
+        uid = Trial(cluster, state, cluster.clock.now()).new_uid()
         cluster.append(read_edit(state, cluster.manifests_at, declared, PutObject(manifest), uid), actor=USER)
         outcomes.append(RequestOutcome(declared.kind, key, change, manifest))
     return outcomes

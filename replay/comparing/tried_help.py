@@ -20,8 +20,8 @@ from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
 from ganger.queries.past.timeline import ResourceInTime
 from ganger.queries.times.moments import Moment
-from ganger.queries.trials.editing import make
 from ganger.queries.trials.kept_help import HelpQuestion, KeptAnswers, KeptHelp, change_names
+from ganger.queries.trials.trial import Trial
 from ganger.replay.comparing.whatif import as_wanted
 from ganger.replay.exporting.log_window import end_of_batch
 from ganger.replay.forking.courses import CourseRecorder, JobCourse, StartInFork
@@ -101,19 +101,20 @@ class HelpTrials:
     def tried(self, question: HelpQuestion, name: str, unwanted: Callable[[], bool]) -> TriedHelp:
         """The effects of the change `name`, one of `change_names`. Raises NotFound if it would not help."""
         cluster = self._help.cluster
-        told, found = self._help.why(question, unwanted)
+        told, remedies = self._help.why(question, unwanted)
         subject = f"{told.object.kind}/{question.key}"
-        proved = [each for each in told.would_help if each.proved]
-        names = list(change_names(proved))
-        if name not in names:
-            others = f"these do: {', '.join(names)}" if names else "no change was found"
+        named = zip(change_names(told.would_help), told.would_help, strict=True)
+        edits = {(each.kind, each.subjects, each.after): each.edits for each in remedies if each.proved}
+        proved = {key: each for key, each in named if edits.get((each.kind, each.subjects, each.after))}
+        if name not in proved:
+            others = f"these do: {', '.join(proved)}" if proved else "no change was found"
             raise NotFound(f'change "{name}" does not help {title(subject)} at this moment; {others}')
-        index, head = names.index(name), cluster.log.head().position
+        change, head = proved[name], cluster.log.head().position
         moment = question.at or Moment(told.at.position, cluster.clock.now())
 
         def find(stop: Callable[[], bool]) -> TriedHelp:
             trial = _TwoForks(cluster, subject, moment, head)
-            return trial.run(proved[index], found.changes[index].candidate.edits, stop)
+            return trial.run(change, edits[change.kind, change.subjects, change.after], stop)
 
         return self._kept.get(question.at and (subject, moment, name, head), find, unwanted)
 
@@ -145,10 +146,9 @@ class _TwoForks:
         """Make `edits`, which are written out, in the second fork, and compare both."""
         changed = self._forks[1].cluster
         deleted = Counter(_jobs_of_deleted(changed.state, edits))
-        batch = changed.new_batch()
-        for edit in deepcopy(edits):
-            make(batch, edit)
-        changed.append(batch.payloads, actor=USER)
+        made = Trial(changed, changed.state, changed.clock.now())
+        made.edit(deepcopy(edits))
+        changed.append(made.payloads, actor=USER)
         in_time = advance_together(self._forks, pace=self._pace, late=stop, enough=self._record)
         if not in_time:
             self._record()

@@ -9,21 +9,19 @@ import msgspec
 
 from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.explaining.explanation import LogMoment, VerdictKind
-from ganger.domain.findings.finding import Finding
-from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.findings.shown import shown_finding
+from ganger.domain.findings.phrase import Audience
+from ganger.domain.findings.shown import ShownFinding, shown_finding
 from ganger.domain.kube.kinds import NODE, POD, kind_named
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import lacks_other_namespaces
-from ganger.queries.past.past_cluster import PastCluster
 from ganger.queries.times import moments
 from ganger.queries.why import why
 from ganger.replay.comparing.gangs_below_minimum import BelowMinimum, below_minimum
 from ganger.replay.comparing.held_gangs import HeldOutcome, held_outcomes
-from ganger.replay.comparing.submitted_jobs import SubmittedJob, release, submit
+from ganger.replay.comparing.submitted_jobs import Submission, SubmittedJob, release, submit
 from ganger.replay.comparing.taint_evictions import TaintEviction, taint_evictions
 from ganger.replay.exporting.log_window import end_of_batch
 from ganger.replay.forking.forks import Fork, advance_together, forks_of, keep, pace_of
@@ -176,7 +174,7 @@ def whatif(
     found, compared = _differences(*courses)
     if save is not None:
         keep(changed, save)
-    stopped = (_waiting(each.ref, VerdictKind.GATED, each.findings) for each in released if each.is_stopped)
+    stopped = (_stopped(each) for each in released if each.is_stopped)
     waiting = chain(stopped, _still_waiting(changed, {each.entity for each in found}))
     return WhatIf(
         fork=LogMoment(position=moment.position, time=rfc3339_micro(start)),
@@ -213,19 +211,18 @@ def _still_waiting(fork: Fork, affected: Collection[str]) -> Iterator[StillWaiti
     entities = [(kind, key) for kind, keys in waiting.items() for key in sorted(keys)]
     rest = [(kind, key) for kind, key in entities if f"{kind}/{key}" not in affected]
     for kind, key in rest[:_MOST_WAITING]:
-        told = PastCluster(fork.cluster, state, now).why(kind_named(kind), key)
-        if told.cause is None:
-            told = why(fork.cluster, kind_named(kind), key, now=now)
-        because = told.finding if told.cause is None else told.cause.text
-        if told.verdict is VerdictKind.WAITING_ON_BINDING:
-            because = told.note
-        yield StillWaiting(entity=f"{kind}/{key}", verdict=str(told.verdict), because=because)
+        told = why(fork.cluster, kind_named(kind), key, now=now)
+        yield _waiting(f"{kind}/{key}", told.verdict, told.findings)
 
 
-def _waiting(ref: Ref, verdict: VerdictKind, findings: Sequence[Finding]) -> StillWaiting:
-    headline = shown_finding(findings[0], Audience(ref.namespace)) if findings else None
-    because = None if headline is None else "; ".join(headline.clauses) or headline.summary
-    return StillWaiting(entity=ref.subject, verdict=str(verdict), because=because)
+def _stopped(job: Submission) -> StillWaiting:
+    shown = [shown_finding(each, Audience(job.ref.namespace)) for each in job.findings]
+    return _waiting(job.ref.subject, VerdictKind.GATED, shown)
+
+
+def _waiting(subject: str, verdict: VerdictKind, findings: Sequence[ShownFinding]) -> StillWaiting:
+    because = "; ".join(findings[0].clauses) or findings[0].summary if findings else None
+    return StillWaiting(entity=subject, verdict=str(verdict), because=because)
 
 
 def as_wanted(manifests: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:

@@ -12,8 +12,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.live.files import Tally, opened_source
 from ganger.live.following import follow
-from ganger.queries.trials import kept_help
-from ganger.queries.trials.help_search import help_for
+from ganger.queries.trials import help_search
 from ganger.queries.trials.kept_help import MOST_KEPT, KeptAnswers
 from ganger.replay.comparing import tried_help
 from ganger.worker.loop import Worker
@@ -101,8 +100,8 @@ def test_a_simulation_has_a_limit(api: Api, at: int, monkeypatch: pytest.MonkeyP
 
 
 def test_pages_and_api_share_one_search(api: Api, at: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    search = Mock(wraps=help_for)
-    monkeypatch.setattr(kept_help, "help_for", search)
+    search = Mock(wraps=help_search.help_on)
+    monkeypatch.setattr(help_search, "help_on", search)
     changes = api.get(f"{BOOK}{GANG}/why?at={at}")["wouldHelp"]
     assert search.call_count == 1
     assert len(_tried(api, f"/ui{GANG}?at={at}")) == len(changes)
