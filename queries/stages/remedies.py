@@ -101,7 +101,7 @@ class _RemedyTests:
 
     def _searched(self) -> Iterator[Remedy]:
         from ganger.queries.trials.help_search import help_on
-        from ganger.queries.trials.job_remedies import remedy_of
+        from ganger.queries.trials.job_remedies import only_bound_pods, remedy_of
         from ganger.queries.trials.planned_pods import is_about_job, planned
 
         case, plan = self._case, planned(self._case)
@@ -118,8 +118,11 @@ class _RemedyTests:
         found = help_on(trial, goal.kind, goal.key, self._budget, job=own)
         self._cut_off |= found.cut_off
         for tried in found.changes:
-            if (remedy := remedy_of(case, plan, tried)) is not None:
+            if own.isdisjoint(tried.evicted) and (remedy := remedy_of(case, plan, tried)) is not None:
                 yield self._through_other_stages(remedy, is_job=bool(own))
+        smaller = only_bound_pods(case, plan)
+        if smaller is not None and all(each.candidate.kind != smaller.kind for each in found.changes):
+            yield from (each for each in (self._tested(smaller),) if each.proved)
 
     def _through_other_stages(self, remedy: Remedy, *, is_job: bool) -> Remedy:
         """The search has shown that the Pods are placed. Its few results are all judged, whatever is left of

@@ -30,6 +30,7 @@ from ganger.queries.stages.case import Case
 from ganger.queries.trials.planned_pods import PlannedJob, is_about_job
 from ganger.worker.object_views import record_of
 
+_LOWER_MINIMUM: Final = "lowerMinimum"
 _SIZES: Final = ("parallelism", "replicas")
 """What the number of Pods is called beside their template."""
 
@@ -47,6 +48,14 @@ def remedy_of(case: Case, plan: PlannedJob, tried: TriedChange) -> Remedy | None
         subjects=tuple(subject for part in parts for subject in part.subjects),
         evicts=tried.evicted,
     )
+
+
+def only_bound_pods(case: Case, plan: PlannedJob) -> Remedy | None:
+    """Make a job of single Pods as small as it is now. The search cannot find that: no Pod starts by it."""
+    job = case.job
+    if not is_about_job(case) or not job.bound or job.groups:
+        return None
+    return _Rewording(case, plan).smaller(job.parts[0], by=len(plan.pods))
 
 
 def _as_found(change: CandidateChange) -> Remedy:
@@ -72,8 +81,9 @@ class _Rewording:
             return self._deletion(change)
         if change.in_template and (self._top is not None or self._is_planned(change)):
             return self._of_template(change)
-        if change.kind == "lowerMinimum" and self._top is not None and not self._is_users(change.subjects[0]):
-            return self._of_size(self._top, change) or (None if self._plan.gang else _as_found(change))
+        if change.kind == _LOWER_MINIMUM and self._top is not None and not self._is_users(change.subjects[0]):
+            smaller = self.smaller(self._top, by=int(change.before or 0) - int(change.after or 0))
+            return smaller or (None if self._plan.gang else _as_found(change))
         return None if self._is_planned(change) else _as_found(change)
 
     def preempting(self, tried: TriedChange) -> Phrase:
@@ -179,12 +189,12 @@ class _Rewording:
             rewrite(pod)
             template["spec"] = pod["spec"]
 
-    def _of_size(self, top: JobPart, change: CandidateChange) -> Remedy | None:
+    def smaller(self, top: JobPart, *, by: int) -> Remedy | None:
         """Fewer Pods in the largest role; None if no field says their number."""
         role = max(self._roles, key=lambda each: each.number, default=None)
         if role is None or top.declared is None or top.manifest is None or not role.path:
             return None
-        size = role.number - (int(change.before or 0) - int(change.after or 0))
+        size = role.number - by
         for holder in (role.path[:length] for length in range(len(role.path) - 1, 0, -1)):
             fields = _at(top.manifest, holder)
             name = next((each for each in _SIZES if isinstance(fields, dict) and each in fields), None)
@@ -194,7 +204,7 @@ class _Rewording:
                 return None
             whose = f"{role.name} in " if len(self._roles) > 1 else ""
             return Remedy(
-                kind=change.kind,
+                kind=_LOWER_MINIMUM,
                 phrase=(f"lower {name} of {whose}", top.ref, f" from {fields[name]} to {size}"),
                 edits=(ChangeObject(top.declared.name, top.ref.key, partial(_set, holder, name, size)),),
                 subjects=(top.ref.subject,),

@@ -85,6 +85,11 @@ def test_remedies_name_jobs_and_spare_the_own_one(tmp_path):
     assert found["lower parallelism of Job train from 3 to 1"].proved
 
 
+def test_a_job_does_not_preempt_itself(tmp_path):
+    with case_of(tmp_path, node("a"), job(ONE_GPU), pod_of("train", 0, "a"), pod_of("train", 1)) as case:
+        assert [each.kind for each in helps(case).values()] == ["addNodes", "lowerMinimum"]
+
+
 def test_a_job_of_another_namespace_is_hidden(tmp_path):
     rival = job(ONE_GPU, 1, name="secret", namespace="other"), pod_of("secret", 0, "a", "other")
     with case_of(tmp_path, node("a"), *rival, job(ONE_GPU, 1), pod_of("train", 0)) as case:
