@@ -76,7 +76,7 @@ class RecordAgain(RequestsAgain):
                 batch.payloads.append(group)
                 return True
             case ev.ObjectObserved() | ev.ObjectGone() as change:
-                batch.payloads += _as_requested(self._fork.state, change)
+                batch.payloads += _read_again(self._fork.state, change)
                 return False  # no request to the scheduler
             case _:
                 return super()._make(batch, event)
@@ -181,7 +181,7 @@ def _delete_when_empty(batch: Batch, kind: Kind, key: str) -> None:
     batch.delete(kind, key)
 
 
-def _as_requested(state: State, change: ev.ObjectObserved | ev.ObjectGone) -> list[ev.Payload]:
+def _read_again(state: State, change: ev.ObjectObserved | ev.ObjectGone) -> list[ev.Payload]:
     """What users did to an object that is only read. Statuses and Events tell of the record's own course."""
     known = state.read_objects.get(change.kind, {}).get(change.key)
     if isinstance(change, ev.ObjectGone):
