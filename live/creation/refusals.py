@@ -18,7 +18,10 @@ _WORDS: Final = (
     ("webhookFailed", r'failed calling webhook "(?P<name>[^"]+)"'),
     ("policyDenied", r"ValidatingAdmissionPolicy '(?P<name>[^']+)'.* denied request"),
     ("quotaExceeded", rf"exceeded quota: (?P<name>[^,\s]+), {_FIGURES}"),
-    ("quotaNeedsResources", r"failed quota: (?P<name>[^:\s]+): must specify (?P<what>[\w.]+)"),
+    (
+        "quotaNeedsResources",
+        r"failed quota: (?P<name>[^:\s]+): must specify (?P<what>[\w.]+)(?: for: (?P<containers>[\w,-]+))?",
+    ),
     (
         "limitRange",
         r"(?:m(?:in|ax)imum (?P<what>\S+) usage|max limit to request ratio) per (?:Container|Pod)",

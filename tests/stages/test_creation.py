@@ -138,6 +138,13 @@ def test_what_a_webhook_adds_to_a_pod_is_known_from_the_event(found):
     assert (finding.status, finding.agrees) == (Effect.BLOCKS, None)
 
 
+def test_a_sidecar_that_a_webhook_adds_must_state_its_resources_too(found):
+    said = event("failed quota: cap: must specify limits.cpu for: proxy")
+    [finding] = found(job(spec_of(limits={"cpu": "1"})), quota({"limits.cpu": "9"}), said)
+    assert finding.status is Effect.BLOCKS
+    assert text(finding.clauses[1]) == "container proxy, which is added to the Pod, does not"
+
+
 CAUSES = [
     ("quotaExceeded", TWO_GPUS, [quota({GPUS: "2"})], EXCEEDED, "allows 2 nvidia.com/gpu"),
     (

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from ganger.domain.creation.containers import containers_of
 from ganger.domain.creation.quotas import unspecified
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.wording import named
@@ -18,6 +19,7 @@ from ganger.queries.stages.creation.template_check import (
     deletion,
     knows_templates,
     resubmit,
+    to_create,
 )
 
 
@@ -36,11 +38,15 @@ class QuotaNeedsResources(TemplateCheck):
                 )
 
     def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
-        if case.has_read(RESOURCE_QUOTA) and (
-            knows_templates(case) or not case.get(RESOURCE_QUOTA, refusal.name)
-        ):
+        known = {each.get("name") for pods in to_create(case).pods for each in containers_of(pods.spec)}
+        added = [
+            name for name in refusal.words.get("containers", "").split(",") if name and name not in known
+        ]
+        is_judged = knows_templates(case) and not added
+        if case.has_read(RESOURCE_QUOTA) and (is_judged or not case.get(RESOURCE_QUOTA, refusal.name)):
             return None
-        return _objection(case, refusal.name, refusal.words["what"], "a container")
+        who = f"container {named(added)}, which is added to the Pod," if added and known else "a container"
+        return _objection(case, refusal.name, refusal.words["what"], who)
 
 
 def _objection(case: Case, name: str, what: str, who: str) -> Objection:

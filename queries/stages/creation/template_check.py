@@ -103,7 +103,10 @@ def retried(case: Case, refusal: CreationRefusal) -> Iterator[Finding]:
             code=refusal.code,
             status=Effect.WAITS,
             summary=("its controller has to try again to create its Pods",),
-            clauses=(("a Pod was refused, but the objects no longer show that cause",),),
+            clauses=(
+                ("a Pod was refused, but the objects do not show that cause now",),
+                ("if it is refused again, look for a webhook that changes the Pods",),
+            ),
             said=refusal.said,
         )
 
