@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from msgspec import UNSET
 
 from ganger.domain.explaining.explanation import LogMoment, ObjectRef
+from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Ref, sees_all
 from ganger.domain.findings.shown import shown_finding
 from ganger.domain.kube.times import rfc3339_micro
@@ -17,7 +18,7 @@ from ganger.queries.lookup.jobs import all_jobs
 from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
 from ganger.queries.past.gaps import not_watched_at
 from ganger.queries.stages.case import Case
-from ganger.queries.stages.runner import findings_of
+from ganger.queries.stages.equal_jobs import EqualJobs
 from ganger.queries.stages.started import counts_of, has_started
 from ganger.queries.times.moments import Moment
 from ganger.queries.trials.second_opinion import SharedCopy
@@ -51,13 +52,13 @@ def unstarted_jobs(
 
     They are grouped by the code of their headline, the largest group first. `state` must not change.
     """
-    shared = SharedCopy(cluster, state, now)
+    shared, equal = SharedCopy(cluster, state, now), EqualJobs()
     cases = (
         Case(cluster, state, now, ref, shared=shared)
         for ref in all_jobs(cluster, state, namespace)
         if sees(ref.subject)
     )
-    judged = (_judged(case, sees) for case in cases if not _plainly_runs(case))
+    judged = (_judged(case, equal.findings_of(case), sees) for case in cases if not _plainly_runs(case))
     found = [each for each in judged if not each.started]
     sizes = Counter(each.code for each in found)
     return sorted(found, key=lambda each: (-sizes[each.code], each.code))
@@ -81,8 +82,8 @@ def _plainly_runs(case: Case) -> bool:
     return all(sizes[leaf] >= state.groups[leaf].min_count for leaf in leaves)
 
 
-def _judged(case: Case, sees: Callable[[str], bool]) -> UnstartedJob:
-    findings, audience = findings_of(case), Audience(case.ref.namespace, sees)
+def _judged(case: Case, findings: list[Finding], sees: Callable[[str], bool]) -> UnstartedJob:
+    audience = Audience(case.ref.namespace, sees)
     if case.record is not None:
         about, uid = Ref.of(case.record.subject), case.record.uid
     else:

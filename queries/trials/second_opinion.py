@@ -72,6 +72,7 @@ class SharedCopy:
 
     def __init__(self, cluster: Cluster, state: State, now: int) -> None:
         self.trial = Trial(cluster, state, now)
+        self.newest_node_us = max((node.created_us for node in state.node_records.values()), default=0)
         self._state = state
 
     def takes(self, state: State, entity: Entity) -> bool:
@@ -151,6 +152,8 @@ class SecondOpinion:
         if self.shared is not None and has_history:
             entity = self._entity(state)
             return (entity is not None and not state.queue.awake(entity) and self._refuses(state)) or None
+        if self.shared is not None and refusal.at < self.shared.newest_node_us:
+            return None
         if listed and has_history and self._refused_when_recorded(state, refusal):
             return True
         if listed or not has_history:

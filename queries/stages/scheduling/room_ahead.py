@@ -26,6 +26,13 @@ from ganger.queries.trials.unknown_room import shortage_in_all, why_unknown
 class RoomAhead(Check):
     codes = ("scheduling.room", "scheduling.roomByPreemption")
 
+    def applies(self, case: Case) -> bool:
+        """Among all jobs, not where an earlier stage has the cause: it needs a State of its own."""
+        if case.shared is None:
+            return True
+        waiter = case.waiter
+        return waiter.is_held_for_room if waiter and waiter.holder else not case.job.missing
+
     def run(self, case: Case) -> Iterator[Finding]:
         waiter, job = case.waiter, case.job
         standing = Standing.DONE if waiter is None else waiter.standing

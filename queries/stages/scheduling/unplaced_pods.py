@@ -29,7 +29,7 @@ def unplaced_pods(case: Case) -> Iterator[UnplacedPods]:
     waiting = [pod for pod in job.pending if pod.deletion is None]
     if ready := [pod for pod in waiting if not pod.spec.gates]:
         yield UnplacedPods(ready, is_ahead=False)
-    if len(ready) < len(waiting) or job.missing or (job.groups and not job.pods):
+    if case.shared is None and (len(ready) < len(waiting) or job.missing or (job.groups and not job.pods)):
         from ganger.queries.trials.planned_pods import planned
 
         known = {pod.key for pod in ready}
