@@ -123,7 +123,8 @@ class Ownership:
         node = self._nodes[key] = JobNode(ref, owner._replace(uid=read.uid) if read else owner, read)
         parent = self._parent(node, below, depth + 1)
         if parent is not None and node in parent.line:
-            node.is_in_cycle = True
+            for each in parent.line:
+                each.is_in_cycle = True
         elif parent is not None and len(parent.line) < _DEEPEST:
             node.parent = parent
             parent.children.append(node)

@@ -7,7 +7,7 @@ import pytest
 from api_world import Api
 from asking import answer, case_of, codes
 from creating import CREATED, thing
-from ganger.cli.main import main
+from ganger.cli.main import run
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.live.files import Tally, opened_source
@@ -157,7 +157,7 @@ def test_exit_codes(tmp_path, name, code):
     half, whole = batch_job("half", parallelism=2), batch_job("whole")
     items = [NODE, half, whole, pod("half-0", half), pod("whole-0", whole), pod("step", FLOW)]
     (tmp_path / "all.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
-    assert main(["why", name, "-n", "team", "-f", str(tmp_path / "all.json")]) == code
+    assert run(["why", name, "-n", "team", "-f", str(tmp_path / "all.json")], "ganger") == code
 
 
 def test_the_route_answers_for_a_job_of_its_namespace_only(store, tmp_path):
