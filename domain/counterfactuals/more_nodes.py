@@ -38,8 +38,23 @@ def add_nodes(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
     made = None if best is None else best[1]
     if made is None and _lacks_a_kind(context):
         made = prover.prove(_fitting_node(context))
+    if made is None and context.claims.any_volumes:
+        made = _in_other_zone(context, prover)
     if made is not None:
         yield made
+
+
+def _in_other_zone(context: SearchContext, prover: Prover) -> TriedChange | None:
+    """Nodes of the first kind that is large enough, in a zone that has only other kinds."""
+    model, nodes = next(_models(context), None), context.state.nodes
+    if model is None or ZONE not in nodes.facts(model).labels:
+        return None
+    zones = {nodes.facts(name).labels.get(ZONE, "") for name in context.state.node_records}
+    for zone in sorted(zones - {"", nodes.facts(model).labels[ZONE]})[:_KINDS]:
+        found = prover.least(min(len(context.waiting), _MOST), partial(_add, context, model, zone=zone))
+        if found is not None:
+            return found[1]
+    return None
 
 
 def _models(context: SearchContext) -> Iterator[str]:
@@ -94,18 +109,19 @@ def _is_enough(context: SearchContext, facts: NodeFacts, shape: PodShape) -> boo
     return all(offered(resource) >= amount for resource, amount in asked.items())
 
 
-def _add(context: SearchContext, model: str, number: int) -> CandidateChange:
+def _add(context: SearchContext, model: str, number: int, zone: str = "") -> CandidateChange:
     names = islice(
         (f"{model}-{n}" for n in count(1) if f"{model}-{n}" not in context.state.node_records), number
     )
     nodes = f"{number} nodes" if number > 1 else "a node"
     drivers = NodeDrivers(context, model)
+    where = f", but in zone {zone}" if zone else _what_matters(context, model, drivers)
     edits: list[ChangeObject] = []
     for name in names:
-        edits += [ChangeObject("Node", model, partial(_become, name)), *drivers.copied_to(name)]
+        edits += [ChangeObject("Node", model, partial(_become, name, zone)), *drivers.copied_to(name)]
     return CandidateChange(
         kind="addNodes",
-        text=f"add {nodes} like {model}{_what_matters(context, model, drivers)}",
+        text=f"add {nodes} like {model}{where}",
         edits=tuple(edits),
         subjects=(f"Node/{model}",),
         before="0",
@@ -121,8 +137,11 @@ def _what_matters(context: SearchContext, model: str, drivers: NodeDrivers) -> s
     return f" ({', '.join(parts)})" if parts else ""
 
 
-def _become(name: str, node: Manifest) -> None:
-    """Turn `node` into a new, schedulable one with the name `name`."""
+def _become(name: str, zone: str, node: Manifest) -> None:
+    """Turn `node` into a new, schedulable one with the name `name`, and in `zone` if that is not empty."""
+    if zone:
+        labels = node["metadata"]["labels"]
+        labels |= {key: zone for key in labels if key.endswith("/zone")}  # drivers have keys of their own
     old = node["metadata"]
     labels = {
         key: name if _tells_name(old["name"], key, value) else value

@@ -151,3 +151,18 @@ def test_a_higher_quota_lets_a_job_make_its_pods(tmp_path, gpus, started, waitin
 def test_an_invalid_job_is_refused(tmp_path):
     with pytest.raises(BadRequest, match=r'Job "train" is invalid: spec\.template'):
         tried(tmp_path, [node("a")], job({}))
+
+
+def test_a_node_can_be_added_in_the_zone_of_a_disk(tmp_path):
+    zone = "topology.kubernetes.io/zone"
+    east, west = node("a"), node("b", 0)
+    east["metadata"]["labels"], west["metadata"]["labels"] = {zone: "east"}, {zone: "west"}
+    terms = [{"matchExpressions": [{"key": zone, "operator": "In", "values": ["west"]}]}]
+    place = {"nodeAffinity": {"required": {"nodeSelectorTerms": terms}}}
+    disk = thing("PersistentVolume", "disk", namespace="", spec=place, status={"phase": "Bound"})
+    claim = thing("PersistentVolumeClaim", "data", spec={"volumeName": "disk"}, status={"phase": "Bound"})
+    claim["metadata"]["annotations"] = {"pv.kubernetes.io/bind-completed": "yes"}
+    spec = {**ONE_GPU, "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
+    pod = {**pod_of("train", 0), "spec": spec}
+    with case_of(tmp_path, east, west, disk, claim, job(spec, 1), pod) as case:
+        assert "add a node like a, but in zone west" in helps(case)
