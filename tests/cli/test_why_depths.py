@@ -171,7 +171,8 @@ def test_why(
 def test_a_rejected_tree_fits_on_a_screen(live: Live, subject: str) -> None:
     racks(live)
     told = render_why(live.why(subject)).plain.splitlines()
-    summary = told.pop(1)  # Kubernetes' own words, as long as they are
+    (summary,) = (line for line in told if line.startswith("  Message"))
+    told.remove(summary)  # Kubernetes' own words, as long as they are
     assert len(told) + len(summary) // 110 + 1 <= 30
     assert max(map(len, told)) <= 120
     shown = "\n".join(told)
