@@ -20,6 +20,7 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
     ),
     Stage.QUEUE: ("held",),
     Stage.CREATION: (
+        "namespace_terminating",
         "service_account",
         "priority_class",
         "priority_mismatch",

@@ -279,3 +279,11 @@ def test_what_cannot_be_read_is_told(found, spec, policy, field):
     [finding] = found(job(spec), policy)
     assert field in text(finding.clauses[0])
     assert (finding.code, finding.status) == ("creation.notJudged", Effect.UNKNOWN)
+
+
+def test_a_namespace_that_is_being_deleted_takes_no_pods(found):
+    team = namespace("privileged")
+    assert found(job(TWO_GPUS), team) == []
+    team["metadata"]["deletionTimestamp"] = CREATED
+    [finding] = found(job(TWO_GPUS), team)
+    assert (finding.code, finding.status) == ("creation.namespaceTerminating", Effect.BLOCKS)
