@@ -16,7 +16,8 @@ NO_GPU = "0/2 nodes are available: 2 Insufficient nvidia.com/gpu."
 @pytest.fixture
 def cluster(tmp_path):
     """Nine gangs of three kinds wait in three namespaces."""
-    objects = [node("n1", gpu=8), node("n2", gpu=8), pod("holder", gpu=4, node="n1", namespace="a")]
+    holder = pod("holder", gpu=4, node="n1", namespace="a") | {"status": {"phase": "Running"}}
+    objects = [node("n1", gpu=8), node("n2", gpu=8), holder]
     for place in "abc":
         for name, size, gpu in (("two", 2, 8), ("three", 3, 8), ("wide", 2, 16)):
             members = (pod(f"{name}-{each}", gpu=gpu, group=name, namespace=place) for each in range(size))
