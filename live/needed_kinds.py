@@ -20,8 +20,9 @@ from ganger.live.foreign.registry import ADAPTERS, adapter_for
 from ganger.live.read_kinds.registry import READ_KINDS
 
 _ONLY_READ: Final = tuple(each.kind for each in READ_KINDS)
+_OF_KUBERNETES: Final = ("", "admissionregistration.k8s.io", "apps", "batch", "node.k8s.io")
 
-BUILT_IN: Final = tuple(kind for kind in _ONLY_READ if "." not in kind.group.removesuffix(".k8s.io"))
+BUILT_IN: Final = tuple(kind for kind in _ONLY_READ if kind.group in _OF_KUBERNETES)
 """The declared kinds that are no custom resources."""
 
 EVERYWHERE: Final = (

@@ -82,7 +82,7 @@ from ganger.live.read_kinds.event_slots import is_kept
 from ganger.live.read_kinds.keeping import owner_among
 from ganger.live.read_kinds.observing import ReadObserver
 from ganger.live.resized_pods import with_counted_requests
-from ganger.live.verdicts import Verdict, verdicts_of_group, verdicts_of_pod
+from ganger.live.verdicts import Verdict, is_news, verdicts_of_group, verdicts_of_pod
 from ganger.live.versions.extra_resources import with_extra_resources
 from ganger.live.versions.workload_groups import GroupChange, WorkloadGroups
 
@@ -602,7 +602,7 @@ class Observer:
             return
         told = _by_condition(known)
         for verdict in verdicts:
-            if not _is_news(verdict, told.get(verdict.condition)):
+            if not is_news(verdict, told.get(verdict.condition)):
                 continue
             told[verdict.condition] = verdict
             yield VerdictObserved(
@@ -646,12 +646,3 @@ def _early_key(key: str, uid: str) -> str:
 
 def _by_condition(known: Known) -> dict[str, Verdict]:
     return {verdict.condition: verdict for verdict in known.verdicts}
-
-
-def _is_news(verdict: Verdict, told: Verdict | None) -> bool:
-    """Whether `verdict` differs from `told`, the last one in the log."""
-    if told is None:
-        return verdict.status != "Unknown"
-    if verdict.status == told.status and not verdict.message:
-        return False
-    return verdict[:5] != told[:5] or verdict.attempts > told.attempts

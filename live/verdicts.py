@@ -90,3 +90,12 @@ def repeated(event: KeptEvent) -> Verdict | None:
     if event.reporter.startswith("karpenter"):  # it uses the scheduler's reason to say that it adds no node
         return None
     return verdict_of(event, POD_SCHEDULED, event.reporter)
+
+
+def is_news(verdict: Verdict, told: Verdict | None) -> bool:
+    """Whether `verdict` differs from `told`, the last one in the log."""
+    if told is None:
+        return verdict.status != "Unknown"
+    if verdict.status == told.status and not verdict.message:
+        return False
+    return verdict[:5] != told[:5] or verdict.attempts > told.attempts

@@ -1,6 +1,5 @@
 """The status of a bound Pod, which a log keeps while the Pod is in trouble."""
 
-import re
 from typing import Any, Final
 
 import msgspec
@@ -30,8 +29,6 @@ POD_STATUS: Final = ReadKind(Kind(name="PodStatus", versions=("v1",), plural="po
 """No API serves this kind. An object has the key and the uid of its Pod."""
 
 _UNDER_WAY: Final = ("", "ContainerCreating", "PodInitializing")
-_SIGNS_WHEN_RUNNING: Final = re.compile(rb'"(?:waiting|terminated)"')
-_SIGNS_WHEN_PENDING: Final = re.compile(rb'ontainerStatuses"')
 
 
 class _WithStatus(msgspec.Struct, gc=False):
@@ -55,9 +52,10 @@ def trouble_in(pod: KeptPod, source: Source) -> dict[str, Any] | None:
     phase = pod.status.phase
     if not pod.spec.node_name or phase == "Succeeded":
         return None
-    text = as_json(source)
-    signs = _SIGNS_WHEN_RUNNING if phase == "Running" else _SIGNS_WHEN_PENDING
-    if phase != "Failed" and not signs.search(memoryview(text)):
+    text = bytes(as_json(source))
+    if phase == "Running" and b'"waiting"' not in text and b'"terminated"' not in text:
+        return None
+    if phase != "Failed" and b'ontainerStatuses"' not in text:
         return None
     status = _decode(text).status
     if phase != "Failed" and not _is_held(pod, status):

@@ -11,10 +11,12 @@ import pytest
 from build import group, node, pod
 from cli_world import Ganger
 from ganger.domain.kube.kinds import KINDS
+from ganger.live.needed_kinds import BUILT_IN
 from scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
 from serving import serving
 
 OWN = {kind.resource for kind in KINDS}
+ONLY_READ = {"events", *(kind.resource for kind in BUILT_IN)}
 
 
 def _kinds(line: str) -> set[str]:
@@ -27,7 +29,7 @@ def test_it_has_what_the_cluster_serves(ganger: Ganger, folder: Path) -> None:
         line = ganger.out("dump-command", "--kubeconfig", str(file), "--context", "prod")
     assert line.startswith(f"kubectl --kubeconfig {file} --context prod get ")
     assert line.endswith(" -A -o json\n")
-    assert _kinds(line) == OWN
+    assert _kinds(line) == OWN | ONLY_READ
 
 
 def test_it_has_the_gangs_of_others(ganger: Ganger, folder: Path) -> None:
@@ -45,6 +47,7 @@ def test_it_has_the_gangs_of_others(ganger: Ganger, folder: Path) -> None:
         server.answer("/apis", made({"kind": "APIGroupDiscoveryList", "items": [volcano]}))
         line = ganger.out("dump-command", "--kubeconfig", str(write_kubeconfig(folder, server.url)))
     assert _kinds(line) == {
+        *(kind.resource for kind in BUILT_IN if not kind.group),
         "events",
         "nodes",
         "pods",
@@ -61,7 +64,7 @@ def test_without_a_cluster_it_has_what_every_one_serves(
     monkeypatch.setenv("KUBECONFIG", str(folder / "missing"))
     told = ganger("dump-command")
     assert told.code == 0
-    assert _kinds(told.out) < OWN
+    assert _kinds(told.out) < OWN | ONLY_READ
     assert "podgroups" not in told.out
     assert told.err.startswith("there is no kubeconfig: ")
 
