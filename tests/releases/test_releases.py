@@ -39,7 +39,14 @@ NEVER_SERVED = re.compile(
 OTHER_RULES = {("dd2e532", "racks"), ("dd2e532", "claims")}
 """The clusters which today's rules decide differently."""
 
-CORRECTED: dict[tuple[str, str], set[str]] = {}
+_WHY_HELD = "--cluster observed why podgroup {} -n default --deadline 0 --at 28 -o json"
+
+CORRECTED: dict[tuple[str, str], set[str]] = {
+    # Kueue lacks quota and ganger finds no room: these are two causes. More quota is needed all the same.
+    ("a118f3c", _WHY_HELD.format("job-train-ca753")): {".agrees", ".notJudged", ".wouldHelp"},
+    # Volcano has named no cause yet, so there is none to agree with.
+    ("a118f3c", _WHY_HELD.format("train-79315bb2-7ddb-41e8-bfcd-605a395afd7d")): {".agrees", ".notJudged"},
+}
 """By release and command line, the fields whose value was wrong. Give the reason for each."""
 
 
