@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+import build
 from api_world import Api
 from asking import answer, case_of, codes
 from creating import CREATED, thing
@@ -16,6 +17,7 @@ from ganger.queries.lookup.named_jobs import JobFinder
 from ganger.queries.why import why_job
 from job_objects import NODE, TEMPLATE, batch_job, condition, made, owned, pod, replicated, subject
 from observed import added, observed
+from serving import serving
 
 JOB_SET = made("JobSet", replicatedJobs=[replicated("w", 1)])
 CRON = made("CronJob", schedule="0 3 * * *", jobTemplate={"spec": {"template": TEMPLATE}})
@@ -170,3 +172,14 @@ def test_the_route_answers_for_a_job_of_its_namespace_only(store, tmp_path):
         assert (told["started"], told["findings"][0]["code"]) == (False, "controller.suspended")
     code, _, message = api.refused("GET", "/ganger/v1/namespaces/other/jobs/train/why")
     assert (code, "team" in message) == (404, False)
+
+
+def test_a_server_is_asked_about_a_job(tmp_path, capsys):
+    pods = [owned(build.pod(name, gpu=8), batch_job(name)) for name in ("first", "second")]
+    with serving(tmp_path) as server:
+        server.client.post("/api/v1/nodes", json=build.node("n", gpu=4)).raise_for_status()
+        for each in pods:
+            server.client.post("/api/v1/namespaces/default/pods", json=each).raise_for_status()
+        assert run(["why", "job/second", "--deadline", "0", "--server", server.url], "ganger") == 1
+        assert capsys.readouterr().out.startswith("Job default/second has not started")
+        assert run(["why", "job/third", "--server", server.url], "ganger") == 2

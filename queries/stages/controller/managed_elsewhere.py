@@ -29,6 +29,7 @@ class ManagedElsewhereCheck(Check):
                 if manager == _MULTI_KUEUE
                 else ("only that controller makes its Pods, and this cluster has none of them",),
             ),
+            not_judged=("managedBy",),
         )
 
 

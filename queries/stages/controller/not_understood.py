@@ -25,6 +25,7 @@ class NotUnderstoodCheck(Check):
                 status=Effect.UNKNOWN,
                 summary=("ganger cannot fully judge ", doubted.ref),
                 clauses=((doubted.problem,),),
+                not_judged=(doubted.ref.kind,),
             )
         is_asked = top.ref == case.ref and case.state.observed is not None
         if is_asked and top.manifest is None and case.once(deletion_of) is None:
@@ -37,6 +38,7 @@ class NotUnderstoodCheck(Check):
                 summary=("it is not known how many Pods it wants",),
                 clauses=tuple(clauses),
                 said=None if case.job.pods else next(iter(case.said(top.uid)), None),
+                not_judged=() if case.job.pods else (top.ref.kind,),
             )
 
 
