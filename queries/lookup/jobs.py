@@ -27,7 +27,7 @@ def job_of(cluster: Cluster, state: State, record: Pod | Group) -> Ref:
             pod for leaf in state.leaves_of(root.kind, root.key) for pod in ownership.members.get(leaf, ())
         )
         nodes = {ownership.node_of.get(pod.subject) for pod in pods}
-        jobs = {each and each.line[-1].ref for each in nodes}
+        jobs = {None if each is None else each.line[-1].ref for each in nodes}
         if len(jobs) == 1 and (job := jobs.pop()) is not None:
             return job
     return Ref.of(root.subject)

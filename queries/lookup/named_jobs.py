@@ -149,7 +149,8 @@ class JobFinder:
         self, name: str, word: str | None, namespace: str | None, *, in_part: bool = False
     ) -> list[Ref]:
         """The jobs whose objects the log had before the position of the State."""
-        log, found = self._cluster.log, []
+        log = self._cluster.log
+        found: list[Ref] = []
         kinds = (kind for kind in READER_OF if kind in self._state.read_objects)
         for kind in dict.fromkeys(each.partition(".")[0] for each in kinds if _is_called(each, word)):
             keys = keys_with(log.store, log.stream, kind, name, page=NEWEST, newest_first=True)
