@@ -63,7 +63,8 @@ class Case:
             return state.pods[self.ref.key] if self.ref.kind == POD.name else state.group_of(self.ref.subject)
         waiting = (group for group in job.groups if state.entity_with(group.kind, group.key) is not None)
         refused_first = sorted(job.pending, key=lambda pod: (pod.deletion is not None, pod.condition is None))
-        return next(chain(waiting, refused_first, job.groups, job.bound, job.pods), None)
+        records: Iterator[Pod | Group] = chain(waiting, refused_first, job.groups, job.bound, job.pods)
+        return next(records, None)
 
     @cached_property
     def waiter(self) -> Waiter | None:
