@@ -8,20 +8,21 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.errors import BadRequest, Expired
+from ganger.domain.explaining.explain import explain
 from ganger.domain.explaining.explanation import LogMoment, VerdictKind
-from ganger.domain.findings.phrase import Audience
-from ganger.domain.findings.shown import ShownFinding, shown_finding
-from ganger.domain.kube.kinds import NODE, POD, kind_named
+from ganger.domain.findings.finding import Finding
+from ganger.domain.findings.phrase import Audience, Ref, joined
+from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import lacks_other_namespaces
+from ganger.queries.stages.runner import findings_of
 from ganger.queries.times import moments
-from ganger.queries.why import why
 from ganger.replay.comparing.gangs_below_minimum import BelowMinimum, below_minimum
 from ganger.replay.comparing.held_gangs import HeldOutcome, held_outcomes
-from ganger.replay.comparing.submitted_jobs import Submission, SubmittedJob, release, submit
+from ganger.replay.comparing.submitted_jobs import SubmittedJob, case_in, release, submit
 from ganger.replay.comparing.taint_evictions import TaintEviction, taint_evictions
 from ganger.replay.exporting.log_window import end_of_batch
 from ganger.replay.forking.forks import Fork, advance_together, forks_of, keep, pace_of
@@ -174,7 +175,7 @@ def whatif(
     found, compared = _differences(*courses)
     if save is not None:
         keep(changed, save)
-    stopped = (_stopped(each) for each in released if each.is_stopped)
+    stopped = (_waiting(each.ref, VerdictKind.GATED, each.findings) for each in released if each.is_stopped)
     waiting = chain(stopped, _still_waiting(changed, {each.entity for each in found}))
     return WhatIf(
         fork=LogMoment(position=moment.position, time=rfc3339_micro(start)),
@@ -211,18 +212,14 @@ def _still_waiting(fork: Fork, affected: Collection[str]) -> Iterator[StillWaiti
     entities = [(kind, key) for kind, keys in waiting.items() for key in sorted(keys)]
     rest = [(kind, key) for kind, key in entities if f"{kind}/{key}" not in affected]
     for kind, key in rest[:_MOST_WAITING]:
-        told = why(fork.cluster, kind_named(kind), key, now=now)
-        yield _waiting(f"{kind}/{key}", told.verdict, told.findings)
+        ref = Ref.of(f"{kind}/{key}")
+        yield _waiting(ref, explain(state, kind, key, now=now).verdict, findings_of(case_in(fork, ref)))
 
 
-def _stopped(job: Submission) -> StillWaiting:
-    shown = [shown_finding(each, Audience(job.ref.namespace)) for each in job.findings]
-    return _waiting(job.ref.subject, VerdictKind.GATED, shown)
-
-
-def _waiting(subject: str, verdict: VerdictKind, findings: Sequence[ShownFinding]) -> StillWaiting:
-    because = "; ".join(findings[0].clauses) or findings[0].summary if findings else None
-    return StillWaiting(entity=subject, verdict=str(verdict), because=because)
+def _waiting(ref: Ref, verdict: VerdictKind, findings: Sequence[Finding]) -> StillWaiting:
+    words = (joined(each.clauses, "; ") or each.summary for each in findings)
+    because = next(map(Audience(ref.namespace).text, words), None)
+    return StillWaiting(entity=ref.subject, verdict=str(verdict), because=because)
 
 
 def as_wanted(manifests: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
