@@ -96,8 +96,13 @@ class Trial:
         return plain
 
     def decide(self, entity: Entity) -> Decision:
-        """Try `entity` of `state`, which nothing holds. Nothing changes."""
-        return decide_for(self.state, entity, self.now)
+        """Try `entity` of `state`, which nothing holds. Nothing changes.
+
+        The attempt has all its findings, also where a log would only refer to an earlier one.
+        """
+        anew = copy(entity)
+        anew.findings = b""
+        return decide_for(self.state, anew, self.now)
 
     def run(self, goal: Goal, budget: SearchBudget, *, run_times: bool = False) -> tuple[str, ...] | None:
         """Run in virtual time until `goal` is reached; return the evicted Pods, None if it never is.
