@@ -10,8 +10,15 @@ from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, PutOb
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import not_found
 from ganger.domain.log.envelope import canonical
-from ganger.domain.log.events import PAYLOADS, ObjectGone, ObjectObserved, Payload, PodDeleted
-from ganger.domain.state.objects import Pod
+from ganger.domain.log.events import (
+    CompositePodGroupDeleted,
+    ObjectGone,
+    ObjectObserved,
+    Payload,
+    PodDeleted,
+    PodGroupDeleted,
+)
+from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.makers import ManifestsAt
 from ganger.live.jobs.pods_of_jobs import facts_in, name_in, qualified_kind
@@ -87,7 +94,8 @@ def _deletion_of(job: JobView) -> Iterator[Payload]:
     """The events with which a job goes, and all that it owns."""
     yield from map(_gone, job.pods)
     for group in job.groups:
-        yield PAYLOADS[f"{group.kind}Deleted"](key=group.key, uid=group.uid)
+        deleted = PodGroupDeleted if group.kind == POD_GROUP else CompositePodGroupDeleted
+        yield deleted(key=group.key, uid=group.uid)
     for part in job.parts:
         if part.declared is not None and part.manifest is not None:
             yield ObjectGone(key=part.ref.key, kind=part.declared.name, uid=part.uid)
