@@ -190,6 +190,7 @@ class Observer:
     def observe(self, seen: Observation, at: int) -> Iterator[Payload]:
         """What `seen` says that was not known, at a time in microseconds."""
         kind, declared = OWN.get((seen.api_group, seen.kind)), DECLARED.get((seen.api_group, seen.kind))
+        key = ""
         try:
             if seen.change == "DELETED":
                 key = yield from self._deleted(seen, kind)
