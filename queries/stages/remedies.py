@@ -139,6 +139,8 @@ class _RemedyTests:
 
 
 def _is_for_search(finding: Finding) -> bool:
+    if (finding.code, finding.status) == ("scheduling.minimum", Effect.WOULD_BLOCK):
+        return False  # its queue counts the members, and has no minCount to change
     return finding.stage is Stage.SCHEDULING and (finding.needs_change or finding.holds)
 
 
