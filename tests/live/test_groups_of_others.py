@@ -15,7 +15,8 @@ from ganger.domain.log.events import ClusterObserved, Event, NotUnderstood, Payl
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.live.kept_objects import COUNTED_ANNOTATIONS
-from ganger.live.observer import Observation, Observer, is_read
+from ganger.live.needed_kinds import is_read
+from ganger.live.observer import Observation, Observer
 from ganger.queries.why import why
 from observed import FOREIGN, Change, added, as_listed, observed, read_changes
 
