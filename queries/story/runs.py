@@ -103,6 +103,10 @@ class Run:
                 return f" by {named(sorted(by))}"
             case ev.BindingFailed(message=message):
                 return f"; the first: {message}"
+            case _:
+                return self._phases()
+
+    def _phases(self) -> str:
         updates = [each for each in self.payloads if isinstance(each, ev.PodUpdated)]
         last = {each.key: "being deleted" if each.deletion else phase_in(each) for each in updates}
         phases = Counter(filter(None, last.values()))
@@ -130,7 +134,7 @@ def runs_of(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> li
         earlier = in_row.get(voice)
         if earlier is not None and earlier[0] == result:
             run = earlier[1]
-        elif earlier is None and (stored.type, result) in in_batch and (change is None or voice):
+        elif earlier is None and (stored.type, result) in in_batch and (change is None or voice is not None):
             run = in_batch[stored.type, result]
         else:
             run = in_batch[stored.type, result] = Run(stored, batch, stored.position, found, change)
