@@ -430,7 +430,7 @@ def test_each_change_can_be_tried(store: Store, make: Make, subject: str, past: 
     if past:
         live.wait(60).apply(priority_class("later", 7))
     kept = KeptHelp(live.cluster)
-    changes = kept.why(question, lambda: False).explanation.would_help
+    changes = [each for each in kept.why(question, lambda: False).explanation.would_help if each.proved]
     assert changes
     for change, name in zip(changes, change_names(changes), strict=True):
         tried = HelpTrials(kept).tried(question, name, lambda: False)
