@@ -86,7 +86,9 @@ def _of_finding(answer: Explanation, finding: ShownFinding) -> Headline:
     tone, lead = tone_of(finding.status), _LEADS[answer.verdict][1]
     if answer.placed:
         return Headline(tone, "Does not run", finding.summary, finding.clauses)
-    if answer.verdict is VerdictKind.WAITING_ON_PREEMPTION and not answer.waits_for_victims:
+    if answer.waits_for_victims:  # the note says which they are, and until when they may stay
+        return Headline(tone, lead, answer.note, finding.clauses)
+    if answer.verdict is VerdictKind.WAITING_ON_PREEMPTION:
         lead = _LEADS[VerdictKind.UNSCHEDULABLE][1]
     elif answer.verdict in _REFUSED and finding.status is not Effect.BLOCKS:
         lead = "Cannot tell" if finding.status is Effect.UNKNOWN else "Waits"

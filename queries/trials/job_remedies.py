@@ -217,7 +217,7 @@ class _Rewording:
 
 def _hidable(subject: str, more: str = "") -> Private:
     ref = Ref.of(subject)
-    return Private(ref, title(subject) + more, f"a {ref.kind} in another namespace")
+    return Private(ref, title(subject) + more, f"a {ref.kind} in another namespace{more}")
 
 
 def _pods_in(edit: ChangeObject | RecreateObjects) -> tuple[str, ...]:
