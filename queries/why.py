@@ -25,6 +25,7 @@ from ganger.queries.stages.case import SCHEDULED_KINDS, Case
 from ganger.queries.stages.explanation_fields import explanation_of
 from ganger.queries.stages.remedies import HelpKeeper, Remedied, with_remedies
 from ganger.queries.stages.runner import findings_of
+from ganger.queries.stages.waiter import Standing
 from ganger.queries.trials.second_opinion import entity_of
 from ganger.queries.waiting.wait import wait_in, with_wait
 from ganger.worker.cluster import Cluster
@@ -97,6 +98,9 @@ def decided_now(
         fresh = explanation_of(case, Remedied(findings_of(case)), Audience(case.ref.namespace, sees))
     except PluginError as error:
         return replace(told, plugin_error=str(error))
+    is_still_refused = case.waiter is not None and case.waiter.standing is Standing.REFUSED
+    if is_still_refused and fresh.cause is None:  # the logged attempt says more
+        return told
     return replace(told, findings=fresh.findings, cause=fresh.cause, placements=fresh.placements)
 
 
