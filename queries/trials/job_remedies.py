@@ -194,6 +194,8 @@ class _Rewording:
         role = max(self._roles, key=lambda each: each.number, default=None)
         if role is None or top.declared is None or top.manifest is None or not role.path:
             return None
+        if top.facts is not None and (top.facts.minimum or 0) > sum(each.number for each in self._roles) - by:
+            return None  # the job would be smaller than its own minimum
         size = role.number - by
         for holder in (role.path[:length] for length in range(len(role.path) - 1, 0, -1)):
             fields = _at(top.manifest, holder)

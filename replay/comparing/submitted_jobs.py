@@ -127,7 +127,8 @@ def release(without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome]) ->
 def _submitted(fork: Fork, ref: Ref) -> Submission:
     case = case_in(fork, ref)
     job, top = case.job, case.job.parts[0]
-    findings = [each for each in findings_of(case) if each.needs_change or each.status is Effect.UNKNOWN]
+    found = (each for each in findings_of(case) if not each.code.endswith(".nothingFound"))
+    findings = [each for each in found if each.needs_change or each.status is Effect.UNKNOWN]
     roles = job.missing if job.pods or top.facts is None else top.facts.roles
     needed = (
         job.needed if job.pods else (top.facts and top.facts.minimum) or sum(each.number for each in roles)
