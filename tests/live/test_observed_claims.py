@@ -226,7 +226,8 @@ def test_an_attachment_ends_with_its_pod_but_an_unused_one_stays(tmp_path: Path)
         found = whatif(cluster, lambda fork: fork.delete([(POD, "default/old")], grace=0))
     assert found.still_waiting == found.not_judged == ()
     assert told.agrees
-    assert "has 2, it needs 1 more; no Pod on a1 uses VolumeAttachment csi-unused" in told.finding
+    assert "has 2, it needs 1 more; no Pod on a1 uses 1 of its VolumeAttachments" in told.finding
+    assert "not in use: VolumeAttachment csi-unused" in told.findings[0].clauses
 
 
 def test_a_limit_which_in_tree_disks_reach_is_not_judged(tmp_path: Path) -> None:
