@@ -1,0 +1,1 @@
+"""The tree of queues of Kueue, Volcano and KAI: quota, use, and who holds it."""
