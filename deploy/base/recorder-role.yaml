@@ -33,7 +33,8 @@ rules:
     resources: [mpijobs, pytorchjobs]
     verbs: [list, watch]
   - apiGroups: [kueue.x-k8s.io]
-    resources: [workloads]
+    resources: [admissionchecks, clusterqueues, cohorts, localqueues, resourceflavors, topologies,
+                workloadpriorityclasses, workloads]
     verbs: [list, watch]
   - apiGroups: [leaderworkerset.x-k8s.io]
     resources: [leaderworkersets]

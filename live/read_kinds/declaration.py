@@ -21,6 +21,7 @@ class Value(enum.Enum):
     """A LabelSelector."""
     AMOUNTS = enum.auto()
     """Quantities by the names of resources."""
+    NAMES_BY_RESOURCE = enum.auto()
     POD_TEMPLATE = enum.auto()
     """A PodTemplateSpec, of which only what decides its creation and scheduling is kept."""
 
@@ -32,6 +33,14 @@ CONDITIONS: Final[Fields] = {
     **dict.fromkeys(("type", "status", "reason", "lastTransitionTime"), Value.PLAIN),
     "message": Value.TEXT,
 }
+
+MIN_PARALLELISM: Final = "kueue.x-k8s.io/job-min-parallelism"
+"""The annotation of a Job that Kueue may admit with fewer Pods."""
+REQUIRED_TOPOLOGY: Final = "kueue.x-k8s.io/podset-required-topology"
+PREFERRED_TOPOLOGY: Final = "kueue.x-k8s.io/podset-preferred-topology"
+SLICE_TOPOLOGY: Final = "kueue.x-k8s.io/podset-slice-required-topology"
+TOPOLOGY_ANNOTATIONS: Final = (REQUIRED_TOPOLOGY, PREFERRED_TOPOLOGY, SLICE_TOPOLOGY)
+"""Of a Pod template in any kind of job. The value of each is the key of a label of Nodes."""
 
 
 def fields(plain: str = "", names: str = "", **others: "Fields | Value") -> Fields:

@@ -15,7 +15,7 @@ from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.redaction.message_words import MESSAGE_WORDS
 from ganger.domain.redaction.redaction import Redactor
 from ganger.live.needed_kinds import DECLARED, GROUPS, OWN
-from ganger.live.read_kinds.declaration import Fields, Value
+from ganger.live.read_kinds.declaration import MIN_PARALLELISM, TOPOLOGY_ANNOTATIONS, Fields, Value
 from ganger.live.read_kinds.events import KUBE_EVENT, slot_key
 from ganger.live.read_kinds.pod_status import POD_STATUS
 from ganger.live.read_kinds.pod_templates import FOR_CREATION, SECURITY_CONTEXT
@@ -24,12 +24,14 @@ _BY_NAME: Final = {each.name: each for each in (*DECLARED.values(), KUBE_EVENT, 
 _KINDS: Final = frozenset(kind for _, kind in (*OWN, *DECLARED))
 _WITH_COMMON_VALUES: Final = frozenset(
     {
+        MIN_PARALLELISM,
         "pod-security.kubernetes.io/enforce",
         "pod-security.kubernetes.io/enforce-version",
         "training.kubeflow.org/replica-type",
     }
 )
 _OF_PROJECTS: Final = _WITH_COMMON_VALUES | {
+    *TOPOLOGY_ANNOTATIONS,
     "batch.kubernetes.io/job-name",
     "job-name",
     "jobset.sigs.k8s.io/jobset-controller",
@@ -37,6 +39,7 @@ _OF_PROJECTS: Final = _WITH_COMMON_VALUES | {
     "kubeflow.org/training-operator",
     "kubernetes.io/job-controller",
     "kueue.x-k8s.io/multikueue",
+    "kueue.x-k8s.io/priority-class",
     "kueue.x-k8s.io/queue-name",
     "ray.io/cluster",
     "ray.io/kuberay-operator",
@@ -95,6 +98,8 @@ class ReadRedactor(Redactor):
         return super()._key(kind, key)
 
     def _value(self, key: str, value: Any) -> Any:
+        if key in TOPOLOGY_ANNOTATIONS and isinstance(value, str):
+            return self.key(value)
         is_common = key in _WITH_COMMON_VALUES and isinstance(value, str) and _is_common(value)
         return value if is_common else super()._value(key, value)
 
@@ -147,6 +152,8 @@ class ReadRedactor(Redactor):
             match kept:
                 case Value.AMOUNTS:
                     return {self._resource(name): amount for name, amount in value.items()}
+                case Value.NAMES_BY_RESOURCE:
+                    return {resource: self._kept(name, Value.NAME) for resource, name in value.items()}
                 case Value.LABELS:
                     return self._mapping("labels", value)
                 case Value.SELECTOR:

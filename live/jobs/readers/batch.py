@@ -8,7 +8,7 @@ from ganger.domain.state.objects import Pod
 from ganger.live.jobs.manifests import Section, sections_of
 from ganger.live.jobs.owners import JOB_NAME
 from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, PodRole, is_active
-from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
+from ganger.live.read_kinds.declaration import CONDITIONS, MIN_PARALLELISM, ReadKind, Value, fields
 
 JOB_SPEC: Final = fields(
     "parallelism completions completionMode suspend activeDeadlineSeconds backoffLimit podReplacementPolicy",
@@ -35,6 +35,7 @@ class BatchJobReader(JobReader):
     declared = ReadKind(
         Kind(name="Job", group="batch", versions=("v1",), plural="jobs"),
         fields(spec=JOB_SPEC, status=fields("startTime succeeded failed", conditions=CONDITIONS)),
+        annotations=(MIN_PARALLELISM,),
     )
     controller = "job-controller"
 

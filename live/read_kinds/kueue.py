@@ -1,0 +1,134 @@
+"""The kinds by which Kueue decides, with the fields of both versions of its API.
+
+The status of a queue changes with each Workload. So its figures are not kept: they follow from the Workloads.
+Of `status.fairSharing` only the presence is kept, which shows that fair sharing is on.
+"""
+
+from typing import Final
+
+from ganger.domain.kube.kinds import Kind
+from ganger.live.read_kinds.declaration import CONDITIONS, Fields, ReadKind, Value, fields
+
+KUEUE_GROUP: Final = "kueue.x-k8s.io"
+KUEUE_VERSIONS: Final = ("v1beta2", "v1beta1")
+
+
+def _declared(name: str, plural: str, kept: Fields, *, namespaced: bool = False) -> ReadKind:
+    kind = Kind(name=name, group=KUEUE_GROUP, versions=KUEUE_VERSIONS, plural=plural, namespaced=namespaced)
+    return ReadKind(kind, kept)
+
+
+_QUOTAS: Final = fields(
+    fairSharing=fields("weight"),
+    resourceGroups=fields(
+        "coveredResources",
+        flavors=fields("", "name", resources=fields("name nominalQuota borrowingLimit lendingLimit")),
+    ),
+)
+
+KUEUE_WORKLOAD: Final = _declared(
+    "Workload",
+    "workloads",
+    fields(
+        spec=fields(
+            "active priority priorityClassSource",
+            "queueName priorityClassName",
+            priorityClassRef=fields("group kind", "name"),
+            podSets=fields(
+                "count minCount",
+                "name",
+                template=Value.POD_TEMPLATE,
+                topologyRequest=fields(
+                    "unconstrained podSetSliceSize",
+                    "required preferred podSetGroupName podSetSliceRequiredTopology",
+                ),
+            ),
+        ),
+        status=fields(
+            admission=fields(
+                "",
+                "clusterQueue",
+                podSetAssignments=fields(
+                    "count", "name", flavors=Value.NAMES_BY_RESOURCE, resourceUsage=Value.AMOUNTS
+                ),
+            ),
+            admissionChecks=fields("state lastTransitionTime", "name", message=Value.TEXT),
+            conditions=CONDITIONS,
+            reclaimablePods=fields("count", "name"),
+            requeueState=fields("count requeueAt"),
+            resourceRequests=fields("", "name", resources=Value.AMOUNTS),
+            schedulingStats=fields(evictions=fields("count reason underlyingCause")),
+        ),
+    ),
+    namespaced=True,
+)
+
+CLUSTER_QUEUE: Final = _declared(
+    "ClusterQueue",
+    "clusterqueues",
+    fields(
+        spec={
+            **_QUOTAS,
+            **fields(
+                "queueingStrategy stopPolicy",
+                "cohort cohortName admissionChecks",
+                admissionChecksStrategy=fields(admissionChecks=fields("", "name onFlavors")),
+                admissionScope=fields("admissionMode"),
+                flavorFungibility=fields("preference whenCanBorrow whenCanPreempt"),
+                namespaceSelector=Value.SELECTOR,
+                preemption=fields(
+                    "reclaimWithinCohort withinClusterQueue",
+                    borrowWithinCohort=fields("policy maxPriorityThreshold"),
+                ),
+            ),
+        },
+        status=fields(conditions=CONDITIONS, fairSharing=fields()),
+    ),
+)
+
+LOCAL_QUEUE: Final = _declared(
+    "LocalQueue", "localqueues", fields(spec=fields("stopPolicy", "clusterQueue")), namespaced=True
+)
+
+COHORT: Final = _declared(
+    "Cohort",
+    "cohorts",
+    fields(spec={**_QUOTAS, "parentName": Value.NAME}, status=fields(fairSharing=fields())),
+)
+
+RESOURCE_FLAVOR: Final = _declared(
+    "ResourceFlavor",
+    "resourceflavors",
+    fields(
+        spec=fields(
+            "",
+            "topologyName",
+            nodeLabels=Value.LABELS,
+            nodeTaints=fields("effect", "key value"),
+            tolerations=fields("operator effect", "key value"),
+        )
+    ),
+)
+
+WORKLOAD_PRIORITY_CLASS: Final = _declared(
+    "WorkloadPriorityClass", "workloadpriorityclasses", fields("value")
+)
+
+ADMISSION_CHECK: Final = _declared(
+    "AdmissionCheck",
+    "admissionchecks",
+    fields(spec=fields("", "controllerName"), status=fields(conditions=CONDITIONS)),
+)
+
+TOPOLOGY: Final = _declared("Topology", "topologies", fields(spec=fields(levels=fields("", "nodeLabel"))))
+
+KUEUE_KINDS: Final = (
+    RESOURCE_FLAVOR,
+    TOPOLOGY,
+    ADMISSION_CHECK,
+    WORKLOAD_PRIORITY_CLASS,
+    COHORT,
+    CLUSTER_QUEUE,
+    LOCAL_QUEUE,
+    KUEUE_WORKLOAD,
+)
