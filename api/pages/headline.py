@@ -74,8 +74,9 @@ def headline_of(answer: Explanation, phases: Counter[str] | None = None) -> Head
         return _ended(phases)
     if findings:
         return _of_finding(answer, findings[0])
-    tone, lead = ("bad", "Preempted") if answer.evicted is not None else _LEADS[answer.verdict]
-    return Headline(tone, lead, reason_without_findings(answer))
+    if answer.evicted is not None:
+        return Headline("bad", "Preempted", reason_without_findings(answer))
+    return Headline(*_LEADS[answer.verdict], reason_without_findings(answer))
 
 
 def tone_of(status: Effect) -> Tone:
