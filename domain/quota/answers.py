@@ -1,0 +1,187 @@
+"""What the model answers, and why, as data. Sentences are made elsewhere."""
+
+from collections.abc import Mapping
+from enum import IntEnum
+from typing import Literal, TypeAlias
+
+import msgspec
+
+from ganger.domain.kube.taints import Taint
+from ganger.domain.quota.objects import Pair, QuotaNode, QuotaObjects, Workload
+
+VictimReason: TypeAlias = Literal[
+    "InClusterQueue", "InCohortReclamation", "InCohortReclaimWhileBorrowing", "InCohortFairSharing"
+]
+StopCause: TypeAlias = Literal[
+    "finished",
+    "deactivated",  # spec.active is false
+    "backoff",  # until the Workload's requeue_at_us
+    "checkRefused",  # an AdmissionCheck says `value`: Retry or Rejected
+    "missing",  # the LocalQueue, ClusterQueue, ResourceFlavor or AdmissionCheck does not exist
+    "held",  # the LocalQueue or ClusterQueue has the stopPolicy `value`
+    "checkInactive",
+    "namespaceNotSelected",
+    # With those below, the outcome is "unknown".
+    "unread",  # the object is not in the input, and may exist
+    "cycle",  # `value` has the cohorts: "a > b > a"
+    "unknownPolicy",  # `field` has `value`
+    "notModelled",  # `field` has `value`, which makes the answer depend on what the objects do not show
+]
+
+
+class QueueStop(msgspec.Struct, frozen=True):
+    """What stops a Workload before any figure counts, and the object at fault ("namespace/name" or name)."""
+
+    cause: StopCause
+    kind: str
+    name: str
+    field: str = ""
+    value: str = ""
+
+    @property
+    def cannot_tell(self) -> bool:
+        return self.cause in ("unread", "cycle", "unknownPolicy", "notModelled")
+
+
+class Grade(IntEnum):
+    """How well a flavor serves a request; higher is better."""
+
+    NO = 0
+    NO_VICTIMS = 1
+    PREEMPTS = 2
+    RECLAIMS = 3
+    FITS = 4
+
+
+class BindingLimit(msgspec.Struct, frozen=True):
+    """The field that bounds a figure. For "nominalQuota", `node` is the root and `amount` its total."""
+
+    node: QuotaNode
+    field: Literal["nominalQuota", "borrowingLimit"]
+    amount: int
+
+
+class QuotaVictim(msgspec.Struct, frozen=True):
+    """A Workload, by its key, that is preempted."""
+
+    workload: str
+    cluster_queue: str
+    reason: VictimReason
+
+
+class Protected(msgspec.Struct, frozen=True):
+    """Workloads of one queue that hold what is short, and the rule that keeps them from being victims.
+
+    The first four rules are fields of the waiting Workload's queue; "mustBorrow" is `borrowWithinCohort`.
+    """
+
+    rule: Literal[
+        "withinClusterQueue",  # it is Never
+        "reclaimWithinCohort",  # it is Never
+        "priority",  # the policy is on, but their priority is not lower
+        "mustBorrow",  # the waiting Workload would itself be above its nominalQuota
+        "withinQuota",  # their queue, or a cohort above it, does not borrow
+        "stopped",  # their queue is not active
+        "fairShare",  # their share is not high enough
+        "notEnough",  # they may be preempted, but that does not free enough
+    ]
+    cluster_queue: str
+    workloads: tuple[str, ...]
+
+
+class ResourceGrade(msgspec.Struct, frozen=True, kw_only=True):
+    """One resource of a pod set in one flavor. `request` includes what earlier pod sets took of the pair.
+
+    `limit` bounds `most` if the request is above that, else `free`; it is None if the request fits.
+    `level` is 0 unless it borrows. `protected` is filled for the grades NO and NO_VICTIMS.
+    """
+
+    pair: Pair
+    grade: Grade
+    request: int
+    free: int
+    most: int
+    level: int = 0
+    limit: BindingLimit | None = None
+    protected: tuple[Protected, ...] = ()
+
+
+class FlavorGrade(msgspec.Struct, frozen=True, kw_only=True):
+    """A flavor that was tried for a pod set. If `out` is set, the flavor is out whatever its quota.
+
+    "topology": the flavor has no topology though the pod set asks for one.
+    """
+
+    pod_set: str
+    flavor: str
+    grade: Grade
+    level: int = 0
+    chosen: bool = False
+    out: Literal["taint", "nodeSelector", "nodeAffinity", "topology"] | None = None
+    taint: Taint | None = None
+    resources: tuple[ResourceGrade, ...] = ()
+
+
+class Admission(msgspec.Struct, frozen=True, kw_only=True):
+    """What Kueue would do with a Workload now. "admitted" is: it gets or has quota; `checks` may remain.
+
+    `flavors` (by pod set, then resource), `counts` and `usage` are empty unless it is admitted or preempts.
+    One that waits has `stops`; or `ahead`, the head of its StrictFIFO queue; or `blocked_by`, the heads of
+    other queues that keep the quota; or `uncovered` resources; or `no_topology`; or else `grades` says why.
+    `grades` is for the full counts, and is filled also beside `ahead` and `blocked_by`.
+    `protected` says why there are no victims for the chosen flavors together.
+    """
+
+    outcome: Literal["admitted", "preempts", "waits", "unknown"]
+    cluster_queue: str | None = None
+    flavors: Mapping[str, Mapping[str, str]] = {}
+    counts: Mapping[str, int] = {}
+    usage: Mapping[Pair, int] = {}
+    level: int = 0
+    victims: tuple[QuotaVictim, ...] = ()
+    checks: tuple[str, ...] = ()
+    stops: tuple[QueueStop, ...] = ()
+    ahead: str | None = None
+    blocked_by: tuple[str, ...] = ()
+    uncovered: tuple[str, ...] = ()
+    no_topology: bool = False
+    grades: tuple[FlavorGrade, ...] = ()
+    protected: tuple[Protected, ...] = ()
+
+
+class QuotaEviction(msgspec.Struct, frozen=True):
+    """A Workload loses its quota. `by` is the preemptor's key, or None; `reason` is Kueue's word."""
+
+    workload: str
+    reason: str
+    by: str | None = None
+
+
+class Settlement(msgspec.Struct, frozen=True, kw_only=True):
+    """What Kueue's cycles lead to, if no job ends and each evicted Workload gives back its quota.
+
+    `admitted` has, in order, those which gain a reservation and keep it, each with all its victims. An evicted
+    Workload can be among them. `unknown` has the waiting Workloads of which the model cannot tell.
+    `at_rest` is False if Workloads preempt each other for ever.
+    """
+
+    objects: QuotaObjects
+    admitted: Mapping[str, Admission] = {}
+    evicted: tuple[QuotaEviction, ...] = ()
+    unknown: Mapping[str, tuple[QueueStop, ...]] = {}
+    at_rest: bool = True
+
+
+class TopologyQuestion(msgspec.Struct, frozen=True, kw_only=True):
+    """Do these Pods fit on the nodes of their flavors, each pod set within its required topology domain?
+
+    `flavors` has the flavor of each pod set that is placed by topology. The Pods of the Workloads `without`
+    count as gone, and with `emptied` those of all Workloads. `beside` got their reservation from the model.
+    """
+
+    workload: Workload
+    flavors: Mapping[str, str]
+    counts: Mapping[str, int]
+    without: frozenset[str] = frozenset()
+    beside: tuple[Workload, ...] = ()
+    emptied: bool = False

@@ -1,0 +1,221 @@
+"""The tree of queues and cohorts, and its arithmetic. Source: Kueue 0.17, pkg/cache/scheduler.
+
+A node keeps for itself what its lendingLimit does not let it lend. Its parent sees only the rest: the quota
+above what is kept, and the usage above what is kept. So a change of usage touches one path to the root.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from fractions import Fraction
+
+from ganger.domain.quota.answers import BindingLimit
+from ganger.domain.quota.objects import Cohort, Pair, PairQuota, QuotaNode, QuotaObjects, Workload
+
+_NO_QUOTA = PairQuota()
+
+
+class QuotaTree:
+    """The figures of each node and pair. Usage is summed once; `add` and `remove` keep it current.
+
+    A cohort in a cycle has no parent here, and `cycle` names it: figures at or below it mean nothing.
+    """
+
+    def __init__(self, objects: QuotaObjects) -> None:
+        self.objects = objects
+        self._parent: dict[QuotaNode, QuotaNode] = {}
+        self._quotas: dict[QuotaNode, Mapping[Pair, PairQuota]] = {}
+        self._weight: dict[QuotaNode, Fraction] = {}
+        for spec in (*objects.cluster_queues.values(), *objects.cohorts.values()):
+            self._quotas[spec.node], self._weight[spec.node] = spec.quotas, spec.weight
+            if above := spec.parent if isinstance(spec, Cohort) else spec.cohort:
+                self._parent[spec.node] = QuotaNode("Cohort", above)
+                self._quotas.setdefault(QuotaNode("Cohort", above), {})
+        self.nodes = tuple(sorted(self._quotas))
+        self._cycles = self._cut_cycles()
+        self._children: dict[QuotaNode, list[QuotaNode]] = {node: [] for node in self.nodes}
+        for node, parent in sorted(self._parent.items()):
+            self._children[parent].append(node)
+        self.roots = tuple(node for node in self.nodes if node not in self._parent)
+        self._path = {node: tuple(self._upwards(node)) for node in self.nodes}
+        self._sum_quota()
+        self._used: dict[QuotaNode, dict[Pair, int]] = {node: {} for node in self.nodes}
+        self._holders: dict[QuotaNode, dict[str, Workload]] = {node: {} for node in self.nodes}
+        for workload in objects.workloads.values():
+            self.add(workload)
+
+    def _upwards(self, node: QuotaNode | None) -> Iterator[QuotaNode]:
+        while node is not None:
+            yield node
+            node = self._parent.get(node)
+
+    def _cut_cycles(self) -> dict[QuotaNode, tuple[str, ...]]:
+        cycles: dict[QuotaNode, tuple[str, ...]] = {}
+        for start in self.nodes:
+            seen: dict[QuotaNode, int] = {}
+            for node in self._upwards(start):
+                if node in seen:
+                    ring = list(seen)[seen[node] :]
+                    for at, member in enumerate(ring):
+                        cycles[member] = tuple(one.name for one in ring[at:] + ring[:at])
+                        del self._parent[member]
+                    break
+                seen[node] = len(seen)
+        return cycles
+
+    def _sum_quota(self) -> None:
+        self._total = {
+            node: {pair: quota.nominal for pair, quota in self._quotas[node].items()} for node in self.nodes
+        }
+        self._kept: dict[QuotaNode, dict[Pair, int]] = {node: {} for node in self.nodes}
+        self._height: dict[QuotaNode, int] = defaultdict(int)
+        for node in sorted(self.nodes, key=lambda one: -len(self._path[one])):
+            parent = self._parent.get(node)
+            if parent is None:
+                continue
+            self._height[parent] = max(self._height[parent], self._height[node] + 1)
+            for pair, total in self._total[node].items():
+                limit = self.quota(node, pair).lending_limit
+                kept = self._kept[node][pair] = 0 if limit is None else max(0, total - limit)
+                self._total[parent][pair] = self.total(parent, pair) + total - kept
+
+    def parent(self, node: QuotaNode) -> QuotaNode | None:
+        return self._parent.get(node)
+
+    def children(self, node: QuotaNode) -> tuple[QuotaNode, ...]:
+        """In the order of kind and name."""
+        return tuple(self._children[node])
+
+    def path(self, node: QuotaNode) -> tuple[QuotaNode, ...]:
+        """`node` and its ancestors, the root last."""
+        return self._path[node]
+
+    def queues(self, node: QuotaNode) -> list[QuotaNode]:
+        """The ClusterQueues at or below `node`."""
+        if node.kind == "ClusterQueue":
+            return [node]
+        return [queue for child in self._children[node] for queue in self.queues(child)]
+
+    def cycle(self, node: QuotaNode) -> tuple[str, ...]:
+        """The cohorts of the cycle that `node` is in or below, each before its parent; empty without one."""
+        return self._cycles.get(self._path[node][-1], ())
+
+    def pairs(self, node: QuotaNode) -> list[Pair]:
+        """The pairs of which `node` has quota or usage, sorted."""
+        return sorted({*self._total[node], *(pair for pair, used in self._used[node].items() if used)})
+
+    def weight(self, node: QuotaNode) -> Fraction:
+        return self._weight.get(node, Fraction(1))
+
+    def quota(self, node: QuotaNode, pair: Pair) -> PairQuota:
+        return self._quotas[node].get(pair, _NO_QUOTA)
+
+    def nominal(self, node: QuotaNode, pair: Pair) -> int:
+        return self.quota(node, pair).nominal
+
+    def total(self, node: QuotaNode, pair: Pair) -> int:
+        """Its nominalQuota, and what its children may lend."""
+        return self._total[node].get(pair, 0)
+
+    def kept(self, node: QuotaNode, pair: Pair) -> int:
+        """What its lendingLimit keeps from all others."""
+        return self._kept[node].get(pair, 0)
+
+    def used(self, node: QuotaNode, pair: Pair) -> int:
+        """The usage of a queue; for a cohort, what its children use beyond what they keep."""
+        return self._used[node].get(pair, 0)
+
+    def borrowed(self, node: QuotaNode, pair: Pair) -> int:
+        """What it uses beyond its total."""
+        return max(0, self._used[node].get(pair, 0) - self._total[node].get(pair, 0))
+
+    def lent(self, node: QuotaNode, pair: Pair) -> int:
+        """The part of its own unused quota that it cannot get now without preemption.
+
+        Kueue does not record who lends to whom. So this is not a split of what others have borrowed.
+        """
+        return max(0, self.total(node, pair) - self.used(node, pair) - self.free(node, pair))
+
+    def free(self, node: QuotaNode, pair: Pair) -> int:
+        """What more it can get now, borrowing included; at least 0."""
+        free = 0
+        for at, one in enumerate(reversed(self._path[node])):
+            used, total = self.used(one, pair), self.total(one, pair)
+            if at == 0:
+                free = total - used
+                continue
+            kept, limit = self.kept(one, pair), self.quota(one, pair).borrowing_limit
+            if limit is not None:
+                free = min(free, total - max(kept, used) + limit)
+            free += max(0, kept - used)
+        return max(0, free)
+
+    def most(self, node: QuotaNode, pair: Pair) -> int:
+        """What it could get if nothing ran."""
+        *below, root = self._path[node]
+        most = self.total(root, pair)
+        for one in reversed(below):
+            most += self.kept(one, pair)
+            if (limit := self.quota(one, pair).borrowing_limit) is not None:
+                most = min(most, self.total(one, pair) + limit)
+        return most
+
+    def limit(self, node: QuotaNode, pair: Pair, *, idle: bool = False) -> BindingLimit:
+        """The limit that bounds `free`, or with `idle` bounds `most`. Of equal ones it is the nearest."""
+        *below, root = self._path[node]
+        found = BindingLimit(root, "nominalQuota", self.total(root, pair))
+        room = found.amount - (0 if idle else self.used(root, pair))
+        for one in reversed(below):
+            used, kept = 0 if idle else self.used(one, pair), self.kept(one, pair)
+            room += max(0, kept - used)
+            limit = self.quota(one, pair).borrowing_limit
+            if limit is not None and (allowed := self.total(one, pair) + limit - used) <= room:
+                room, found = allowed, BindingLimit(one, "borrowingLimit", limit)
+        return found
+
+    def level(self, node: QuotaNode, pair: Pair, amount: int) -> tuple[int, bool]:
+        """The height of the first node that has `amount` within its total, and whether that is below the root.
+
+        It is 0 if the queue need not borrow, and the root's height if no node has enough.
+        """
+        *below, root = self._path[node]
+        for one in below:
+            used = self.used(one, pair)
+            if used + amount <= self.total(one, pair):
+                return self._height[one], True
+            amount -= max(0, self.kept(one, pair) - used)
+        return self._height[root], False
+
+    def holders(self, node: QuotaNode, pair: Pair | None = None) -> list[Workload]:
+        """The Workloads at or below `node` that hold quota (of `pair`), sorted by key within each queue."""
+        return [
+            workload
+            for queue in self.queues(node)
+            for _, workload in sorted(self._holders[queue].items())
+            if pair is None or (workload.reservation and workload.reservation.usage.get(pair))
+        ]
+
+    def add(self, workload: Workload) -> None:
+        """Count the reservation of `workload`, if it has one in a queue of the tree and is not finished."""
+        if (held := workload.reservation) and not workload.finished:
+            queue = QuotaNode("ClusterQueue", held.cluster_queue)
+            if queue in self._holders:
+                self._holders[queue][workload.key] = workload
+                self.use(queue, held.usage)
+
+    def remove(self, workload: Workload) -> None:
+        """Undo `add`."""
+        if held := workload.reservation:
+            queue = QuotaNode("ClusterQueue", held.cluster_queue)
+            if queue in self._holders and self._holders[queue].pop(workload.key, None):
+                self.use(queue, held.usage, -1)
+
+    def use(self, queue: QuotaNode, usage: Mapping[Pair, int], sign: int = 1) -> None:
+        """Add `usage` to `queue`, or with `sign` -1 take it off."""
+        for pair, amount in usage.items():
+            change = sign * amount
+            for node in self._path[queue]:
+                used, kept = self._used[node], self._kept[node].get(pair, 0)
+                before = used.get(pair, 0)
+                used[pair] = before + change
+                if kept:
+                    change = max(kept, before + change) - max(kept, before)
