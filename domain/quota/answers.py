@@ -7,7 +7,7 @@ from typing import Literal, TypeAlias
 import msgspec
 
 from ganger.domain.kube.taints import Taint
-from ganger.domain.quota.objects import Pair, QuotaNode, QuotaObjects, Workload
+from ganger.domain.quota.objects import KueueWorkload, Pair, QuotaNode, QuotaObjects
 
 VictimReason: TypeAlias = Literal[
     "InClusterQueue", "InCohortReclamation", "InCohortReclaimWhileBorrowing", "InCohortFairSharing"
@@ -160,7 +160,7 @@ class QuotaEviction(msgspec.Struct, frozen=True):
 class Settlement(msgspec.Struct, frozen=True, kw_only=True):
     """What Kueue's cycles lead to, if no job ends and each evicted Workload gives back its quota.
 
-    `admitted` has, in order, those which gain a reservation and keep it, each with all its victims. An evicted
+    `admitted` has, in order, those which gain a reservation and keep it, with their victims. An evicted
     Workload can be among them. `unknown` has the waiting Workloads of which the model cannot tell.
     `at_rest` is False if Workloads preempt each other for ever.
     """
@@ -179,9 +179,9 @@ class TopologyQuestion(msgspec.Struct, frozen=True, kw_only=True):
     count as gone, and with `emptied` those of all Workloads. `beside` got their reservation from the model.
     """
 
-    workload: Workload
+    workload: KueueWorkload
     flavors: Mapping[str, str]
     counts: Mapping[str, int]
     without: frozenset[str] = frozenset()
-    beside: tuple[Workload, ...] = ()
+    beside: tuple[KueueWorkload, ...] = ()
     emptied: bool = False

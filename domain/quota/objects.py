@@ -104,7 +104,7 @@ class LocalQueue(msgspec.Struct, frozen=True, kw_only=True):
     stop_policy: str = "None"
 
 
-class PodSet(msgspec.Struct, frozen=True, kw_only=True):
+class KueuePodSet(msgspec.Struct, frozen=True, kw_only=True):
     """Pods of one template.
 
     `requests` is for one Pod, as Kueue counts it (overhead, defaults and exclusions applied), without `pods`.
@@ -133,7 +133,7 @@ class QuotaReservation(msgspec.Struct, frozen=True, kw_only=True):
     counts: Mapping[str, int] = {}
 
 
-class Workload(msgspec.Struct, frozen=True, kw_only=True):
+class KueueWorkload(msgspec.Struct, frozen=True, kw_only=True):
     """A job as Kueue sees it. `queue` is the name of its LocalQueue.
 
     `requeued_us` is the time of an eviction by a readiness timeout or a check, which then counts as its age.
@@ -144,7 +144,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True):
     namespace: str
     name: str
     queue: str
-    pod_sets: tuple[PodSet, ...] = ()
+    pod_sets: tuple[KueuePodSet, ...] = ()
     uid: str = ""
     priority: int = 0
     created_us: int = 0
@@ -181,7 +181,7 @@ class QuotaObjects(msgspec.Struct, frozen=True, kw_only=True):
     local_queues: Mapping[str, LocalQueue] = {}
     namespaces: Mapping[str, Mapping[str, str]] = {}
     checks: Mapping[str, bool] = {}
-    workloads: Mapping[str, Workload] = {}
+    workloads: Mapping[str, KueueWorkload] = {}
     fair_sharing: bool = False
     unread: frozenset[str] = frozenset()
     now_us: int = 0

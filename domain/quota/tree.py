@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from fractions import Fraction
 
 from ganger.domain.quota.answers import BindingLimit
-from ganger.domain.quota.objects import Cohort, Pair, PairQuota, QuotaNode, QuotaObjects, Workload
+from ganger.domain.quota.objects import Cohort, KueueWorkload, Pair, PairQuota, QuotaNode, QuotaObjects
 
 _NO_QUOTA = PairQuota()
 
@@ -39,7 +39,7 @@ class QuotaTree:
         self._path = {node: tuple(self._upwards(node)) for node in self.nodes}
         self._sum_quota()
         self._used: dict[QuotaNode, dict[Pair, int]] = {node: {} for node in self.nodes}
-        self._holders: dict[QuotaNode, dict[str, Workload]] = {node: {} for node in self.nodes}
+        self._holders: dict[QuotaNode, dict[str, KueueWorkload]] = {node: {} for node in self.nodes}
         for workload in objects.workloads.values():
             self.add(workload)
 
@@ -173,7 +173,7 @@ class QuotaTree:
         return found
 
     def level(self, node: QuotaNode, pair: Pair, amount: int) -> tuple[int, bool]:
-        """The height of the first node that has `amount` within its total, and whether that is below the root.
+        """The height of the first node with `amount` left of its total, and whether it has a parent.
 
         It is 0 if the queue need not borrow, and the root's height if no node has enough.
         """
@@ -185,7 +185,7 @@ class QuotaTree:
             amount -= max(0, self.kept(one, pair) - used)
         return self._height[root], False
 
-    def holders(self, node: QuotaNode, pair: Pair | None = None) -> list[Workload]:
+    def holders(self, node: QuotaNode, pair: Pair | None = None) -> list[KueueWorkload]:
         """The Workloads at or below `node` that hold quota (of `pair`), sorted by key within each queue."""
         return [
             workload
@@ -194,7 +194,7 @@ class QuotaTree:
             if pair is None or (workload.reservation and workload.reservation.usage.get(pair))
         ]
 
-    def add(self, workload: Workload) -> None:
+    def add(self, workload: KueueWorkload) -> None:
         """Count the reservation of `workload`, if it has one in a queue of the tree and is not finished."""
         if (held := workload.reservation) and not workload.finished:
             queue = QuotaNode("ClusterQueue", held.cluster_queue)
@@ -202,7 +202,7 @@ class QuotaTree:
                 self._holders[queue][workload.key] = workload
                 self.use(queue, held.usage)
 
-    def remove(self, workload: Workload) -> None:
+    def remove(self, workload: KueueWorkload) -> None:
         """Undo `add`."""
         if held := workload.reservation:
             queue = QuotaNode("ClusterQueue", held.cluster_queue)
