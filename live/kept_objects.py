@@ -25,6 +25,7 @@ COUNTED_ANNOTATIONS: Final = frozenset(
         "ganger.dev/run-seconds",
         "gpu-fraction",
         "gpu-memory",
+        "kueue.x-k8s.io/pod-group-name",
         "kueue.x-k8s.io/pod-group-total-count",
         "kueue.x-k8s.io/workload",
         "leaderworkerset.sigs.k8s.io/size",

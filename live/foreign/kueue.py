@@ -11,6 +11,7 @@ from ganger.live.kept_objects import Kept, KeptCondition, KeptEvent, KeptMetadat
 from ganger.live.verdicts import ADMITTED, EVENT, Verdict, how_often, verdict_in, verdict_of
 
 _SCHEDULER = "kueue"
+_GROUP_NAME = "kueue.x-k8s.io/pod-group-name"
 _DEACTIVATED = "Deactivated"
 """What the reason of a Workload begins with whose `spec.active` is false."""
 
@@ -105,9 +106,13 @@ class Kueue(Adapter):
         )
 
     def gang_of(self, pod: KeptPod) -> str | None:
-        """What the label of a Pod without a job says, or the annotation of an admitted job."""
-        group = (pod.metadata.labels or {}).get("kueue.x-k8s.io/pod-group-name")
-        return group or (pod.metadata.annotations or {}).get("kueue.x-k8s.io/workload")
+        """The group of a Pod without a job, or the Workload of an admitted job.
+
+        Since Kueue 0.18, an annotation can name the group. It comes before the label.
+        """
+        annotations = pod.metadata.annotations or {}
+        group = annotations.get(_GROUP_NAME) or (pod.metadata.labels or {}).get(_GROUP_NAME)
+        return group or annotations.get("kueue.x-k8s.io/workload")
 
     def owners_of(self, pod: KeptPod) -> Iterable[str]:
         """The Pod itself if Kueue manages it, its job, or the JobSet of that."""

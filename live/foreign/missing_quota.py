@@ -1,6 +1,6 @@
 """Quota that a gang lacks, read in what Kueue says of a Workload that it does not admit.
 
-ganger reads no ClusterQueues, so the message is all that is known of them.
+Where the ClusterQueues were not read, the message is all that is known of them.
 """
 
 import re
@@ -15,6 +15,10 @@ _TOO_SMALL: Final = re.compile(
     r"requests \((?P<before>[^()]+)\) \+ current podset request \((?P<more>[^()]+)\) > maximum capacity "
     r"\((?P<quota>[^()]+)\)"
 )
+_TOO_SMALL_UNTIL_0_14: Final = re.compile(
+    r"insufficient quota for (?P<resource>\S+) in flavor (?P<flavor>[^\s,]+), request > maximum capacity "
+    r"\((?P<more>[^()\s]+) > (?P<quota>[^()\s]+)\)"
+)
 _IN_USE: Final = re.compile(
     r"insufficient unused quota for (?P<resource>\S+) in flavor (?P<flavor>[^\s,]+), "
     r"(?P<missing>\S+) more needed"
@@ -24,7 +28,8 @@ _IN_USE: Final = re.compile(
 class MissingQuota(NamedTuple):
     """`missing` is how much more of `resource` a gang needs in `flavor`, in base units.
 
-    `quota` is all there is, if the gang is larger than that; None if others use it.
+    `quota` is the most that its queue can get, with all that it may borrow, if the gang is larger than that.
+    It is None if others use it.
     """
 
     resource: str
@@ -34,20 +39,18 @@ class MissingQuota(NamedTuple):
 
     @property
     def text(self) -> str:
-        """`quota for nvidia.com/gpu is 4, it requests 6`."""
+        """`its queue can get at most 4 nvidia.com/gpu, it requests 6`."""
         if self.quota is None:
             return f"quota for {self.resource} is in use, {readable(self.resource, self.missing)} more needed"
         requested = readable(self.resource, self.quota + self.missing)
-        return f"quota for {self.resource} is {readable(self.resource, self.quota)}, it requests {requested}"
+        most = readable(self.resource, self.quota)
+        return f"its queue can get at most {most} {self.resource}, it requests {requested}"
 
     @property
     def remedy(self) -> str:
-        """`raise the quota for nvidia.com/gpu in flavor h100 from 4 to 6`."""
+        """`raise the quota for nvidia.com/gpu in flavor h100 by 2`."""
         quota = f"raise the quota for {self.resource} in flavor {self.flavor}"
-        if self.quota is None:
-            return f"{quota} by {readable(self.resource, self.missing)}"
-        requested = readable(self.resource, self.quota + self.missing)
-        return f"{quota} from {readable(self.resource, self.quota)} to {requested}"
+        return f"{quota} by {readable(self.resource, self.missing)}"
 
 
 def missing_quota(message: str) -> list[MissingQuota]:
@@ -68,9 +71,10 @@ def quota_remedies(lacking: Sequence[MissingQuota]) -> list[str]:
 
 
 def _too_small(message: str) -> Iterator[MissingQuota]:
-    for found in _TOO_SMALL.finditer(message):
+    for found in (*_TOO_SMALL.finditer(message), *_TOO_SMALL_UNTIL_0_14.finditer(message)):
         resource = found["resource"]
-        before, more, quota = (_amount(resource, found[part]) for part in ("before", "more", "quota"))
+        figures = {"before": "0", **found.groupdict()}
+        before, more, quota = (_amount(resource, figures[part]) for part in ("before", "more", "quota"))
         if before is not None and more is not None and quota is not None:
             yield MissingQuota(resource, found["flavor"], before + more - quota, quota)
 

@@ -92,7 +92,7 @@ def _row(cluster: Cluster, state: State, gang: HeldGang, now: int) -> QueuedEnti
 
 
 def _waits_for(case: Case, gang: HeldGang) -> str:
-    """What has to happen first: `when Kueue admits it: quota for nvidia.com/gpu is 4, it requests 6`.
+    """What has to happen first: `when Kueue admits it: quota for cpu is in use, 2 more needed`.
 
     Where ganger knows no remedy, the message of the queue says more than its finding.
     """

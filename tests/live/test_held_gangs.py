@@ -73,8 +73,8 @@ def test_whatif_says_that_room_for_a_held_gang_is_lost(tmp_path: Path) -> None:
             "couldn't assign flavors to pod set main: insufficient quota for memory in flavor default, "
             "previously considered podsets requests (1Gi) + current podset request (2Gi) > maximum "
             "capacity (2Gi)",
-            ["quota for memory is 2 GiB, it requests 3 GiB"],
-            ["raise the quota for memory in flavor default from 2 GiB to 3 GiB"],
+            ["its queue can get at most 2 GiB memory, it requests 3 GiB"],
+            ["raise the quota for memory in flavor default by 1 GiB"],
             id="too small",
         ),
         pytest.param(
@@ -87,6 +87,12 @@ def test_whatif_says_that_room_for_a_held_gang_is_lost(tmp_path: Path) -> None:
                 "raise the quota for nvidia.com/gpu in flavor b by 4",
             ],
             id="in use",
+        ),
+        pytest.param(
+            "insufficient quota for cpu in flavor a, request > maximum capacity (6 > 4)",
+            ["its queue can get at most 4 cpu, it requests 6"],
+            ["raise the quota for cpu in flavor a by 2"],
+            id="too small, until 0.14",
         ),
         pytest.param("LocalQueue team-a doesn't exist", [], [], id="something else"),
         pytest.param(
@@ -107,7 +113,7 @@ def test_quota_is_read_in_what_kueue_says(message: str, texts: list[str], remedi
             "kueue/not-admitted-quota",
             20,
             "default/job-train-ca753",
-            ["raise the quota for nvidia.com/gpu in flavor h100 from 4 to 6"],
+            ["raise the quota for nvidia.com/gpu in flavor h100 by 2"],
             id="the nodes have room",
         ),
         pytest.param(

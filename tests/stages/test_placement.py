@@ -83,7 +83,7 @@ def test_either_of_two_flavors_is_enough():
         "in flavor a100",
     ]
     assert [each.change for each in told.would_help] == [
-        f"raise the quota for nvidia.com/gpu in flavor {flavor} from 4 to 6" for flavor in ("h100", "a100")
+        f"raise the quota for nvidia.com/gpu in flavor {flavor} by 2" for flavor in ("h100", "a100")
     ]
 
 
