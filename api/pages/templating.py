@@ -57,7 +57,7 @@ _environment = Environment(
 )
 _environment.globals |= {"scripts": SCRIPTS, "labels": answer.LABELS}
 _environment.filters |= {
-    "findings": answer.findings_to_tell,
+    "other_findings": answer.other_findings,
     "no_help": answer.why_no_help,
     "pod_counts": answer.pod_counts,
     "quotes": answer.quotes_of,

@@ -17,6 +17,7 @@ from ganger.domain.explaining.waiting.answer import (
     LABELS,
     findings_to_tell,
     is_in_doubt,
+    other_findings,
     pod_counts,
     reason_without_findings,
     result_of,
@@ -88,7 +89,7 @@ def add_short_answer(page: TextLines, answer: Brief, *, level: int, past: bool, 
     if past:  # the answer about its deletion has its findings
         return False
     if isinstance(answer, Explanation):
-        passages = [*_passages(answer, findings, summary_is_told=fits, searched=searched), *passages]
+        passages = [*_passages(answer, findings, level, summary_is_told=fits, searched=searched), *passages]
     elif findings and answer.placed and answer.job is None:
         passages.insert(0, _Passage("Because", [_Fact(findings[0].text)]))
     elif answer.job is None:
@@ -122,17 +123,30 @@ def _add_first_line(page: TextLines, answer: Brief, findings: Sequence[ShownFind
 
 
 def _passages(
-    answer: Explanation, findings: Sequence[ShownFinding], *, summary_is_told: bool, searched: bool
+    answer: Explanation,
+    findings: Sequence[ShownFinding],
+    level: int,
+    *,
+    summary_is_told: bool,
+    searched: bool,
 ) -> Iterator[_Passage]:
     if answer.job is not None:
         yield _Passage("Pods", [_Fact(pod_counts(answer.job))], turn=-3)
     if not is_in_doubt(answer):
+        ended = (each for each in answer.findings if each.code == "controller.finished")
+        yield from (_Passage("Ended", [*map(_Fact, each.clauses)]) for each in ended)
         return
     yield _Passage("Because", _reasons(answer, findings, summary_is_told=summary_is_told), turn=-2)
-    for finding in sorted(findings[1:], key=lambda each: each.status is Effect.UNKNOWN):
-        yield _passage(LABELS[finding.status], finding, turn=2 if finding.status in _LATE else 0)
+    others = sorted(other_findings(answer), key=lambda each: each.status is Effect.UNKNOWN)
+    is_known = level < 2 and bool(findings) and findings[0].status in HOLDING
+    unread = [each for each in others if is_known and each.code.endswith(".notRead")]
+    for finding in others:
+        if finding not in unread:
+            yield _passage(LABELS[finding.status], finding, turn=2 if finding.status in _LATE else 0)
     if answer.verdict is not VerdictKind.DELETED:
         yield _Passage("Would help", list(_help(answer, searched=searched)))
+    if unread:
+        yield _Passage("Not checked", [_Fact("; ".join(each.summary for each in unread))], turn=2)
 
 
 def _reasons(answer: Explanation, findings: Sequence[ShownFinding], *, summary_is_told: bool) -> list[_Fact]:

@@ -71,6 +71,9 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     fact each. `objects` are those it is about, besides the ones that the clauses name. `agrees` is whether
     ganger finds the same cause as the program which `said` something; None if one of them cannot tell.
     `remedies` are alternatives. `not_judged` names what may decide and was not read or not judged.
+
+    Two fields have codes of other findings, which need not be there. It `results_from` some, which then come
+    before it. It only `repeats` others, if they are about its `resource`; views then leave it out.
     """
 
     code: str
@@ -82,6 +85,9 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     agrees: bool | None = None
     remedies: tuple[Remedy, ...] = ()
     not_judged: tuple[str, ...] = ()
+    resource: str | None = None
+    results_from: tuple[str, ...] = ()
+    repeats: tuple[str, ...] = ()
 
     @property
     def stage(self) -> Stage:

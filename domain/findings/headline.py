@@ -1,13 +1,30 @@
 """The one choice of the main reason."""
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from typing import Final
+
+from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Effect, Finding
 
 _RANKS: Final = {effect: rank for rank, effect in enumerate(Effect)}
 
 
-def headline_first(findings: Iterable[Finding]) -> list[Finding]:
-    """`findings` with the gravest first, and otherwise in their order. The first is the headline."""
-    return sorted(findings, key=lambda finding: _RANKS[finding.status])
+def headline_first(findings: Sequence[Finding]) -> list[Finding]:
+    """`findings` with the gravest first, causes before results, and otherwise in their order.
+
+    The first is the headline. `results_from` and `repeats` keep only the codes that are among them.
+    """
+    related = (_related(finding, findings) for finding in findings)
+    return sorted(related, key=lambda finding: (_RANKS[finding.status], bool(finding.results_from)))
+
+
+def _related(finding: Finding, findings: Sequence[Finding]) -> Finding:
+    if not (finding.results_from or finding.repeats):
+        return finding
+    alike = (each for each in findings if each.resource == finding.resource)
+    return replace(
+        finding,
+        results_from=tuple(each.code for each in findings if each.code in finding.results_from),
+        repeats=tuple(each.code for each in alike if each.code in finding.repeats),
+    )

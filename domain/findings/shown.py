@@ -17,7 +17,10 @@ class ShownQuote(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ShownFinding(msgspec.Struct, frozen=True, kw_only=True):
-    """A Finding in words. `text` is `summary` and `clauses` as one sentence; `objects` are subjects."""
+    """A Finding in words. `text` is `summary` and `clauses` as one sentence; `objects` are subjects.
+
+    It `repeats` what another finding says more exactly.
+    """
 
     stage: Stage
     code: str
@@ -28,6 +31,7 @@ class ShownFinding(msgspec.Struct, frozen=True, kw_only=True):
     objects: tuple[str, ...]
     said: ShownQuote | None
     agrees: bool | None
+    repeats: bool = False
 
 
 class JobCounts(msgspec.Struct, frozen=True, kw_only=True):
@@ -50,13 +54,18 @@ def shown_finding(finding: Finding, audience: Audience) -> ShownFinding:
         stage=finding.stage,
         code=finding.code,
         status=finding.status,
-        text=": ".join(filter(None, (summary, "; ".join(clauses)))),
+        text=sentence_of(summary, clauses),
         summary=summary,
         clauses=clauses,
         objects=tuple(filter(audience.sees, dict.fromkeys(ref.subject for ref in refs))),
         said=None if finding.said is None else _shown_quote(finding.said),
         agrees=finding.agrees,
+        repeats=bool(finding.repeats),
     )
+
+
+def sentence_of(summary: str, clauses: tuple[str, ...]) -> str:
+    return ": ".join(filter(None, (summary, "; ".join(clauses))))
 
 
 def _shown_quote(said: Quoted) -> ShownQuote:

@@ -24,8 +24,17 @@ def unread_kinds(state: State, pods: Sequence[Pod]) -> list[Kind]:
 
 def how_to_read(kinds: Iterable[Kind]) -> str:
     """A sentence with the command that saves `kinds`."""
+    return f"Save what was not read {_with_kubectl(kinds)}"
+
+
+def save_them(kinds: Iterable[Kind]) -> str:
+    """The same as a clause, which follows the names of `kinds`."""
+    return f"save them {_with_kubectl(kinds)}"
+
+
+def _with_kubectl(kinds: Iterable[Kind]) -> str:
     plurals = ",".join(dict.fromkeys(kind.plural for kind in kinds))
-    return f"Save what was not read with `kubectl get {plurals} -A -o yaml` and give that file, too"
+    return f"with `kubectl get {plurals} -A -o yaml` and give that file, too"
 
 
 def about_unread(state: State, kinds: Sequence[Kind]) -> str:

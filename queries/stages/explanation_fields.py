@@ -264,10 +264,15 @@ def _remedies(found: Remedied) -> list[Remedy]:
     """What a message suggests cannot be tested. But it is known what else is in the way."""
     remedies = []
     for finding in found.findings:
-        later = (each for each in found.findings if each.needs_change and each.stage is not finding.stage)
-        remains = next((each.summary for each in later), ())
+        remains = next((each.summary for each in found.findings if _is_further(each, finding)), ())
         remedies += [
             each if each.edits or each.remains else replace(each, remains=remains)
             for each in finding.remedies
         ]
     return sorted(remedies, key=lambda remedy: not remedy.proved)
+
+
+def _is_further(other: Finding, finding: Finding) -> bool:
+    """Whether `other` needs a change of its own, once `finding` is lifted."""
+    is_one_fault = other.code in finding.results_from or finding.code in other.results_from
+    return other.needs_change and other.stage is not finding.stage and not is_one_fault

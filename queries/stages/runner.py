@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.headline import headline_first
 from ganger.domain.kube.wording import plural
-from ganger.live.advising.unread_kinds import how_to_read
+from ganger.live.advising.unread_kinds import save_them
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
 from ganger.queries.stages.registry import checks_of
@@ -50,5 +50,5 @@ def _not_read(case: Case, stage: Stage, checks: Sequence[Check]) -> Iterator[Fin
             code=f"{stage}.notRead",
             status=Effect.UNKNOWN,
             summary=(f"{kinds} were not read",),
-            clauses=((how_to_read(unread),),),
+            clauses=((save_them(unread),),),
         )

@@ -2,9 +2,11 @@
 
 from typing import Final
 
+from msgspec.structs import replace
+
 from ganger.domain.explaining.explanation import Brief, Explanation, HelpfulChange, VerdictKind
 from ganger.domain.findings.finding import Effect
-from ganger.domain.findings.shown import JobCounts, ShownFinding, ShownQuote
+from ganger.domain.findings.shown import JobCounts, ShownFinding, ShownQuote, sentence_of
 
 HOLDING: Final = (Effect.BLOCKS, Effect.WAITS)
 """The effects that keep a job from starting now."""
@@ -25,6 +27,24 @@ def findings_to_tell(answer: Brief) -> tuple[ShownFinding, ...]:
         return () if answer.started else answer.findings
     is_held = any(each.status in HOLDING for each in answer.findings)
     return answer.findings if is_held or _waits(answer) else ()
+
+
+def other_findings(answer: Brief) -> list[ShownFinding]:
+    """The findings below the headline, without what the answer or their label has said already."""
+    return [_after_label(each) for each in findings_to_tell(answer)[1:] if not each.repeats]
+
+
+def _after_label(finding: ShownFinding) -> ShownFinding:
+    match finding.code, finding.status:
+        case "scheduling.room", Effect.CLEARED:
+            summary, clauses = finding.summary, finding.clauses[1:]
+        case "scheduling.room", Effect.UNKNOWN:
+            summary, clauses = "whether there is room", finding.clauses
+        case "scheduling.notJudged", Effect.UNKNOWN:
+            summary, clauses = "", finding.clauses
+        case _:
+            return finding
+    return replace(finding, summary=summary, clauses=clauses, text=sentence_of(summary, clauses))
 
 
 def reason_without_findings(answer: Explanation) -> str:

@@ -63,6 +63,7 @@ def _failed(case: Case, part: JobPart, said: Quoted) -> Finding:
         clauses=tuple(clauses),
         said=said,
         remedies=(Remedy(kind="resubmit", phrase=phrase, commands=logs),),
+        results_from=("startup.rejected", "startup.crashed", "startup.initFailed"),
     )
 
 

@@ -76,6 +76,7 @@ class Deadlock(Check):
                 _deletion(victims),
                 *advice("useGangs", "schedule these jobs as gangs, so that none starts in part"),
             ),
+            resource=resource,
         )
 
 
@@ -101,11 +102,7 @@ def _half_started(case: Case) -> list[JobView]:
         refs = {
             job_of(case.cluster, state, pod) for pod in first if pod and pod.manifest not in (case.made or ())
         }
-        views = (
-            replace(case, ref=ref).job
-            for ref in sorted(refs)
-            if ref.kind not in ("Pod", *_SERVICES)
-        )
+        views = (replace(case, ref=ref).job for ref in sorted(refs) if ref.kind not in ("Pod", *_SERVICES))
         jobs = list(filter(_is_half_started, views))
         _HALF_STARTED[state] = state.position, jobs
     return jobs

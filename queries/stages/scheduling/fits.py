@@ -33,6 +33,8 @@ def _fits(case: Case, waiter: Waiter) -> Finding:
     """ganger would start it: the scheduler has refused it, or not tried it since something changed."""
     assert waiter.opinion is not None
     room, number, agrees = waiter.opinion.room, len(case.job.pending), waiter.agrees
+    if len(waiter.pods) == 1 < number and (places := waiter.opinion.decision.bindings):
+        room = f"the first Pod fits on {places[0].node}"
     code, summary, clauses = "fits", its_pods(case, number, "is not bound yet", "are not bound yet"), [room]
     if awaited := waiter.opinion.awaited:
         code, clauses, agrees = "nodesChosen", [f"{room}, but {awaited}"], agrees or None
@@ -95,6 +97,7 @@ def _cannot_tell(case: Case, waiter: Waiter, doubt: Doubt, *, agrees: bool | Non
         said=waiter.said,
         agrees=agrees,
         not_judged=doubt.names,
+        repeats=("scheduling.noScheduler",) if is_untried else (),
     )
 
 

@@ -60,6 +60,7 @@ class MissingResource(Check):
                     summary=(f"{of_its_pods(case, len(pods))} cannot get {resource}",),
                     clauses=tuple((clause,) for clause in lack.clauses),
                     remedies=lack.remedies,
+                    resource=resource,
                 )
 
     def _lack(self, case: Case, resource: str, pods: Sequence[Pod]) -> _Lack | None:
@@ -83,7 +84,7 @@ class MissingResource(Check):
         # A Pod that selects no nodes is kept from those with the resource by their taints, not by a plugin.
         selects = bool(pods[0].spec.shape.node_selector) or pods[0].spec.shape.required is not None
         if reported and not any(reported.values()) and (selects or not is_offered):
-            return self._plugin_gone(resource, list(reported), is_offered=is_offered)
+            return self._none_reported(case, resource, list(reported), is_offered=is_offered)
         if is_offered:
             return None
         offered = [
@@ -107,12 +108,21 @@ class MissingResource(Check):
         )
         return _Lack(self.codes[0], clauses, (remedy,))
 
-    def _plugin_gone(self, resource: str, nodes: Sequence[str], *, is_offered: bool) -> _Lack:
-        clauses = (
-            f"no {'suitable ' if is_offered else ''}node has {resource}: its capacity is 0 on {named(nodes)}",
-            "the device plugin is gone there, or there is no such device",
+    def _none_reported(self, case: Case, resource: str, nodes: Sequence[str], *, is_offered: bool) -> _Lack:
+        """A node without devices can report 0, too. Only its labels tell it from one that has lost them."""
+        none = (
+            f"no {'suitable ' if is_offered else ''}node has {resource}: its capacity is 0 on {named(nodes)}"
         )
-        remedy = f"restart the device plugin and check the driver, or add a node with {resource}"
+        labelled = [node for node in nodes if _tell_of(case.state.nodes.facts(node).labels, resource)]
+        if not labelled:
+            remedy = f"add a node with {resource}, or check the device plugin if one has devices"
+            clauses = none, "no label tells of such devices there"
+            return _Lack(self.codes[3], clauses, advice("addNodes", remedy))
+        clauses = (
+            none,
+            f"the labels of {named(labelled)} tell of devices, so the device plugin seems to be gone",
+        )
+        remedy = f"restart the device plugin and check the driver on {named(labelled)}"
         return _Lack(self.codes[1], clauses, advice("repairDevices", remedy))
 
     def _absent(self, case: Case, resource: str, pods: Sequence[Pod], offered: Sequence[str]) -> _Lack:
@@ -136,6 +146,13 @@ class MissingResource(Check):
         install = advice("addNodes", f"add nodes with {resource}, or install its device plugin")
         without = with_other_spec(case, "dropRequest", f"without {resource}", pods, rename)
         return _Lack(self.codes[3], (absent,), (*install, without))
+
+
+def _tell_of(labels: Mapping[str, str], resource: str) -> bool:
+    """Whether labels such as `nvidia.com/gpu.present` or `cloud.google.com/gke-accelerator` name devices."""
+    words = resource.rpartition("/")[2], "accelerator"
+    keys = (key for key, value in labels.items() if value not in ("false", "0"))
+    return any(word in key for key in keys for word in words)
 
 
 def _holds_job(case: Case, pods: Sequence[Pod]) -> bool:

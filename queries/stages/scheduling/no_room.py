@@ -10,7 +10,7 @@ from ganger.domain.kube.wording import so_many
 from ganger.domain.state.queue import LastOutcome
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
-from ganger.queries.stages.scheduling.placement_words import cause_clauses, cause_objects, its_pods
+from ganger.queries.stages.scheduling.placement_words import about_cause, cause_clauses, its_pods
 from ganger.queries.stages.waiter import Standing, Waiter
 
 _OF_GATES = (CauseKind.GATES, CauseKind.MINIMUM, CauseKind.MISSING_GROUP, CauseKind.QUOTA)
@@ -40,15 +40,15 @@ class NoRoom(Check):
             lower = f"there is room once {so_many(len(victims), 'Pod')} of lower priority made way"
             awaited = awaited_victims(case.state, victims) and "its victims have not ended yet"
             clauses = (*clauses, (awaited or lower,)) if victims else clauses
-        yield Finding(
+        found = Finding(
             code=f"scheduling.{code}",
             status=status,
             summary=summary,
             clauses=(*clauses, *private_clauses(case.state, told)),
-            objects=cause_objects(told),
             said=waiter.said,
             agrees=None if waiter.is_logged else waiter.agrees,
         )
+        yield about_cause(found, told)
 
 
 def _preempts(waiter: Waiter) -> bool:

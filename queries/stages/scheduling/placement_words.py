@@ -1,10 +1,23 @@
 """Words that several checks of placement share."""
 
-from ganger.domain.explaining.explanation import Explanation
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.explaining.explanation import CauseKind, Explanation
+from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import number_of
 from ganger.queries.stages.case import Case
+
+_WHY_NONE_IS_FREE: Final = (
+    "scheduling.deadlock",
+    "scheduling.devicesUnhealthy",
+    "scheduling.devicePluginGone",
+    "scheduling.resourceMisspelt",
+    "scheduling.resourceAbsent",
+)
 
 
 def its_pods(case: Case, number: int, one: str, many: str) -> Phrase:
@@ -24,5 +37,14 @@ def cause_clauses(told: Explanation) -> tuple[Phrase, ...]:
     return tuple((clause,) for clause in told.cause.clauses or (told.cause.text,))
 
 
-def cause_objects(told: Explanation) -> tuple[Ref, ...]:
-    return () if told.cause is None else tuple(map(Ref.of, told.cause.objects))
+def about_cause(finding: Finding, told: Explanation) -> Finding:
+    """`finding` with the objects of the cause. Another check may know why a resource is short."""
+    if (cause := told.cause) is None:
+        return finding
+    is_bare_shortage = cause.kind is CauseKind.RESOURCES and len(finding.clauses) == 1
+    return replace(
+        finding,
+        objects=tuple(map(Ref.of, cause.objects)),
+        resource=cause.resource,
+        repeats=_WHY_NONE_IS_FREE if is_bare_shortage else (),
+    )

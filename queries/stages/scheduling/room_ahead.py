@@ -1,6 +1,7 @@
 """Whether there is room for a job that has not come to the scheduler yet."""
 
 from collections.abc import Iterator
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -17,10 +18,12 @@ from ganger.live.advising.unread_objects import unread_nodes
 from ganger.live.foreign.adapter import Adapter
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
-from ganger.queries.stages.scheduling.placement_words import cause_clauses, cause_objects
+from ganger.queries.stages.scheduling.placement_words import about_cause, cause_clauses
 from ganger.queries.stages.waiter import Standing, Waiter
 from ganger.queries.trials.second_opinion import Opinion
 from ganger.queries.trials.unknown_room import shortage_in_all, why_unknown
+
+_WHY_NO_PODS: Final = ("creation.invalidTemplate", "creation.limitRange")
 
 
 class RoomAhead(Check):
@@ -58,7 +61,7 @@ def _if_planned(case: Case, status: Effect) -> Iterator[Finding]:
 
     plan = planned(case)
     if plan.reason:
-        yield _cannot_tell(plan.reason)
+        yield replace(_cannot_tell(plan.reason), repeats=_WHY_NO_PODS)
     if plan.entity is None or plan.entity.hold is not None:
         return
     before, decision = plan.trial.state, plan.trial.decide(plan.entity)
@@ -81,7 +84,7 @@ def _if_planned(case: Case, status: Effect) -> Iterator[Finding]:
         told = explain(
             opinion.after, plan.entity.kind, plan.entity.key, now=case.now, attempt=opinion.recorded
         )
-        yield replace(_room(status, _room_for(opinion), *cause_clauses(told)), objects=cause_objects(told))
+        yield about_cause(_room(status, _room_for(opinion), *cause_clauses(told)), told)
 
 
 def _if_admitted(waiter: Waiter, system: Adapter) -> Iterator[Finding]:
@@ -105,7 +108,7 @@ def _if_admitted(waiter: Waiter, system: Adapter) -> Iterator[Finding]:
         yield replace(found, agrees=waiter.agrees or None)
     else:
         found = _room(status, _room_for(opinion), *cause_clauses(waiter.decided))
-        yield replace(found, objects=cause_objects(waiter.decided), agrees=waiter.agrees or None)
+        yield replace(about_cause(found, waiter.decided), agrees=waiter.agrees or None)
 
 
 def _room_for_held(waiter: Waiter, system: Adapter, opinion: Opinion) -> Finding:
