@@ -115,6 +115,8 @@ def _add_first_line(page: TextLines, answer: Brief, findings: Sequence[ShownFind
         return False
     name, state = f"{answer.job.kind} {answer.job.namespace}/{answer.job.name}", state_of_job(answer)
     summary = f": {findings[0].summary}" if findings else ""
+    if findings and findings[0].code == "controller.deleted" and answer.verdict is VerdictKind.DELETED:
+        summary = ""
     name = _shortened(name, WIDTH - len(state) - 1)
     fits = len(f"{name} {state}{summary}") <= WIDTH or not isinstance(answer, Explanation)
     verdict = VerdictKind.SCHEDULED if answer.started else VerdictKind.UNSCHEDULABLE

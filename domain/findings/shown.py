@@ -65,7 +65,10 @@ def shown_finding(finding: Finding, audience: Audience) -> ShownFinding:
 
 
 def sentence_of(summary: str, clauses: tuple[str, ...]) -> str:
-    return ": ".join(filter(None, (summary, "; ".join(clauses))))
+    """One line. A clause that ends with a colon goes on in the next."""
+    gaps = (" " if clause.endswith(":") else "; " for clause in clauses)
+    row = "".join(clause + gap for clause, gap in zip(clauses, gaps, strict=True)).removesuffix("; ")
+    return ": ".join(filter(None, (summary, row)))
 
 
 def _shown_quote(said: Quoted) -> ShownQuote:

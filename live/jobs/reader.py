@@ -88,6 +88,12 @@ class JobReader(ABC):
     can_be_queued: ClassVar[bool] = True
     """Whether its suspension stops all of it, so that Kueue can hold it that way."""
 
+    rolls_out: ClassVar[bool] = False
+    """Whether its controller replaces the Pods that run when its template changes."""
+
+    in_the_way: ClassVar[str] = ""
+    """What its user must delete before a change of its template starts it."""
+
     @abstractmethod
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         """Raises ValueError, with field and rule, if the object is not what its kind says."""

@@ -46,9 +46,10 @@ def _not_read(case: Case, stage: Stage, checks: Sequence[Check]) -> Iterator[Fin
     )
     if unread:
         kinds = ", ".join(plural(kind.name) for kind in unread)
+        has_some = any(case.state.read_objects.get(kind.qualified) for kind in unread)
         yield Finding(
             code=f"{stage}.notRead",
             status=Effect.UNKNOWN,
-            summary=(f"{kinds} were not read",),
+            summary=(f"{kinds} were not {'all ' if has_some else ''}read",),
             clauses=((save_them(unread),),),
         )

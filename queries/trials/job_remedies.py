@@ -23,6 +23,7 @@ from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.live.creation.as_created import as_created
 from ganger.live.jobs.reader import FieldPath, PodRole
+from ganger.live.jobs.registry import READER_OF
 from ganger.live.jobs.view import JobPart
 from ganger.live.jobs.viewing import view_of
 from ganger.queries.lookup.jobs import job_of
@@ -162,8 +163,16 @@ class _Rewording:
             edits = (*others, ChangeObject(top.declared.name, ref.key, rewrite))
         name = f" {roles[0].name}" if len(roles) == 1 < len(self._roles) else ""
         what = "Pods" if ref.kind == POD_GROUP else f"template{name}"
-        phrase = (f"{change.in_template} the {what} of ", ref)
+        phrase = (f"{change.in_template} the {what} of ", ref, *self._then_delete(is_template=True))
         return replace(_as_found(change), phrase=phrase, edits=edits, subjects=(ref.subject,))
+
+    def _then_delete(self, *, is_template: bool) -> Phrase:
+        """What a change of the template, or else of the size, does not reach."""
+        declared = None if self._top is None else self._top.declared
+        reader = None if declared is None else READER_OF[declared.name]
+        if reader is None or not reader.in_the_way or not self._case.job.pending:
+            return ()
+        return (f", then delete {reader.in_the_way}",) if is_template or not reader.rolls_out else ()
 
     def _roles_of(self, keys: Sequence[str]) -> list[PodRole]:
         """The roles of the Pods with `keys`."""
@@ -207,7 +216,12 @@ class _Rewording:
             whose = f"{role.name} in " if len(self._roles) > 1 else ""
             return Remedy(
                 kind=_LOWER_MINIMUM,
-                phrase=(f"lower {name} of {whose}", top.ref, f" from {fields[name]} to {size}"),
+                phrase=(
+                    f"lower {name} of {whose}",
+                    top.ref,
+                    f" from {fields[name]} to {size}",
+                    *self._then_delete(is_template=False),
+                ),
                 edits=(ChangeObject(top.declared.name, top.ref.key, partial(_set, holder, name, size)),),
                 subjects=(top.ref.subject,),
                 before=str(fields[name]),

@@ -244,7 +244,7 @@ class _Planner:
             spec = _in_group(pod_with_defaults(pods).asked.dump(), group)
             claims = PlannedClaims(self._trial, self._namespace, pods["spec"])
             for volume, why in claims.left_out.items():
-                self._left_out[f"its ephemeral volume {volume} {why}"] = None
+                self._left_out[f"its volume {volume} {why}"] = None
             for _ in range(role.number):
                 name, uid = next(names), self._trial.new_uid()
                 self._roles[f"{self._namespace}/{name}"] = role

@@ -22,7 +22,7 @@ from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.makers import ManifestsAt
 from ganger.live.jobs.pods_of_jobs import facts_in, name_in, qualified_kind
-from ganger.live.jobs.reader import JobFacts
+from ganger.live.jobs.reader import JobFacts, JobReader
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.jobs.view import JobView
 from ganger.live.jobs.viewing import view_of
@@ -73,9 +73,9 @@ def read_edit(state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edi
     body = Raw(canonical(manifest))
     seen = ObjectObserved(key=key, kind=kind.name, object=body, uid=uid if known is None else known.uid)
     facts = None if reader is None else facts_in(reader, manifest)
-    if facts is None or known is None:
+    if reader is None or facts is None or known is None:
         return [seen]
-    return [seen, *map(_gone, _outdated(view_of(state, manifests_at, ref), facts))]
+    return [seen, *map(_gone, _outdated(view_of(state, manifests_at, ref), reader, facts))]
 
 
 def _applied(kind: ReadKind, ref: Ref, wanted: Mapping[str, Any], known: Mapping[str, Any]) -> dict[str, Any]:
@@ -101,16 +101,20 @@ def _deletion_of(job: JobView) -> Iterator[Payload]:
             yield ObjectGone(key=part.ref.key, kind=part.declared.name, uid=part.uid)
 
 
-def _outdated(job: JobView, facts: JobFacts) -> list[Pod]:
+def _outdated(job: JobView, reader: JobReader, facts: JobFacts) -> list[Pod]:
     """The Pods that a job loses if its object says `facts`. Those that it then lacks are planned anew."""
     before = job.parts[0].facts if job.parts else None
     if before is None:
         return []
-    if facts.suspended and not before.suspended:
+    has_new_template = [each.template for each in facts.roles] != [each.template for each in before.roles]
+    if (facts.suspended and not before.suspended) or (has_new_template and reader.rolls_out):
         return [pod for pod in job.pods if not pod.terminal]
     if facts.roles == before.roles:
         return []
-    return [*job.pending, *job.bound[sum(role.number for role in facts.roles) :]]
+    size = sum(role.number for role in facts.roles)
+    if reader.rolls_out and not job.groups:  # the Pods that it keeps have their claims
+        return [*job.bound, *sorted(job.pending, key=lambda pod: (len(pod.name), pod.name))][size:]
+    return [*job.pending, *job.bound[size:]]
 
 
 def _gone(pod: Pod) -> PodDeleted:

@@ -74,8 +74,8 @@ class Trial:
         """Make `edits` like one request of a user. Raises a Refused if one is not admitted.
 
         Returns edits that do the same without a Rewrite. A job that is deleted or suspended loses its Pods at
-        once. One with another template or size loses those that wait. With `at_once`, no other deletion
-        takes time either.
+        once. One with another template or size loses those that wait, or all in a rollout. With `at_once`, no
+        other deletion takes time either.
         """
         from ganger.queries.trials.editing import make
         from ganger.queries.trials.read_edits import read_edit, read_kind_of

@@ -93,6 +93,23 @@ def test_it_says_what_is_known_of_help(fields, expected):
     assert ours(QUOTA, **fields)[-1] == f"  Would help   {expected}"
 
 
+def test_what_was_not_read_takes_the_last_line_if_the_cause_is_known():
+    unread = finding(Effect.UNKNOWN, "LimitRanges were not read", "save them", code="creation.notRead")
+    assert ours(QUOTA, unread)[-1] == "  Not checked  LimitRanges were not read"
+    assert "  Cannot tell  LimitRanges were not read: save them" in ours(QUOTA, unread, level=2)
+
+
+def test_a_job_that_has_succeeded_or_is_deleted_says_so_once():
+    done = finding(Effect.CLEARED, "it has succeeded", "it wants no Pods", code="controller.finished")
+    assert lines(done, started=True)[2] == "  Ended        it wants no Pods"
+    gone = finding(Effect.BLOCKS, "it is deleted", "it went at noon", code="controller.deleted")
+    assert lines(gone, verdict=VerdictKind.DELETED)[0] == "Job team/train is deleted"
+
+
+def test_a_clause_with_a_colon_goes_on_in_the_next():
+    assert finding(Effect.BLOCKS, "no", "in use:", "4 by a", "more").text == "no: in use: 4 by a; more"
+
+
 def test_a_job_that_has_started_takes_two_lines():
     unknown = finding(Effect.UNKNOWN, "ResourceQuotas were not read")
     assert lines(unknown, started=True, verdict=VerdictKind.SCHEDULED) == [

@@ -34,6 +34,10 @@ def node(name="n1", gpus=8, capacity=None, ready="True"):
     return made("Node", name, status={**status, "conditions": [{"type": "Ready", "status": ready}]})
 
 
+def labelled(manifest, key):
+    return {**manifest, "metadata": {**manifest["metadata"], "labels": {key: "true"}}}
+
+
 def spec_of(resource=GPU, **more):
     resources = {"requests": {resource: "4"}, "limits": {resource: "4"}}
     return {"containers": [{"name": "main", "image": "app:1", "resources": resources}], **more}
@@ -255,7 +259,8 @@ def test_pods_that_have_succeeded_do_not_hide_a_fault(ask):
     [
         ([node(gpus=0, capacity=8)], GPU, "devicesUnhealthy", "8 of 8"),
         ([node(gpus=3, capacity=8)], GPU, "devicesUnhealthy", "5 of 8"),
-        ([node(gpus=0)], GPU, "devicePluginGone", "capacity is 0 on n1"),
+        ([labelled(node(gpus=0), f"{GPU}.present")], GPU, "devicePluginGone", "capacity is 0 on n1"),
+        ([node(gpus=0)], GPU, "resourceAbsent", "no label tells of such devices"),
         ([node()], "nvidia.com/gpus", "resourceMisspelt", f"have is {GPU}"),
         ([node()], "amd.com/gpu", "resourceAbsent", "amd.com/gpu"),
     ],
@@ -267,7 +272,7 @@ def test_a_resource_that_is_not_busy(ask, nodes, resource, code, words, is_ahead
     text = ask(objects)[code]
     assert words in text
     assert text.startswith("wouldBlock" if is_ahead else "blocks")
-    if code != "scheduling.devicePluginGone":
+    if nodes[0]["status"]["capacity"][GPU] != "0":  # no edit gives a node its devices
         assert code not in ask(objects, then=code)
 
 

@@ -166,3 +166,39 @@ def test_a_node_can_be_added_in_the_zone_of_a_disk(tmp_path):
     pod = {**pod_of("train", 0), "spec": spec}
     with case_of(tmp_path, east, west, disk, claim, job(spec, 1), pod) as case:
         assert "add a node like a, but in zone west" in helps(case)
+
+
+def workload(kind, spec, replicas, **more):
+    wanted = {"replicas": replicas, "template": {"spec": spec}, **more}
+    return thing(kind, "train", api="apps/v1", spec=wanted)
+
+
+def owned(manifest, owner, **fields):
+    reference = {key: owner[key] for key in ("apiVersion", "kind")} | {"controller": True}
+    reference |= {key: owner["metadata"][key] for key in ("name", "uid")}
+    return {**manifest, "metadata": {**manifest["metadata"], "ownerReferences": [reference]}, **fields}
+
+
+def test_fewer_replicas_do_not_bind_the_claim_of_a_stateful_set(tmp_path):
+    asked = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    top = workload(
+        "StatefulSet", ONE_GPU, 2, volumeClaimTemplates=[{"metadata": {"name": "d"}, "spec": asked}]
+    )
+    volumes = [{"name": "d", "persistentVolumeClaim": {"claimName": "d-train-0"}}]
+    pod = owned(pod_of("train", 0), top, spec={**ONE_GPU, "volumes": volumes})
+    claim = thing("PersistentVolumeClaim", "d-train-0", spec=asked)
+    with case_of(tmp_path, node("a", 2), top, pod, claim, kind="StatefulSet") as case:
+        assert planned(case).left_out == ("its volume d has no known StorageClass",)
+        assert not any(each.proved for each in helps(case).values())
+
+
+@pytest.mark.parametrize(("nodes", "is_enough"), [("a", False), ("ab", True)])
+def test_a_new_template_must_fit_all_replicas_of_a_rollout(tmp_path, nodes, is_enough):
+    large = spec_of({GPU: "2"}, {GPU: "2"})
+    top = workload("StatefulSet", large, 2)
+    old = owned(pod_of("train", 0, "a"), top, spec={**spec_of(), "nodeName": "a"})
+    new = owned(pod_of("train", 1), top, spec=large)
+    with case_of(tmp_path, *map(node, nodes), top, old, new, kind="StatefulSet") as case:
+        (lower,) = (each for text, each in helps(case).items() if text.startswith("lower the request"))
+        assert lower.proved is is_enough
+        assert lower.change.endswith("then delete its Pods that wait")

@@ -17,7 +17,19 @@ HEADLINES = {
     "fragmented": "scheduling.resources",
     "quota-half-created": "creation.quotaExceeded",
     "suspended": "controller.suspended",
+    "kubelet-rejects": "startup.rejected",
+    "scale-from-zero": "scheduling.resourceAbsent",
+    "device-plugin-gone": "scheduling.devicePluginGone",
     "two-half-started": "scheduling.deadlock",
+}
+SAID_TWICE = {
+    "absent-scheduler": "Cannot tell",
+    "gpus-unhealthy": "0 free",
+    "kubelet-rejects": "not enough",
+    "limitrange": "it is invalid",
+    "suspended": "Pods fit",
+    "two-half-started": "0 free",
+    "unknown-resource": "0 free",
 }
 
 
@@ -31,6 +43,8 @@ def test_a_report(folder, tmp_path, capsys, monkeypatch):
     assert [each for each in case["must"] if not re.search(each, top, re.IGNORECASE)] == [], top
     assert [each for each in case["must_not"] if re.search(each, top, re.IGNORECASE)] == [], top
     assert code == case["exit"]
+    if folder.name in SAID_TWICE:
+        assert SAID_TWICE[folder.name] not in top.partition("\n\n")[0]
     if folder.name in HEADLINES:
         _, out, _ = ganger("why", *case["ask"], "-f", str(dump), "--level", "0", "-o", "json")
         assert json.loads(out)["findings"][0]["code"] == HEADLINES[folder.name]

@@ -40,7 +40,7 @@ def _after_label(finding: ShownFinding) -> ShownFinding:
             summary, clauses = finding.summary, finding.clauses[1:]
         case "scheduling.room", Effect.UNKNOWN:
             summary, clauses = "whether there is room", finding.clauses
-        case "scheduling.notJudged", Effect.UNKNOWN:
+        case ("scheduling.notJudged", Effect.UNKNOWN) | ("controller.deleted", _):
             summary, clauses = "", finding.clauses
         case _:
             return finding

@@ -1,13 +1,15 @@
 """Deployment, ReplicaSet and StatefulSet. Source: Kubernetes 1.34, apps/v1 and their controllers."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.manifests import sections_of
 from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, PodRole, is_active, unfilled
 from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
+
+_CLAIM: Final = fields("accessModes volumeMode", "storageClassName", resources=fields(requests=Value.AMOUNTS))
 
 
 class ReplicaSetReader(JobReader):
@@ -37,6 +39,7 @@ class DeploymentReader(ReplicaSetReader):
     )
     controller = "deployment-controller"
     can_be_queued = False
+    rolls_out = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         """A paused Deployment still scales its ReplicaSets, but it makes no first one."""
@@ -56,6 +59,8 @@ class DeploymentReader(ReplicaSetReader):
         """Without its ReplicaSets, only a condition tells that the surge of a rollout cannot be created."""
         (role,) = unfilled(facts.roles, list(filter(is_active, pods)))
         of_children = sum(each.number for child in children for each in child.missing or ())
+        if not any(map(is_active, pods)):
+            of_children = min(of_children, role.number)  # nothing runs that a surge would be added to
         is_refused = sections_of(manifest)[2].condition(self.controller, "ReplicaFailure") is not None
         is_unseen = is_refused and not facts.zero and all(child.missing is None for child in children)
         return [role._replace(number=max(role.number, of_children, int(is_unseen)))]
@@ -64,14 +69,23 @@ class DeploymentReader(ReplicaSetReader):
 class StatefulSetReader(ReplicaSetReader):
     declared = ReadKind(
         Kind(name="StatefulSet", group="apps", versions=("v1",), plural="statefulsets", short=("sts",)),
-        fields(spec=fields("replicas podManagementPolicy", template=Value.POD_TEMPLATE)),
+        fields(
+            spec=fields(
+                "replicas podManagementPolicy",
+                template=Value.POD_TEMPLATE,
+                volumeClaimTemplates=fields(metadata=fields("", "name"), spec=_CLAIM),
+            )
+        ),
     )
     controller = "statefulset-controller"
+    rolls_out = True
+    in_the_way = "its Pods that wait"
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         is_parallel = sections_of(manifest)[1].text("podManagementPolicy") == "Parallel"
         order = "" if is_parallel else "each Pod is made when the one before it is ready (OrderedReady)"
-        return super().facts(manifest)._replace(order=order)
+        facts = super().facts(manifest)
+        return facts._replace(roles=(_with_claims(facts.roles[0], manifest["spec"]),), order=order)
 
     def missing(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
@@ -79,3 +93,18 @@ class StatefulSetReader(ReplicaSetReader):
         """What its Pods own does not count: each leader of a LeaderWorkerSet owns its workers."""
         below = {pod.key for child in children for pod in child.pods}
         return unfilled(facts.roles, [pod for pod in pods if is_active(pod) and pod.key not in below])
+
+
+def _with_claims(role: PodRole, spec: Mapping[str, Any]) -> PodRole:
+    """Each Pod gets its own claim for each of the volumeClaimTemplates, as it does for an ephemeral volume."""
+    claims = spec.get("volumeClaimTemplates")
+    if not claims or role.template is None:
+        return role
+    try:
+        asked = {each["metadata"]["name"]: {"volumeClaimTemplate": {"spec": each["spec"]}} for each in claims}
+    except (KeyError, TypeError) as error:
+        raise ValueError("spec.volumeClaimTemplates: each must have metadata.name and spec") from error
+    pod = role.template.get("spec") or {}
+    volumes = [each for each in pod.get("volumes") or () if each.get("name") not in asked]
+    volumes += ({"name": name, "ephemeral": claim} for name, claim in asked.items())
+    return role._replace(template={**role.template, "spec": {**pod, "volumes": volumes}})

@@ -72,6 +72,7 @@ class CronJobReader(JobReader):
     )
     controller = "cronjob-controller"
     can_be_queued = False
+    in_the_way = "its present Job"
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         _, spec, _ = sections_of(manifest)

@@ -32,11 +32,14 @@ class SuspendedCheck(Check):
         names: Phrase = few_of((each.ref,) for each, _ in suspended)
         resumes = [setting("resume", (), each, at, old=True, new=False) for each, at in suspended]
         remedy = setting("resume", ("resume ", *names), part, path, old=True, new=False)
+        assert part.declared is not None
+        can_be_queued = READER_OF[part.declared.name].can_be_queued
+        no_queue = [("no queue is known that would resume it",)] if can_be_queued else []
         yield Finding(
             code="controller.suspended" if is_top else "controller.childSuspended",
             status=Effect.BLOCKS,
             summary=("it is suspended",) if is_top else ("a part of it is suspended",),
-            clauses=((f"{dotted(path)} is true in ", *names), ("no queue is known that would resume it",)),
+            clauses=((f"{dotted(path)} is true in ", *names), *no_queue),
             remedies=(
                 replace(
                     remedy,
