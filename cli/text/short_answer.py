@@ -135,8 +135,7 @@ def _passages(
     if answer.job is not None:
         yield _Passage("Pods", [_Fact(pod_counts(answer.job))], turn=-3)
     if not is_in_doubt(answer):
-        ended = (each for each in answer.findings if each.code == "controller.finished")
-        yield from (_Passage("Ended", [*map(_Fact, each.clauses)]) for each in ended)
+        yield from _beside_start(answer.findings if answer.job is not None else ())
         return
     yield _Passage("Because", _reasons(answer, findings, summary_is_told=summary_is_told), turn=-2)
     others = sorted(other_findings(answer), key=lambda each: each.status is Effect.UNKNOWN)
@@ -149,6 +148,17 @@ def _passages(
         yield _Passage("Would help", list(_help(answer, searched=searched)))
     if unread:
         yield _Passage("Not checked", [_Fact("; ".join(each.summary for each in unread))], turn=2)
+
+
+def _beside_start(findings: Sequence[ShownFinding]) -> Iterator[_Passage]:
+    """What a reader must know of a job that has started."""
+    for finding in findings:
+        if finding.code == "controller.finished":
+            yield _Passage("Ended", [*map(_Fact, finding.clauses)])
+        elif finding.code == "controller.ownerUnknown":
+            yield _Passage(
+                "Not checked", [_Fact("whether it wants more Pods, since only its Pods are known")]
+            )
 
 
 def _reasons(answer: Explanation, findings: Sequence[ShownFinding], *, summary_is_told: bool) -> list[_Fact]:

@@ -106,6 +106,11 @@ def test_a_job_that_has_succeeded_or_is_deleted_says_so_once():
     assert lines(gone, verdict=VerdictKind.DELETED)[0] == "Job team/train is deleted"
 
 
+def test_a_start_that_only_pods_show_is_marked():
+    unknown = finding(Effect.UNKNOWN, "its size is not known", code="controller.ownerUnknown")
+    assert lines(unknown, started=True)[2].startswith("  Not checked  whether it wants more Pods")
+
+
 def test_a_clause_with_a_colon_goes_on_in_the_next():
     assert finding(Effect.BLOCKS, "no", "in use:", "4 by a", "more").text == "no: in use: 4 by a; more"
 

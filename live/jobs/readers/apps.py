@@ -96,7 +96,7 @@ class StatefulSetReader(ReplicaSetReader):
 
 
 def _with_claims(role: PodRole, spec: Mapping[str, Any]) -> PodRole:
-    """Each Pod gets its own claim for each of the volumeClaimTemplates, as it does for an ephemeral volume."""
+    """Each Pod gets its own claim for each of the volumeClaimTemplates, as for an ephemeral volume."""
     claims = spec.get("volumeClaimTemplates")
     if not claims or role.template is None:
         return role
