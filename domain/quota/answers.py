@@ -12,6 +12,16 @@ from ganger.domain.quota.objects import KueueWorkload, Pair, QuotaNode, QuotaObj
 VictimReason: TypeAlias = Literal[
     "InClusterQueue", "InCohortReclamation", "InCohortReclaimWhileBorrowing", "InCohortFairSharing"
 ]
+ProtectionRule: TypeAlias = Literal[
+    "withinClusterQueue",  # it is Never
+    "reclaimWithinCohort",  # it is Never
+    "priority",  # the policy is on, but their priority is not lower
+    "mustBorrow",  # the waiting Workload would itself be above its nominalQuota
+    "withinQuota",  # their queue, or a cohort above it, does not borrow
+    "stopped",  # their queue is not active
+    "fairShare",  # their share is not high enough
+    "notEnough",  # they may be preempted, but that does not free enough
+]
 StopCause: TypeAlias = Literal[
     "finished",
     "deactivated",  # spec.active is false
@@ -72,19 +82,10 @@ class QuotaVictim(msgspec.Struct, frozen=True):
 class Protected(msgspec.Struct, frozen=True):
     """Workloads of one queue that hold what is short, and the rule that keeps them from being victims.
 
-    The first four rules are fields of the waiting Workload's queue; "mustBorrow" is `borrowWithinCohort`.
+    Only the policies of the waiting Workload's queue count. `borrowWithinCohort` can lift "mustBorrow".
     """
 
-    rule: Literal[
-        "withinClusterQueue",  # it is Never
-        "reclaimWithinCohort",  # it is Never
-        "priority",  # the policy is on, but their priority is not lower
-        "mustBorrow",  # the waiting Workload would itself be above its nominalQuota
-        "withinQuota",  # their queue, or a cohort above it, does not borrow
-        "stopped",  # their queue is not active
-        "fairShare",  # their share is not high enough
-        "notEnough",  # they may be preempted, but that does not free enough
-    ]
+    rule: ProtectionRule
     cluster_queue: str
     workloads: tuple[str, ...]
 
@@ -109,7 +110,7 @@ class ResourceGrade(msgspec.Struct, frozen=True, kw_only=True):
 class FlavorGrade(msgspec.Struct, frozen=True, kw_only=True):
     """A flavor that was tried for a pod set. If `out` is set, the flavor is out whatever its quota.
 
-    "topology": the flavor has no topology though the pod set asks for one.
+    "topology": the pod set asks for a topology and the flavor has none, or the other way round.
     """
 
     pod_set: str
@@ -126,8 +127,9 @@ class Admission(msgspec.Struct, frozen=True, kw_only=True):
     """What Kueue would do with a Workload now. "admitted" is: it gets or has quota; `checks` may remain.
 
     `flavors` (by pod set, then resource), `counts` and `usage` are empty unless it is admitted or preempts.
-    One that waits has `stops`; or `ahead`, the head of its StrictFIFO queue; or `blocked_by`, the heads of
-    other queues that keep the quota; or `uncovered` resources; or `no_topology`; or else `grades` says why.
+    One that waits has `stops`; or `ahead`, a head of its queue that lets none pass; or `blocked_by`, waiting
+    Workloads that keep the quota or get it first; or `uncovered` resources; or `no_topology`. Else `grades`
+    says why.
     `grades` is for the full counts, and is filled also beside `ahead` and `blocked_by`.
     `protected` says why there are no victims for the chosen flavors together.
     """

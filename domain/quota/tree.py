@@ -4,8 +4,10 @@ A node keeps for itself what its lendingLimit does not let it lend. Its parent s
 above what is kept, and the usage above what is kept. So a change of usage touches one path to the root.
 """
 
+import copy
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from fractions import Fraction
 
 from ganger.domain.quota.answers import BindingLimit
@@ -40,8 +42,7 @@ class QuotaTree:
         self._sum_quota()
         self._used: dict[QuotaNode, dict[Pair, int]] = {node: {} for node in self.nodes}
         self._holders: dict[QuotaNode, dict[str, KueueWorkload]] = {node: {} for node in self.nodes}
-        for workload in objects.workloads.values():
-            self.add(workload)
+        self._sum_usage()
 
     def _upwards(self, node: QuotaNode | None) -> Iterator[QuotaNode]:
         while node is not None:
@@ -77,6 +78,24 @@ class QuotaTree:
                 limit = self.quota(node, pair).lending_limit
                 kept = self._kept[node][pair] = 0 if limit is None else max(0, total - limit)
                 self._total[parent][pair] = self.total(parent, pair) + total - kept
+
+    def _sum_usage(self) -> None:
+        sums: dict[str, dict[Pair, int]] = {name: defaultdict(int) for name in self.objects.cluster_queues}
+        holders = {name: self._holders[queue.node] for name, queue in self.objects.cluster_queues.items()}
+        for key, workload in self.objects.workloads.items():
+            if (held := workload.reservation) and not workload.finished and held.cluster_queue in sums:
+                holders[held.cluster_queue][key] = workload
+                for pair, amount in held.usage.items():
+                    sums[held.cluster_queue][pair] += amount
+        for name, usage in sums.items():
+            self.use(QuotaNode("ClusterQueue", name), usage)
+
+    def fork(self) -> "QuotaTree":
+        """A tree whose usage and holders can change without a change to this one."""
+        fork = copy.copy(self)
+        fork._used = {node: dict(used) for node, used in self._used.items()}
+        fork._holders = {node: dict(holders) for node, holders in self._holders.items()}
+        return fork
 
     def parent(self, node: QuotaNode) -> QuotaNode | None:
         return self._parent.get(node)
@@ -127,6 +146,27 @@ class QuotaTree:
     def borrowed(self, node: QuotaNode, pair: Pair) -> int:
         """What it uses beyond its total."""
         return max(0, self._used[node].get(pair, 0) - self._total[node].get(pair, 0))
+
+    def borrows(self, node: QuotaNode, pairs: Iterable[Pair]) -> bool:
+        """Whether it borrows one of `pairs`."""
+        used, total = self._used[node], self._total[node]
+        return any(used.get(pair, 0) > total.get(pair, 0) for pair in pairs)
+
+    def overdrawn(self, node: QuotaNode, more: Mapping[Pair, int]) -> list[tuple[Pair, int]]:
+        """Each pair of its quota that it would borrow with `more` usage, and how much."""
+        used = self._used[node]
+        return [
+            (pair, over)
+            for pair, total in self._total[node].items()
+            if (over := used.get(pair, 0) + more.get(pair, 0) - total) > 0
+        ]
+
+    def beyond_kept(self, node: QuotaNode, more: Mapping[Pair, int]) -> dict[Pair, int]:
+        """The part of `more` usage that the parent of `node` would see."""
+        return {
+            pair: max(0, amount - max(0, self.kept(node, pair) - self.used(node, pair)))
+            for pair, amount in more.items()
+        }
 
     def lent(self, node: QuotaNode, pair: Pair) -> int:
         """The part of its own unused quota that it cannot get now without preemption.
@@ -219,3 +259,19 @@ class QuotaTree:
                 used[pair] = before + change
                 if kept:
                     change = max(kept, before + change) - max(kept, before)
+
+    @contextmanager
+    def without(self, workloads: Collection[KueueWorkload]) -> Iterator[None]:
+        """Leave out the usage of `workloads`, which are holders, for the time of the block."""
+        for workload in workloads:
+            self.count(workload, -1)
+        try:
+            yield
+        finally:
+            for workload in workloads:
+                self.count(workload, 1)
+
+    def count(self, workload: KueueWorkload, sign: int) -> None:
+        """`use` for the reservation of a holder. It stays among the holders."""
+        if held := workload.reservation:
+            self.use(QuotaNode("ClusterQueue", held.cluster_queue), held.usage, sign)

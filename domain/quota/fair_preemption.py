@@ -1,0 +1,129 @@
+"""Preemption with fair sharing. Source: Kueue 0.17, pkg/scheduler/preemption/fairsharing.
+
+The request is counted in its own queue. Each victim is then sought by going down from the root, always to the
+child with the highest share. The strategies are the default ones: LessThanOrEqualToFinalShare, and then
+LessThanInitialShare.
+"""
+
+from collections import deque
+from collections.abc import Iterator, Mapping
+from typing import TypeAlias
+
+from ganger.domain.quota.answers import VictimReason
+from ganger.domain.quota.draft import QuotaDraft, QuotaHolder
+from ganger.domain.quota.objects import Pair, QuotaNode
+from ganger.domain.quota.shares import NO_SHARE, DominantShare
+from ganger.domain.quota.victims import QuotaNeed, Victims, candidates_in, is_met, restore, spare
+
+_Lines: TypeAlias = dict[QuotaNode, deque[QuotaHolder]]
+
+
+def fair_victims(draft: QuotaDraft, need: QuotaNeed) -> Victims:
+    """The victims that let the Workload fit; none if the shares do not allow enough."""
+    tree, own = draft.tree, need.queue.node
+    queues = [own] if need.queue.reclaim_within_cohort == "Never" else tree.queues(tree.path(own)[-1])
+    lines = {
+        queue: deque(holders)
+        for queue in queues
+        if (queue == own or tree.borrows(queue, need.short))
+        and (holders := candidates_in(draft, need, queue))
+    }
+    victims: Victims = []
+    for holder, reason in _FairSearch(draft, need).offers(lines):
+        tree.use(holder.queue, holder.usage, -1)
+        victims.append((holder, reason))
+        if is_met(draft, need, victims):
+            spare(draft, need, victims)
+            restore(draft, victims)
+            return victims
+    restore(draft, victims)
+    return []
+
+
+class _FairSearch:
+    """Offers one victim after the other. The caller takes each off the tree before it asks for the next."""
+
+    def __init__(self, draft: QuotaDraft, need: QuotaNeed) -> None:
+        self._draft, self._tree, self._need = draft, draft.tree, need
+        self._own = need.queue.node
+        self._own_path = draft.tree.path(self._own)
+        self._shares: dict[QuotaNode, DominantShare | None] = {}
+
+    def offers(self, lines: _Lines) -> Iterator[tuple[QuotaHolder, VictimReason]]:
+        overdrawn = dict(self._tree.overdrawn(self._own, self._need.request))
+        within_quota = overdrawn.keys().isdisjoint(self._need.short)
+        again: _Lines = {}
+        for queue in self._richest(lines):
+            line = lines[queue]
+            if queue == self._own or within_quota:
+                yield line.popleft(), "InClusterQueue" if queue == self._own else "InCohortReclamation"
+                continue
+            ours, theirs = self._rivals(queue)
+            share = self._share(ours)
+            while line:
+                holder = line.popleft()
+                with self._tree.without([holder.workload]):
+                    passed = share <= self._draft.shares.of(theirs)
+                if passed:
+                    yield holder, "InCohortFairSharing"
+                    break
+                again.setdefault(queue, deque()).append(holder)
+        for queue in self._richest(again):
+            ours, theirs = self._rivals(queue)
+            if self._share(ours) < self._share(theirs):
+                yield again[queue][0], "InCohortFairSharing"
+            again[queue].clear()  # This strategy takes at most one victim from a queue.
+
+    def _richest(self, lines: _Lines) -> Iterator[QuotaNode]:
+        """The queue to look at next, for as long as one has candidates and may lose them."""
+        below: dict[QuotaNode, dict[QuotaNode, None]] = {}
+        for queue in lines:
+            path = self._tree.path(queue)
+            for child, parent in zip(path, path[1:], strict=False):
+                below.setdefault(parent, {})[child] = None
+
+        def is_open(node: QuotaNode) -> bool:
+            return bool(lines.get(node) or below.get(node))
+
+        def descend(node: QuotaNode) -> QuotaNode | None:
+            if node.kind == "ClusterQueue":
+                return node
+            children = below[node] = {
+                child: None
+                for child in below[node]
+                if is_open(child) and (child in self._own_path or self._borrowers_share(child))
+            }
+            if not children:
+                return None
+            highest = max(map(self._share, children))
+            equals = [child for child in children if self._share(child) == highest]
+            # Of equals a cohort goes first, then the queue with the first candidate.
+            if cohorts := [child for child in equals if child.kind == "Cohort"]:
+                return descend(min(cohorts))
+            return min(equals, key=lambda one: (lines[one][0].staying, one == self._own, lines[one][0]))
+
+        while is_open(root := self._own_path[-1]):
+            if found := descend(root):
+                yield found
+                for node in self._tree.path(found):
+                    self._shares.pop(node, None)
+
+    def _rivals(self, queue: QuotaNode) -> tuple[QuotaNode, QuotaNode]:
+        """The two children of the common ancestor: above the own queue, and above `queue`."""
+        paths = zip(reversed(self._own_path), reversed(self._tree.path(queue)), strict=False)
+        return next((ours, theirs) for ours, theirs in paths if ours != theirs)
+
+    def _share(self, node: QuotaNode) -> DominantShare:
+        return self._borrowers_share(node) or NO_SHARE
+
+    def _borrowers_share(self, node: QuotaNode) -> DominantShare | None:
+        """The share of `node` with the request counted in; None if it borrows nothing."""
+        if node not in self._shares:
+            more: Mapping[Pair, int] = {}
+            if node in self._own_path:
+                more = self._need.request
+                for lower in self._own_path[: self._own_path.index(node)]:
+                    more = self._tree.beyond_kept(lower, more)
+            borrows = self._tree.overdrawn(node, more)
+            self._shares[node] = self._draft.shares.of(node, more) if borrows else None
+        return self._shares[node]

@@ -1,0 +1,108 @@
+"""What stops a Workload before any figure counts, and what keeps the model from telling."""
+
+from collections.abc import Iterator
+
+from ganger.domain.kube.node_selectors import selects
+from ganger.domain.quota.answers import QueueStop
+from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, QuotaObjects
+from ganger.domain.quota.tree import QuotaTree
+
+_HOLDS = ("Hold", "HoldAndDrain")
+_NAME_LABEL = "kubernetes.io/metadata.name"
+_POLICIES = {
+    "queueing_strategy": ("queueingStrategy", ("BestEffortFIFO", "StrictFIFO")),
+    "when_can_borrow": ("flavorFungibility.whenCanBorrow", ("MayStopSearch", "TryNextFlavor")),
+    "when_can_preempt": ("flavorFungibility.whenCanPreempt", ("MayStopSearch", "TryNextFlavor")),
+    "preference": ("flavorFungibility.preference", ("BorrowingOverPreemption", "PreemptionOverBorrowing")),
+    "within_cluster_queue": (
+        "preemption.withinClusterQueue",
+        ("Never", "LowerPriority", "LowerOrNewerEqualPriority"),
+    ),
+    "reclaim_within_cohort": ("preemption.reclaimWithinCohort", ("Never", "LowerPriority", "Any")),
+    "borrow_within_cohort": ("preemption.borrowWithinCohort.policy", ("Never", "LowerPriority")),
+    "admission_mode": (
+        "admissionScope.admissionMode",
+        ("NoAdmissionFairSharing", "UsageBasedAdmissionFairSharing"),
+    ),
+}
+
+
+def queue_of(objects: QuotaObjects, workload: KueueWorkload) -> ClusterQueue | None:
+    """The ClusterQueue that the Workload's LocalQueue names, if both are there."""
+    local = objects.local_queues.get(f"{workload.namespace}/{workload.queue}")
+    return objects.cluster_queues.get(local.cluster_queue) if local else None
+
+
+def workload_stops(objects: QuotaObjects, workload: KueueWorkload) -> Iterator[QueueStop]:
+    """The stops that lie in the Workload itself."""
+    if workload.finished:
+        yield QueueStop("finished", "Workload", workload.key)
+    if not workload.active:
+        yield QueueStop("deactivated", "Workload", workload.key, "spec.active", "false")
+    for name, state in sorted(workload.checks.items()):
+        if state in ("Retry", "Rejected"):
+            yield QueueStop("checkRefused", "AdmissionCheck", name, "state", state)
+    if not workload.reservation and (workload.requeue_at_us or 0) > objects.now_us:
+        yield QueueStop("backoff", "Workload", workload.key, "status.requeueState.requeueAt")
+
+
+def route_stops(objects: QuotaObjects, workload: KueueWorkload) -> Iterator[QueueStop]:
+    """The stops on the way from the Workload's namespace to a ClusterQueue."""
+    key = f"{workload.namespace}/{workload.queue}"
+    if (local := objects.local_queues.get(key)) is None:
+        yield _absent(objects, "LocalQueue", key)
+        return
+    yield from _held("LocalQueue", key, local.stop_policy)
+    if (queue := objects.cluster_queues.get(local.cluster_queue)) is None:
+        yield _absent(objects, "ClusterQueue", local.cluster_queue)
+        return
+    labels, selector = objects.namespaces.get(local.namespace), queue.namespace_selector
+    if labels is None and any(one.key != _NAME_LABEL for one in selector or ()):
+        yield QueueStop("unread", "Namespace", local.namespace)
+    elif not selects(selector, {**(labels or {}), _NAME_LABEL: local.namespace}):
+        yield QueueStop("namespaceNotSelected", "ClusterQueue", queue.name, "spec.namespaceSelector")
+
+
+def queue_stops(tree: QuotaTree, queue: ClusterQueue) -> Iterator[QueueStop]:
+    """The stops of all Workloads of `queue`. With one that is certain, Kueue calls the queue inactive."""
+    objects = tree.objects
+    yield from _held("ClusterQueue", queue.name, queue.stop_policy)
+    for flavor in dict.fromkeys(flavor for group in queue.groups for flavor in group.flavors):
+        if flavor not in objects.flavors:
+            yield _absent(objects, "ResourceFlavor", flavor)
+    for check in sorted(queue.checks):
+        if check not in objects.checks:
+            yield _absent(objects, "AdmissionCheck", check)
+        elif not objects.checks[check]:
+            yield QueueStop("checkInactive", "AdmissionCheck", check)
+    if cycle := tree.cycle(queue.node):
+        yield QueueStop("cycle", "Cohort", cycle[0], "spec.parentName", " > ".join((*cycle, cycle[0])))
+    for attribute, (field, known) in _POLICIES.items():
+        if (value := getattr(queue, attribute)) not in known:
+            yield QueueStop("unknownPolicy", "ClusterQueue", queue.name, f"spec.{field}", value)
+
+
+def eviction_due(objects: QuotaObjects, workload: KueueWorkload) -> str | None:
+    """Kueue's reason for evicting a Workload that holds quota, other than a preemption; None without one."""
+    if workload.reservation is None or workload.finished:
+        return None
+    if not workload.active or "Rejected" in workload.checks.values():
+        return "Deactivated"
+    if "Retry" in workload.checks.values():
+        return "AdmissionCheck"
+    local = objects.local_queues.get(f"{workload.namespace}/{workload.queue}")
+    if local and local.stop_policy == "HoldAndDrain":
+        return "LocalQueueStopped"
+    queue = objects.cluster_queues.get(workload.reservation.cluster_queue)
+    return "ClusterQueueStopped" if queue and queue.stop_policy == "HoldAndDrain" else None
+
+
+def _held(kind: str, name: str, policy: str) -> Iterator[QueueStop]:
+    if policy != "None":
+        yield QueueStop(
+            "held" if policy in _HOLDS else "unknownPolicy", kind, name, "spec.stopPolicy", policy
+        )
+
+
+def _absent(objects: QuotaObjects, kind: str, name: str) -> QueueStop:
+    return QueueStop("unread" if kind in objects.unread else "missing", kind, name)
