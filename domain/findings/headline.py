@@ -1,6 +1,6 @@
 """The one choice of the main reason."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -10,12 +10,13 @@ from ganger.domain.findings.finding import Effect, Finding
 _RANKS: Final = {effect: rank for rank, effect in enumerate(Effect)}
 
 
-def headline_first(findings: Sequence[Finding]) -> list[Finding]:
+def headline_first(findings: Iterable[Finding]) -> list[Finding]:
     """`findings` with the gravest first, causes before results, and otherwise in their order.
 
     The first is the headline. `results_from` and `repeats` keep only the codes that are among them.
     """
-    related = (_related(finding, findings) for finding in findings)
+    every = list(findings)
+    related = (_related(finding, every) for finding in every)
     return sorted(related, key=lambda finding: (_RANKS[finding.status], bool(finding.results_from)))
 
 
