@@ -1,0 +1,1 @@
+"""The queues of Kueue, Volcano and KAI, read from a State."""

@@ -1,0 +1,1 @@
+"""From the objects of Kueue in a State to the input of its model."""

@@ -1,0 +1,136 @@
+"""The Workload of a job: the one that exists, or the one that Kueue would make."""
+
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.admission.priority import SYSTEM_CLASSES, default_class
+from ganger.domain.quota.answers import QueueStop
+from ganger.domain.quota.objects import KueuePodSet, KueueWorkload
+from ganger.domain.state.state import State
+from ganger.live.jobs.manifests import Section
+from ganger.live.jobs.reader import JobPart, PodRole
+from ganger.live.jobs.view import JobView
+from ganger.live.queues.kueue.reading import QUEUE_LABEL, KueueReading, invalid_object, kueue_reading
+from ganger.live.queues.kueue.workloads import StoredWorkload, pod_set_of
+from ganger.live.read_kinds.declaration import (
+    MIN_PARALLELISM,
+    REQUIRED_TOPOLOGY,
+    SLICE_TOPOLOGY,
+    TOPOLOGY_ANNOTATIONS,
+)
+
+PRIORITY_LABEL: Final = "kueue.x-k8s.io/priority-class"
+
+
+class JobWorkload(NamedTuple):
+    """The `workload` of a job, which `is_stored` unless Kueue has yet to make it.
+
+    `stops` come before all that the model says: its WorkloadPriorityClass is missing, or an object that
+    counts is not understood.
+    """
+
+    workload: KueueWorkload
+    is_stored: bool
+    stops: tuple[QueueStop, ...] = ()
+
+
+def workload_of(state: State, job: JobView) -> JobWorkload | None:
+    """None if the job has no Workload and names no queue.
+
+    A Workload without quota follows the edits of its job: of the queue, the priority class, the size and the
+    templates. One that is not stored is the newest in its queue.
+    """
+    reading = kueue_reading(state)
+    stored = _stored_for(reading, job)
+    known = None if stored is None else reading.objects.workloads[stored.workload.key]
+    top = next((part for part in job.parts if queue_named_by(part)), None)
+    stops: list[QueueStop] = []
+    if top is None or (known is not None and (known.reservation is not None or known.finished)):
+        return None if known is None else JobWorkload(known, True, reading.stops_for(known))
+    workload = replace(known or _new(state, top), queue=queue_named_by(top))
+    try:
+        if stored is None or not job.pods:
+            workload = replace(workload, pod_sets=_pod_sets(state, top, workload, stored, stops))
+        workload = replace(workload, priority=_priority(state, top, stored, stops))
+    except ValueError as error:
+        stops.append(invalid_object(top.ref.kind, top.ref.key, str(error)))
+    return JobWorkload(workload, stored is not None, (*stops, *reading.stops_for(workload)))
+
+
+def queue_named_by(part: JobPart) -> str:
+    """The LocalQueue in the label of an object; empty if it has none."""
+    return _label(part, QUEUE_LABEL)
+
+
+def _label(part: JobPart, key: str) -> str:
+    return str(((part.manifest or {}).get("metadata", {}).get("labels") or {}).get(key, ""))
+
+
+def _stored_for(reading: KueueReading, job: JobView) -> StoredWorkload | None:
+    uids = (*(part.uid for part in job.parts), *(pod.uid for pod in job.pods[:1]))
+    keys = (*(group.key for group in job.groups if group.foreign), *(pod.group for pod in job.pods[:1]))
+    found = (*map(reading.owned.get, uids), *(reading.stored.get(key or "") for key in keys))
+    return next(filter(None, found), None)
+
+
+def _new(state: State, top: JobPart) -> KueueWorkload:
+    ref, read = top.ref, top.declared and state.read_objects.get(top.declared.name, {}).get(top.ref.key)
+    created = state.at + (read.arrival if read else state.position)  # jobs of one request keep their order
+    name = f"{ref.kind.lower()}-{ref.name}"
+    return KueueWorkload(namespace=ref.namespace, name=name, queue="", uid=top.uid, created_us=created)
+
+
+def _pod_sets(
+    state: State, top: JobPart, workload: KueueWorkload, stored: StoredWorkload | None, stops: list[QueueStop]
+) -> tuple[KueuePodSet, ...]:
+    """Those of `workload`, each made anew if the job says something else than the `stored` one."""
+    reading, roles = kueue_reading(state), top.facts.roles if top.facts else ()
+    if stored is None and not (roles and all(role.template for role in roles)):
+        raise ValueError(top.problem or "spec: it does not say what each of its Pods requests")
+    before = {pods.name: pods for pods in stored.workload.pod_sets} if stored else {}
+    sets = {pods.name: pods for pods in workload.pod_sets}
+    for role in roles:
+        if role.template is None or (stored is not None and role.name.lower() not in before):
+            continue
+        template = Section(role.template, role.path)
+        pods, spec = _asked(top, role, template), template.at("spec").fields
+        old = before.get(pods.name)
+        if old is not None and old.requests == pods.requests:
+            sets[pods.name] = replace(pods, requests=sets[pods.name].requests)
+        else:
+            sets[pods.name] = reading.counted(state, workload.namespace, pods, spec)
+        if stored is None and (level := template.at("metadata", "annotations").text(SLICE_TOPOLOGY)):
+            stops.append(QueueStop("notModelled", top.ref.kind, top.ref.key, SLICE_TOPOLOGY, level))
+    return tuple(sets.values())
+
+
+def _asked(top: JobPart, role: PodRole, template: Section) -> KueuePodSet:
+    of_job = Section(top.manifest or {}).at("metadata", "annotations")
+    least, annotations = of_job.text(MIN_PARALLELISM), template.at("metadata", "annotations")
+    if least and not (least.isascii() and least.isdecimal()):
+        raise of_job.invalid(MIN_PARALLELISM, "must be a whole number")
+    return replace(
+        pod_set_of(role.name.lower(), role.number, template.at("spec")),
+        min_count=min(int(least), role.number) if least else None,
+        required_topology=annotations.text(REQUIRED_TOPOLOGY) or None,
+        wants_topology=any(map(annotations.text, TOPOLOGY_ANNOTATIONS)),
+    )
+
+
+def _priority(state: State, top: JobPart, stored: StoredWorkload | None, stops: list[QueueStop]) -> int:
+    """By its WorkloadPriorityClass, else by the first PriorityClass of its Pods, else by the default one."""
+    reading, named = kueue_reading(state), _label(top, PRIORITY_LABEL)
+    if stored is not None and named in ("", stored.priority_class):
+        return stored.workload.priority
+    if named:
+        if named not in reading.priorities:
+            stops.append(reading.lacking("WorkloadPriorityClass", named))
+        return reading.priorities.get(named, 0)
+    specs = (Section(role.template or {}).at("spec") for role in (top.facts.roles if top.facts else ()))
+    name = next(filter(None, (spec.text("priorityClassName") for spec in specs)), None)
+    name = name or default_class(state.priority_classes) or ""
+    found = state.priority_classes.get(name) or SYSTEM_CLASSES.get(name)
+    if name and found is None:
+        stops.append(QueueStop("missing" if state.priority_classes else "unread", "PriorityClass", name))
+    return 0 if found is None else found.value

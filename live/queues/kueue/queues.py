@@ -1,0 +1,187 @@
+"""Reads queues, cohorts and flavors of both API versions. Each function raises ValueError as a Section."""
+
+from collections.abc import Mapping
+from fractions import Fraction
+from typing import Final
+
+from ganger.domain.kube.node_selectors import LabelSelector, Requirement, conjunction, equality
+from ganger.domain.kube.quantities import parse_quantity
+from ganger.domain.kube.resources import amounts_of
+from ganger.domain.kube.taints import Taint, Toleration
+from ganger.domain.quota.objects import (
+    ClusterQueue,
+    Cohort,
+    LocalQueue,
+    Pair,
+    PairQuota,
+    ResourceFlavor,
+    ResourceGroup,
+)
+from ganger.live.jobs.manifests import Section, dotted
+
+_OF_V1BETA1: Final = {"Borrow": "MayStopSearch", "Preempt": "MayStopSearch"}
+
+
+def read_cluster_queue(whole: Section) -> ClusterQueue:
+    spec = whole.at("spec")
+    fungibility, preemption = spec.at("flavorFungibility"), spec.at("preemption")
+    borrowing = preemption.at("borrowWithinCohort")
+    can_borrow, can_preempt = fungibility.text("whenCanBorrow"), fungibility.text("whenCanPreempt")
+    rules = spec.at("admissionChecksStrategy").each("admissionChecks")
+    return ClusterQueue(
+        name=whole.at("metadata").text("name"),
+        cohort=spec.text("cohortName") or spec.text("cohort") or None,
+        groups=tuple(
+            ResourceGroup(
+                _texts(group, "coveredResources"), tuple(each.text("name") for each in group.each("flavors"))
+            )
+            for group in spec.each("resourceGroups")
+        ),
+        quotas=_quotas(spec),
+        namespace_selector=_selector(spec.at("namespaceSelector"))
+        if "namespaceSelector" in spec.fields
+        else None,
+        queueing_strategy=spec.text("queueingStrategy") or "BestEffortFIFO",
+        stop_policy=spec.text("stopPolicy") or "None",
+        when_can_borrow=_OF_V1BETA1.get(can_borrow, can_borrow) or "MayStopSearch",
+        when_can_preempt=_OF_V1BETA1.get(can_preempt, can_preempt) or "TryNextFlavor",
+        preference=fungibility.text("preference") or "BorrowingOverPreemption",
+        within_cluster_queue=preemption.text("withinClusterQueue") or "Never",
+        reclaim_within_cohort=preemption.text("reclaimWithinCohort") or "Never",
+        borrow_within_cohort=borrowing.text("policy") or "Never",
+        max_priority_threshold=signed(borrowing, "maxPriorityThreshold"),
+        admission_mode=spec.at("admissionScope").text("admissionMode") or "NoAdmissionFairSharing",
+        weight=_weight(spec),
+        checks={
+            **dict.fromkeys(_texts(spec, "admissionChecks"), ()),
+            **{rule.text("name"): _texts(rule, "onFlavors") for rule in rules},
+        },
+    )
+
+
+def read_cohort(whole: Section) -> Cohort:
+    name, spec = whole.at("metadata").text("name"), whole.at("spec")
+    parent = spec.text("parentName") or None
+    return Cohort(name=name, parent=parent, quotas=_quotas(spec), weight=_weight(spec))
+
+
+def read_local_queue(whole: Section) -> LocalQueue:
+    metadata, spec = whole.at("metadata"), whole.at("spec")
+    return LocalQueue(
+        namespace=metadata.text("namespace"),
+        name=metadata.text("name"),
+        cluster_queue=spec.text("clusterQueue"),
+        stop_policy=spec.text("stopPolicy") or "None",
+    )
+
+
+def read_flavor(whole: Section) -> ResourceFlavor:
+    spec = whole.at("spec")
+    return ResourceFlavor(
+        name=whole.at("metadata").text("name"),
+        node_labels=labels_in(spec.at("nodeLabels")),
+        node_taints=tuple(
+            Taint(each.text("key"), each.text("value"), each.text("effect"))
+            for each in spec.each("nodeTaints")
+        ),
+        tolerations=tolerations_in(spec),
+        topology=spec.text("topologyName") or None,
+    )
+
+
+def read_check(whole: Section) -> bool:
+    """Whether an AdmissionCheck is active."""
+    return whole.at("status").condition("", "Active") is not None
+
+
+def read_levels(whole: Section) -> tuple[str, ...]:
+    """The node labels of a Topology, from the widest to the narrowest."""
+    return tuple(each.text("nodeLabel") for each in whole.at("spec").required("levels"))
+
+
+def read_priority(whole: Section) -> int:
+    """The value of a WorkloadPriorityClass."""
+    return signed(whole, "value") or 0
+
+
+def signed(section: Section, name: str) -> int | None:
+    """A whole number that may be negative."""
+    value = section.fields.get(name)
+    if value is not None and type(value) is not int:
+        raise section.invalid(name, "must be a whole number")
+    return value
+
+
+def labels_in(section: Section) -> dict[str, str]:
+    return {key: section.text(key) for key in section.fields}
+
+
+def amounts_in(section: Section) -> dict[str, int]:
+    """A resource list in base units."""
+    return {resource: _amount(section, resource, resource) or 0 for resource in section.fields}
+
+
+def tolerations_in(spec: Section) -> tuple[Toleration, ...]:
+    return tuple(
+        Toleration(
+            key=each.text("key"),
+            operator=each.text("operator") or "Equal",
+            value=each.text("value"),
+            effect=each.text("effect"),
+        )
+        for each in spec.each("tolerations")
+    )
+
+
+def requirements_in(section: Section, name: str) -> tuple[Requirement, ...]:
+    return tuple(
+        Requirement(each.text("key"), each.text("operator"), _texts(each, "values"))
+        for each in section.each(name)
+    )
+
+
+def _selector(section: Section) -> LabelSelector:
+    equal = (equality(key, value) for key, value in labels_in(section.at("matchLabels")).items())
+    return conjunction((*equal, *requirements_in(section, "matchExpressions")))
+
+
+def _quotas(spec: Section) -> Mapping[Pair, PairQuota]:
+    quotas = {}
+    for flavor in (each for group in spec.each("resourceGroups") for each in group.each("flavors")):
+        for each in flavor.each("resources"):
+            resource = each.text("name")
+            if (nominal := _amount(each, "nominalQuota", resource)) is None:
+                raise ValueError(f"{dotted((*each.path, 'nominalQuota'))}: Required value")
+            limits = _amount(each, "borrowingLimit", resource), _amount(each, "lendingLimit", resource)
+            quotas[Pair(flavor.text("name"), resource)] = PairQuota(nominal, *limits)
+    return quotas
+
+
+def _weight(spec: Section) -> Fraction:
+    weight = _quantity(spec.at("fairSharing"), "weight")
+    return Fraction(1) if weight is None else weight
+
+
+def _amount(section: Section, name: str, resource: str) -> int | None:
+    if _quantity(section, name) is None:
+        return None
+    return amounts_of({resource: section.fields[name]})[resource]
+
+
+def _quantity(section: Section, name: str) -> Fraction | None:
+    if (value := section.fields.get(name)) is None:
+        return None
+    try:
+        amount = parse_quantity(str(value))
+    except ValueError:
+        raise section.invalid(name, "must be a quantity") from None
+    if amount < 0:
+        raise section.invalid(name, "must be at least 0")
+    return amount
+
+
+def _texts(section: Section, name: str) -> tuple[str, ...]:
+    values = section.fields.get(name) or []
+    if not isinstance(values, list) or not all(isinstance(each, str) for each in values):
+        raise section.invalid(name, "must be a list of strings")
+    return tuple(values)

@@ -1,0 +1,226 @@
+"""All that Kueue decides on, from a State, and what could not be read of it.
+
+Copies of a State share their objects. So each object is translated once for its bytes, and a Trial pays only
+for those that it has changed.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
+from functools import lru_cache
+from typing import Any, Final, TypeVar
+from weakref import WeakKeyDictionary
+
+import msgspec
+from msgspec.structs import replace
+
+from ganger.domain.kube.kinds import NAMESPACE
+from ganger.domain.kube.resources import CPU, MEMORY
+from ganger.domain.quota.answers import QueueStop
+from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, QuotaObjects
+from ganger.domain.state.state import State
+from ganger.live.creation.wrong_amounts import wrong_amount
+from ganger.live.jobs.manifests import Section
+from ganger.live.queues.kueue import queues
+from ganger.live.queues.kueue.workloads import StoredWorkload, pod_requests, read_workload
+from ganger.live.read_kinds import kueue as kinds
+from ganger.live.read_kinds.declaration import ReadKind
+from ganger.live.read_kinds.objects import is_kind_read, object_of, objects_of_kind
+from ganger.live.read_kinds.policies import LIMIT_RANGE, RUNTIME_CLASS
+
+QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
+_NAME_LABEL: Final = "kubernetes.io/metadata.name"
+_SHARED: Final = (kinds.CLUSTER_QUEUE.kind.name, kinds.COHORT.kind.name, kinds.KUEUE_WORKLOAD.kind.name)
+"""An object of these kinds can have or hold the quota of any queue."""
+
+_T = TypeVar("_T")
+
+
+class KueueReading:
+    """Kueue's objects in a State at one position. Get it from `kueue_reading`.
+
+    `faults` are the objects that are invalid, which `objects` lacks, and those of an unknown API version,
+    which it has. `excluded` are resources that Kueue was seen not to count, and `replaced` those that it was
+    seen to count as others. `levels` are those of each Topology, `priorities` the WorkloadPriorityClasses.
+    """
+
+    def __init__(self, state: State) -> None:
+        self.position = state.position
+        self.faults: list[QueueStop] = []
+        self.stored = self._all(state, kinds.KUEUE_WORKLOAD, read_workload)
+        self.levels = self._all(state, kinds.TOPOLOGY, queues.read_levels)
+        self.priorities = self._all(state, kinds.WORKLOAD_PRIORITY_CLASS, queues.read_priority)
+        self.owned = {uid: each for each in self.stored.values() for uid in each.owners}
+        self.excluded, self.replaced = _uncounted(self.stored)
+        self._limit_ranges: dict[str, list[dict[str, Any]]] = {}
+        labels = state.nodes.pods_on_nodes.namespaces
+        objects = QuotaObjects(
+            flavors=self._all(state, kinds.RESOURCE_FLAVOR, queues.read_flavor),
+            cluster_queues=self._all(state, kinds.CLUSTER_QUEUE, queues.read_cluster_queue),
+            cohorts=self._all(state, kinds.COHORT, queues.read_cohort),
+            local_queues=self._all(state, kinds.LOCAL_QUEUE, queues.read_local_queue),
+            namespaces={
+                name: {**labels.get(name, {}), _NAME_LABEL: name}
+                for name in sorted(state.other_objects.get(NAMESPACE.name, ()))
+            },
+            checks=self._all(state, kinds.ADMISSION_CHECK, queues.read_check),
+            workloads={key: self._as_counted(state, each) for key, each in self.stored.items()},
+            fair_sharing=any(self._all(state, kinds.CLUSTER_QUEUE, _shows_share).values()),
+            now_us=state.at,
+        )
+        self.faults = list(dict.fromkeys(self.faults))
+        invalid = (each.kind for each in self.faults if each.cause == "notModelled")
+        self.objects = replace(objects, unread=frozenset((*_unread(state), *invalid)))
+
+    def counted(
+        self, state: State, namespace: str, pods: KueuePodSet, spec: Mapping[str, Any]
+    ) -> KueuePodSet:
+        """`pods`, whose template has `spec`, with the requests that Kueue would count."""
+        if namespace not in self._limit_ranges:
+            found = objects_of_kind(state, LIMIT_RANGE, namespace)
+            self._limit_ranges[namespace] = [each for each in found if self._is_valid(LIMIT_RANGE, each)]
+        runtime = object_of(state, RUNTIME_CLASS, str(spec.get("runtimeClassName") or ""))
+        runtime = runtime if runtime is not None and self._is_valid(RUNTIME_CLASS, runtime) else None
+        ranges = self._limit_ranges[namespace]
+        requests = pod_requests(spec, ranges, runtime) if ranges or runtime else pods.requests
+        return replace(pods, requests={k: amount for k, amount in requests.items() if k not in self.excluded})
+
+    def stops_for(self, workload: KueueWorkload) -> tuple[QueueStop, ...]:
+        """What the model cannot see in `objects`, and what stops `workload` or leaves its admission open."""
+        objects, stored = self.objects, self.stored.get(workload.key)
+        local = objects.local_queues.get(way := f"{workload.namespace}/{workload.queue}")
+        queue = None if local is None else objects.cluster_queues.get(local.cluster_queue)
+        flavors = [name for group in (queue.groups if queue else ()) for name in group.flavors]
+        named = {objects.flavors[name].topology for name in flavors if name in objects.flavors}
+        topologies = sorted(filter(None, named))
+        used = {way, *flavors, *topologies, *(queue.checks if queue else ())}
+        stops = [
+            each
+            for each in self.faults
+            if each.kind in (*_SHARED, RUNTIME_CLASS.kind.name)
+            or each.name in used
+            or (each.kind == LIMIT_RANGE.kind.name and each.name.startswith(f"{workload.namespace}/"))
+        ]
+        if workload.reservation is not None:
+            return tuple(stops)
+        if queue is not None and not stops and "Workload" in objects.unread:
+            stops.append(QueueStop("unread", "Workload", ""))
+        stops += (self.lacking("Topology", name) for name in topologies if name not in self.levels)
+        unmodelled = list(stored.unmodelled if stored else ())
+        for pods in workload.pod_sets:
+            if stored is None or pods.name not in stored.counted:
+                replaced = sorted(self.replaced.intersection(pods.requests))
+                unmodelled += (("resources.transformations", each) for each in replaced)
+        return (*stops, *(QueueStop("notModelled", "Workload", workload.key, *each) for each in unmodelled))
+
+    def lacking(self, kind: str, name: str) -> QueueStop:
+        """That an object does not exist, or else that it was not read."""
+        return QueueStop("unread" if kind in self.objects.unread else "missing", kind, name)
+
+    def _all(self, state: State, kind: ReadKind, read: Callable[[Section], _T]) -> dict[str, _T]:
+        found = {}
+        for key, each in sorted(state.read_objects.get(kind.name, {}).items()):
+            value, fault = _translated(read, kind.kind.name, key, each.body)
+            if fault is not None:
+                self.faults.append(fault)
+            if value is not None:
+                found[key] = value
+        return found
+
+    def _as_counted(self, state: State, stored: StoredWorkload) -> KueueWorkload:
+        workload = stored.workload
+        sets = (
+            replace(pods, requests=stored.counted[pods.name])
+            if pods.name in stored.counted
+            else self.counted(state, workload.namespace, pods, stored.specs[pods.name])
+            for pods in workload.pod_sets
+        )
+        return replace(workload, pod_sets=tuple(sets))
+
+    def _is_valid(self, kind: ReadKind, manifest: Mapping[str, Any]) -> bool:
+        if (wrong := wrong_amount(kind, manifest)) is not None:
+            key = kind.kind.key_of(manifest["metadata"].get("namespace"), manifest["metadata"]["name"])
+            self.faults.append(invalid_object(kind.kind.name, key, wrong))
+        return wrong is None
+
+
+_READINGS: Final[WeakKeyDictionary[State, KueueReading]] = WeakKeyDictionary()
+
+
+def kueue_reading(state: State) -> KueueReading:
+    """Computed once for a State at a position. It must not be changed."""
+    reading = _READINGS.get(state)
+    if reading is None or reading.position != state.position:
+        reading = _READINGS[state] = KueueReading(state)
+    return reading
+
+
+def quota_objects(state: State, now: int | None = None) -> QuotaObjects:
+    """The input of the model at `now`, in microseconds. Before trusting an answer, see `stops_for`."""
+    objects = kueue_reading(state).objects
+    return objects if now is None or now == objects.now_us else replace(objects, now_us=now)
+
+
+def has_queues(state: State) -> bool:
+    """Whether a ClusterQueue of Kueue was read."""
+    return bool(state.read_objects.get(kinds.CLUSTER_QUEUE.name))
+
+
+def invalid_object(kind: str, key: str, error: str) -> QueueStop:
+    """`error` begins with the field, as those of a Section do."""
+    field, _, rule = error.partition(": ")
+    return QueueStop("notModelled", kind, key, field, rule)
+
+
+@lru_cache(maxsize=1 << 15)
+def _translated(
+    read: Callable[[Section], Any], kind: str, key: str, body: bytes
+) -> tuple[Any, QueueStop | None]:
+    whole = Section(msgspec.json.decode(body))
+    try:
+        value, version = read(whole), whole.text("apiVersion")
+    except ValueError as error:
+        return None, invalid_object(kind, key, str(error))
+    is_known = version.rpartition("/")[2] in kinds.KUEUE_VERSIONS
+    return value, None if is_known else QueueStop("unknownPolicy", kind, key, "apiVersion", version)
+
+
+def _shows_share(whole: Section) -> bool:
+    return "fairSharing" in whole.at("status").fields
+
+
+def _uncounted(stored: Mapping[str, StoredWorkload]) -> tuple[frozenset[str], frozenset[str]]:
+    """The resources that a template states and Kueue did not count: without others in their place, and with.
+
+    What any Workload was seen to be counted for is neither.
+    """
+    excluded: set[str] = set()
+    replaced: set[str] = set()
+    seen: set[str] = set()
+    for each in stored.values():
+        for pods in each.workload.pod_sets:
+            if (counted := each.counted.get(pods.name)) is not None:
+                added = counted.keys() - pods.requests.keys() - {CPU, MEMORY, "ephemeral-storage"}
+                (replaced if added else excluded).update(pods.requests.keys() - counted.keys())
+                seen.update(counted)
+    return frozenset(excluded - replaced - seen), frozenset(replaced - seen)
+
+
+def _unread(state: State) -> Iterator[str]:
+    """The kinds of which objects may be lacking.
+
+    A saved list shows no kind without objects, and many clusters have no Cohort or no Workload. So beside
+    saved queues these count as read, unless a Job has started in a queue and therefore has a Workload.
+    """
+    listed = {name for name, _ in state.listed}
+    is_saved = is_kind_read(state, kinds.CLUSTER_QUEUE) and kinds.CLUSTER_QUEUE.name not in listed
+    for kind in kinds.KUEUE_KINDS:
+        if kind.name in listed and (kind.name, "") not in state.listed:
+            yield from [kind.kind.name] if kind is kinds.KUEUE_WORKLOAD else []
+        elif not is_kind_read(state, kind):
+            can_be_empty = kind is kinds.COHORT or (kind is kinds.KUEUE_WORKLOAD and not _has_started(state))
+            yield from [] if is_saved and can_be_empty else [kind.kind.name]
+    yield NAMESPACE.name  # that of a Workload exists
+
+
+def _has_started(state: State) -> bool:
+    jobs = state.read_objects.get("Job.batch", {}).values()
+    return any(QUEUE_LABEL.encode() in each.body and b'"startTime"' in each.body for each in jobs)

@@ -1,0 +1,119 @@
+"""Whether Pods fit on the nodes of a flavor with a Topology, in one domain if they require that.
+
+Source: Kueue 0.17, topology-aware scheduling. It counts resources alone, on nodes that are ready and have the
+labels of the flavor and of all levels. Taints and selectors count only if the last level is the node itself.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.node_selectors import selects_node
+from ganger.domain.kube.resources import PODS
+from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, tolerated
+from ganger.domain.quota.answers import TopologyQuestion
+from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
+from ganger.domain.state.state import State
+from ganger.live.queues.kueue.reading import kueue_reading
+
+_HOSTNAME: Final = "kubernetes.io/hostname"
+_NOT_READY: Final = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
+
+_Freed = dict[str, Counter[str]]
+"""What nodes have free beyond what the State says, by node and resource. It can be negative."""
+
+
+class TopologyRoom:
+    """The nodes of `state`. Its method `fits` is what the model asks."""
+
+    def __init__(self, state: State) -> None:
+        self._state, self._reading = state, kueue_reading(state)
+        self._nodes: dict[str, list[NodeFacts]] = {}
+
+    def fits(self, question: TopologyQuestion) -> bool:
+        freed, workload = self._freed(question), question.workload
+        return all(
+            self._place(pods, question.flavors[pods.name], question.counts.get(pods.name, pods.count), freed)
+            for pods in workload.pod_sets
+            if pods.name in question.flavors
+        )
+
+    def domains(self, workload: KueueWorkload, pods: KueuePodSet, flavor: str) -> dict[str, int]:
+        """How many of `pods` fit now into each domain of their required level, by the value of its label."""
+        freed = self._freed(TopologyQuestion(workload=workload, flavors={}, counts={}))
+        return {name: sum(nodes.values()) for name, nodes in self._room(pods, flavor, freed).items()}
+
+    def _freed(self, question: TopologyQuestion) -> _Freed:
+        """Gives back what the Pods of absent Workloads use, and takes the room of those that lack Pods."""
+        workloads, members = self._reading.objects.workloads, self._state.members
+        gone = {question.workload.key, *question.without, *(each.key for each in question.beside)}
+        freed: _Freed = {}
+        for key in workloads if question.emptied else gone:
+            for pod in (self._state.pods[each] for each in (members[key].bound if key in members else ())):
+                amounts = {name: int(amount) for name, amount in pod.spec.shape.requests}
+                freed.setdefault(str(pod.node), Counter()).update({**amounts, PODS: 1})
+        holders = (each for key, each in workloads.items() if key not in gone and not each.finished)
+        for each in () if question.emptied else (*holders, *question.beside):
+            has_pods = each.key not in gone and each.key in members and members[each.key].bound
+            for pods, flavor, count in () if has_pods else self._reserved(each):
+                self._place(pods, flavor, count, freed)
+        return freed
+
+    def _reserved(self, workload: KueueWorkload) -> Iterator[tuple[KueuePodSet, str, int]]:
+        if (held := workload.reservation) is None:
+            return
+        flavors = self._reading.objects.flavors
+        for pods in workload.pod_sets:
+            chosen = sorted(set(held.flavors.get(pods.name, {}).values()))
+            if name := next((each for each in chosen if each in flavors and flavors[each].topology), None):
+                yield pods, name, min(pods.count, held.counts.get(pods.name, pods.count))
+
+    def _place(self, pods: KueuePodSet, flavor: str, count: int, freed: _Freed) -> bool:
+        """Take room in the smallest domain that has enough, on as few nodes as possible."""
+        room = self._room(pods, flavor, freed)
+        enough = [(total, name) for name, nodes in room.items() if (total := sum(nodes.values())) >= count]
+        if not enough:
+            return count == 0
+        for node, free in sorted(room[min(enough)[1]].items(), key=lambda each: (-each[1], each[0])):
+            taken = min(free, count)
+            count -= taken
+            amounts = {name: amount * taken for name, amount in {**pods.requests, PODS: 1}.items()}
+            freed.setdefault(node, Counter()).subtract(amounts)
+        return True
+
+    def _room(self, pods: KueuePodSet, name: str, freed: _Freed) -> Mapping[str, Mapping[str, int]]:
+        """How many of `pods` each node takes, by domain. Without a required level, all are one domain."""
+        flavor, level = self._reading.objects.flavors[name], pods.required_topology
+        levels = self._reading.levels.get(flavor.topology or "", ())
+        if level is not None and level not in levels:
+            return {}
+        if name not in self._nodes:
+            self._nodes[name] = list(self._nodes_of(flavor, levels))
+        room: dict[str, dict[str, int]] = {}
+        for node in self._nodes[name]:
+            if levels[-1:] != (_HOSTNAME,) or _allows(node, pods, flavor):
+                used, more = self._state.nodes.used(node.name), freed.get(node.name, Counter())
+                number = min(
+                    (int(node.allocatable.get(each, 0)) - used.get(each, 0) + more[each]) // amount
+                    for each, amount in {**pods.requests, PODS: 1}.items()
+                    if amount
+                )
+                room.setdefault(node.labels[level] if level else "", {})[node.name] = max(number, 0)
+        return room
+
+    def _nodes_of(self, flavor: ResourceFlavor, levels: tuple[str, ...]) -> Iterator[NodeFacts]:
+        for node in map(self._state.nodes.facts, self._state.nodes.names()):
+            is_ready = not node.unschedulable and not any(each.key in _NOT_READY for each in node.taints)
+            is_labelled = flavor.node_labels.items() <= node.labels.items()
+            if is_ready and is_labelled and all(each in node.labels for each in levels):
+                yield node
+
+
+def _allows(node: NodeFacts, pods: KueuePodSet, flavor: ResourceFlavor) -> bool:
+    tolerations = (*pods.tolerations, *flavor.tolerations)
+    return (
+        all(tolerated(each, tolerations) for each in node.taints if each.effect in (NO_SCHEDULE, NO_EXECUTE))
+        and pods.node_selector.items() <= node.labels.items()
+        and (not pods.affinity or selects_node(pods.affinity, node.name, node.labels))
+    )

@@ -1,0 +1,166 @@
+"""Reads a Workload of either API version, and what its Pods request as Kueue counts it.
+
+Kueue's Configuration can exclude or replace resources, and no object shows it. So what Kueue has written into
+the status of a Workload is preferred to its templates. Source: Kueue 0.17, pkg/workload.
+"""
+
+from collections.abc import Mapping, Sequence
+from copy import deepcopy
+from typing import Any, Final, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.creation.containers import SIDES, containers_of, stated
+from ganger.domain.creation.defaults import defaults_of, with_defaults
+from ganger.domain.kube.node_selectors import Term
+from ganger.domain.kube.pod_affinity import REQUIRED
+from ganger.domain.kube.resources import PODS, effective_requests
+from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, Pair, QuotaReservation
+from ganger.live.jobs.manifests import Section, dotted
+from ganger.live.queues.kueue.queues import amounts_in, labels_in, requirements_in, signed, tolerations_in
+
+_NEW_AGE: Final = ("PodsReadyTimeout", "AdmissionCheck")
+"""After an eviction for one of these reasons, a Workload goes to the end of its queue."""
+_TOPOLOGY_FIELDS: Final = ("required", "preferred", "unconstrained", "podSetSliceRequiredTopology")
+
+
+class StoredWorkload(NamedTuple):
+    """A Workload, whose pod sets request only what their templates state.
+
+    `specs` are those templates' and `counted` is what Kueue said that one Pod requests, both by pod set.
+    `owners` are uids. `unmodelled` are fields of it on which Kueue's decision depends, with their values.
+    """
+
+    workload: KueueWorkload
+    specs: Mapping[str, Mapping[str, Any]]
+    counted: Mapping[str, Mapping[str, int]]
+    owners: tuple[str, ...]
+    priority_class: str
+    unmodelled: tuple[tuple[str, str], ...]
+
+
+def read_workload(whole: Section) -> StoredWorkload:
+    """Raises ValueError as a Section does."""
+    metadata, spec, status = whole.at("metadata"), whole.at("spec"), whole.at("status")
+    written = {each.text("name") or "main": each for each in spec.required("podSets")}
+    done = {each.text("name"): each.number("count", 0) for each in status.each("reclaimablePods")}
+    sets = {name: _pod_set(name, each, done.get(name, 0)) for name, each in written.items()}
+    evicted = status.condition("", "Evicted")
+    workload = KueueWorkload(
+        namespace=metadata.text("namespace"),
+        name=metadata.text("name"),
+        queue=spec.text("queueName"),
+        pod_sets=tuple(sets.values()),
+        uid=metadata.text("uid"),
+        priority=signed(spec, "priority") or 0,
+        created_us=metadata.time("creationTimestamp") or 0,
+        requeued_us=evicted.since if evicted is not None and evicted.reason in _NEW_AGE else None,
+        requeue_at_us=status.at("requeueState").time("requeueAt"),
+        active="active" not in spec.fields or bool(spec.if_true("active")),
+        finished=status.condition("", "Finished") is not None,
+        evicted=evicted is not None,
+        checks={each.text("name"): each.text("state") for each in status.each("admissionChecks")},
+        reservation=_reservation(status, sets),
+    )
+    requests = (each.at("topologyRequest") for each in written.values())
+    return StoredWorkload(
+        workload,
+        {name: each.at("template", "spec").fields for name, each in written.items()},
+        _counted(status, sets),
+        tuple(each.text("uid") for each in metadata.each("ownerReferences")),
+        spec.at("priorityClassRef").text("name") or spec.text("priorityClassName"),
+        tuple(
+            (dotted((*each.path, name)), each.text(name))
+            for each in requests
+            for name in ("podSetSliceRequiredTopology", "podSetGroupName")
+            if each.text(name)
+        ),
+    )
+
+
+def pod_set_of(name: str, count: int, spec: Section) -> KueuePodSet:
+    """`count` Pods with this `spec`, which request what it states. Raises ValueError."""
+    for container in (*spec.each("containers"), *spec.each("initContainers"), spec):
+        for side in SIDES:
+            amounts_in(container.at("resources", side))
+    amounts_in(spec.at("overhead"))
+    terms = spec.at("affinity", "nodeAffinity", REQUIRED).each("nodeSelectorTerms")
+    return KueuePodSet(
+        name=name,
+        count=count,
+        requests=pod_requests(spec.fields, (), None),
+        node_selector=labels_in(spec.at("nodeSelector")),
+        affinity=tuple(
+            Term(requirements_in(each, "matchExpressions"), requirements_in(each, "matchFields"))
+            for each in terms
+        ),
+        tolerations=tolerations_in(spec),
+    )
+
+
+def pod_requests(
+    spec: Mapping[str, Any],
+    limit_ranges: Sequence[Mapping[str, Any]],
+    runtime_class: Mapping[str, Any] | None,
+) -> dict[str, int]:
+    """What one Pod requests. Unlike the API server, Kueue takes a LimitRange's default before a limit."""
+    if limit_ranges:
+        spec = deepcopy(spec)
+    for limit_range in limit_ranges:
+        for container in containers_of(spec):
+            sides = {side: {**defaults_of(limit_range, side), **stated(container, side)} for side in SIDES}
+            container["resources"] = sides
+    return effective_requests(with_defaults(spec, (), runtime_class))
+
+
+def _pod_set(name: str, written: Section, reclaimable: int) -> KueuePodSet:
+    count, topology = max(written.number("count", 1) - reclaimable, 0), written.at("topologyRequest")
+    least = written.number("minCount", None)
+    return replace(
+        pod_set_of(name, count, written.at("template", "spec")),
+        min_count=None if least is None else min(least, count),
+        required_topology=topology.text("required") or None,
+        wants_topology=any(topology.fields.get(field) for field in _TOPOLOGY_FIELDS),
+    )
+
+
+def _assignments(status: Section, sets: Mapping[str, KueuePodSet]) -> list[tuple[KueuePodSet, int, Section]]:
+    """Each admitted pod set, with the number of Pods for which its `resourceUsage` was written."""
+    found = []
+    for each in status.at("admission").each("podSetAssignments"):
+        if (pods := sets.get(each.text("name") or "main")) is None:
+            raise ValueError(f"{dotted((*each.path, 'name'))}: Invalid value: must name a pod set")
+        found.append((pods, each.number("count", pods.count), each))
+    return found
+
+
+def _reservation(status: Section, sets: Mapping[str, KueuePodSet]) -> QuotaReservation | None:
+    if not (queue := status.at("admission").text("clusterQueue")):
+        return None
+    usage: dict[Pair, int] = {}
+    flavors, counts = {}, {}
+    for pods, count, assignment in _assignments(status, sets):
+        chosen = flavors[pods.name] = labels_in(assignment.at("flavors"))
+        counts[pods.name] = count
+        for resource, amount in amounts_in(assignment.at("resourceUsage")).items():
+            if resource in chosen:
+                pair = Pair(chosen[resource], resource)
+                held = amount // count * pods.count if pods.count < count else amount
+                usage[pair] = usage.get(pair, 0) + held
+    reserved = status.condition("", "QuotaReserved")
+    since = 0 if reserved is None else reserved.since
+    return QuotaReservation(cluster_queue=queue, usage=usage, since_us=since, flavors=flavors, counts=counts)
+
+
+def _counted(status: Section, sets: Mapping[str, KueuePodSet]) -> dict[str, Mapping[str, int]]:
+    totals = [
+        (pods, pods.count, each.at("resources"))
+        for each in status.each("resourceRequests")
+        if (pods := sets.get(each.text("name"))) is not None
+    ]
+    totals += [(pods, count, each.at("resourceUsage")) for pods, count, each in _assignments(status, sets)]
+    return {
+        pods.name: {name: amount // count for name, amount in amounts_in(total).items() if name != PODS}
+        for pods, count, total in totals
+        if count and total.fields
+    }
