@@ -32,7 +32,7 @@ QUESTIONS_BY_POST: Final = frozenset({f"{_OWN}/whatif", f"{_OWN}/replay"})
 
 READER_PATHS: Final = (
     _PAGES.path,
-    *(f"{_OWN}/{name}" for name in "queue timeline attempts diff log config why".split()),
+    *(f"{_OWN}/{name}" for name in "queue quota timeline attempts diff log config why".split()),
 )
 """The non-resource URLs for readers of single namespaces. Their answers name only what the user sees."""
 
@@ -67,6 +67,7 @@ def access_rules() -> Mapping[str, AccessRule]:
         f"POST {_OWN}/replay": _always(PathRight("post", f"{_OWN}/replay"), right_to_see()),
         f"POST {_OWN}/whatif": _always(ResourceRight("create", "pods", subresource="whatif"), right_to_see()),
         **{f"GET {path}": _always(_PAGES) for path in ("/", "/ui/clusters", "/ui/find", "/ui/decisions")},
+        "GET /ui/quota": _always(_PAGES, PathRight("get", f"{_OWN}/quota")),
         "GET /ui/{kind}": _list_page,
         f"GET /ui/{_IN_NAMESPACE}": partial(_also_of_job, ["why", "history", "map"]),
         f"GET /ui/{_IN_NAMESPACE}/whatif": partial(_subresources, ["why", "map", "whatif"]),

@@ -23,6 +23,7 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.state.state import State
 from ganger.queries.past.gaps import not_watched_at
 from ganger.queries.past.timeline import DAY
+from ganger.queries.quota.tree import has_queues
 from ganger.queries.times.moments import FORMS, Moment, is_moment, written_in_utc
 from ganger.worker.cluster import Cluster
 from ganger.worker.error_status import status_code
@@ -98,7 +99,7 @@ class PageFrame:
         self.now = Links(request, None)
         self.chosen = _given(request, "at", "level", *_OF_CHART)
         self._values = _frame(request, at) | {"position": state.position, "time": rfc3339(now)}
-        self._values["changed"] = self.changed
+        self._values |= {"changed": self.changed, "has_queues": has_queues(state)}
         is_over = at is None and state.position > 0 and now - state.at > DAY
         self._values["ended"] = rfc3339(state.at) if is_over else None
 
@@ -158,6 +159,7 @@ def _frame(request: Request, at: str | None) -> dict[str, object]:
         "at": at,
         "of_chart": _given(request, *_OF_CHART),
         "kinds": LISTED,
+        "has_queues": False,
         "position": None,
         "stream": None,
     }

@@ -46,6 +46,8 @@ from ganger.live.advising.logged_advice import newest_decisions
 from ganger.queries.lookup.named_jobs import JobFinder
 from ganger.queries.past.history import Entry, decision_of, entries, events_of
 from ganger.queries.past.job_progress import JobProgress, last_phases, progress_of
+from ganger.queries.quota.listing import FEW_JOBS, with_depths
+from ganger.queries.quota.tree import part_of, quota_of
 from ganger.queries.trials.kept_help import HelpQuestion
 from ganger.queries.waiting.queue import queue_of
 from ganger.queries.why import decided_now, until, why, why_job
@@ -131,6 +133,24 @@ def decisions(
     last = page.position if before is None else min(before - 1, page.position)
     found = list(islice(_decisions(request, served.cluster, last), ROWS + 1))
     return page.html("decisions.html", title="Decisions", decisions=found[:ROWS], more=len(found) > ROWS)
+
+
+@router.get("/quota")
+def quota(request: Request, served: Existing, at: At = None, queue: str | None = None) -> Response:
+    """The tree of queues, or the part around one `queue` with all its jobs."""
+    with state_in(served.cluster, at) as (state, now):
+        found = quota_of(served.cluster, state, now)
+        page = PageFrame(request, served.cluster, at, state, now)
+        page.follow(WHOLE_CLUSTER)
+    found = part_of(found, sees=None if access_of(request).sees_all else sight_of(request), queue=queue)
+    return page.html(
+        "quota.html",
+        title="Quota",
+        notes=found.notes,
+        queues=list(with_depths(found.queues)),
+        is_part=queue is not None,
+        most=FEW_JOBS if queue is None else ROWS,
+    )
 
 
 @router.get("/{kind}")

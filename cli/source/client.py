@@ -33,6 +33,7 @@ from ganger.live.http_client.urls import parse_url
 from ganger.queries.overview_items import UnstartedJobs
 from ganger.queries.past.history import Entry, entries
 from ganger.queries.past.timeline import Timeline
+from ganger.queries.quota.listing import QuotaListing
 from ganger.queries.story.items import StoryItem, StoryPage
 from ganger.replay.comparing.whatif import WhatIf
 from ganger.store.chain import StoredEvent
@@ -155,6 +156,10 @@ class Client:
     def queue(self, *, at: str | None, wide: bool) -> QueueListing:
         """The queue, now or as of `at`. Raises FromServer."""
         return self.read(f"{_OWN}/queue", QueueListing, at=at, wide="true" if wide else None)
+
+    def quota(self, *, at: str | None, queue: str | None) -> QuotaListing:
+        """The tree of queues, or the part around `queue`, now or as of `at`. Raises FromServer."""
+        return self.read(f"{_OWN}/quota", QuotaListing, at=at, queue=queue)
 
     def diff(self, since: str, until: str | None) -> StateDifference:
         """The differences between two moments; `until` None: now. Raises FromServer."""

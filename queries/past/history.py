@@ -94,7 +94,7 @@ def history(
         after = max(after, cluster.log.position_at(since - 1))
     last = None if until is None else cluster.log.position_at(until)
     events = events_of(cluster.log, kind, key, after=after, until=last, limit=limit)
-    own = entries(events, subject, cluster.event)
+    own = entries(events, subject, cluster.event, cluster)
     yield from islice(heapq.merge(own, later_gaps, key=lambda entry: entry.position), limit)
 
 
@@ -112,10 +112,15 @@ def gap_entries(cluster: Cluster, subject: str, since: int | None, until: int | 
         yield msgspec.structs.replace(_entry(stored, subject, cluster.event, {}, {}), summary=summary)
 
 
-def entries(events: Iterable[StoredEvent], subject: str, event_at: Callable[[int], Event]) -> Iterator[Entry]:
+def entries(
+    events: Iterable[StoredEvent],
+    subject: str,
+    event_at: Callable[[int], Event],
+    cluster: Cluster | None = None,
+) -> Iterator[Entry]:
     """`events` as entries in the history of `subject`; `event_at` reads another event of the log.
 
-    What another scheduler says again and again is one entry.
+    What another scheduler says again and again is one entry. The `cluster` is to look up preemptors.
     """
     findings: dict[int, GroupAttempted] = {}
     pods: dict[str, msgspec.Raw] = {}
@@ -125,8 +130,8 @@ def entries(events: Iterable[StoredEvent], subject: str, event_at: Callable[[int
         if stored.type in (ObjectObserved.__name__, ObjectGone.__name__):
             from ganger.queries.past.read_changes import ReadChanges  # it loads the readers of all jobs
 
-            changes = changes or ReadChanges(subject)
-            change = changes.of(CURRENT.event(stored.type, stored.line).payload)
+            changes = changes or ReadChanges(subject, cluster)
+            change = changes.of(CURRENT.event(stored.type, stored.line).payload, stored)
             assert change is not None
             yield msgspec.structs.replace(_entry(stored, subject, event_at, {}, {}), summary=change.text)
             continue

@@ -16,7 +16,11 @@ from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload
 from ganger.live.jobs.reader import JobFacts
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.events import KUBE_EVENT
+from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.live.read_kinds.pod_status import POD_STATUS
+from ganger.queries.past.admissions import Admissions
+from ganger.store.chain import StoredEvent
+from ganger.worker.cluster import Cluster
 
 _UNDER_WAY: Final = (None, "ContainerCreating", "PodInitializing")
 
@@ -34,14 +38,18 @@ class ReadChange(NamedTuple):
 
 
 class ReadChanges:
-    """Describes events, which it gets in the order of the log, for the history of `subject`."""
+    """Describes events, which it gets in the order of the log, for the history of `subject`.
 
-    def __init__(self, subject: str) -> None:
+    With the `cluster`, it names the jobs for which Kueue has preempted others.
+    """
+
+    def __init__(self, subject: str, cluster: Cluster | None = None) -> None:
         self._asked = Ref.of(subject)
+        self._admissions = Admissions(Audience(self._asked.namespace), cluster)
         self._facts: dict[str, JobFacts] = {}
 
-    def of(self, payload: Payload) -> ReadChange | None:
-        """None if `payload` is about another kind."""
+    def of(self, payload: Payload, stored: StoredEvent) -> ReadChange | None:
+        """None if `payload`, which is that of `stored`, is about another kind."""
         if not isinstance(payload, ObjectObserved | ObjectGone):
             return None
         ref = Ref.of(f"{payload.kind.partition('.')[0]}/{payload.key}")
@@ -59,6 +67,10 @@ class ReadChanges:
             words = "; ".join(_troubles(manifest["status"]))
             of = self._of(Ref("Pod", ref.namespace, ref.name))
             return ReadChange(f"kubelet says{of}: {words}", True, (POD_STATUS.name, words))
+        if payload.kind == KUEUE_WORKLOAD.name:
+            steps, holds = self._admissions.told(payload, manifest, stored)
+            if steps:
+                return ReadChange(f"{self._name(ref)} {steps}", holds)
         change = self._of_job(payload, manifest)
         return change._replace(text=f"{self._name(ref)} {change.text}")
 

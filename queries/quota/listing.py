@@ -1,29 +1,35 @@
 """The answer of `ganger quota`. Each queueing system gives its `QuotaQueue`s in these terms."""
 
-from typing import NamedTuple
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.resources import quantity_of
+
+FEW_JOBS: Final = 5
+"""So many holders, and so many waiters, of each queue are named where people see all queues."""
 
 
 class QuotaFigures(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """One resource of one flavor in a queue and all below it, as Kubernetes quantities.
 
-    `quota` is what it is entitled to, and `limit` the most that it can get by borrowing; None if no such figure
-    is set. `borrowed` is the use above its quota. `lent` is the part of its idle quota that others use.
-    `waiting` is what its waiting jobs request. `flavor` is empty in a system without flavors.
+    `quota` is what it is entitled to, and `limit` the most that it can get by borrowing. `borrowed` is the
+    use above its quota. `lent` is its idle quota that it cannot get now, since others use it. `waiting` is
+    what its waiting jobs request. A figure is None if there is none, or if it is not known. `flavor` is empty
+    in a system without flavors, and for requests that can get one of several.
     """
 
     flavor: str
     resource: str
     quota: str | None
     limit: str | None
-    used: str
-    borrowed: str
-    lent: str
-    waiting: str
+    used: str | None
+    borrowed: str | None
+    lent: str | None
+    waiting: str | None
 
 
 class QuotaAmount(msgspec.Struct, frozen=True, kw_only=True):
@@ -45,13 +51,21 @@ class QuotaJob(msgspec.Struct, frozen=True, kw_only=True):
     since: str | None = None
     priority: int | None = None
 
+    def amounts_in_words(self) -> str:
+        """`4 nvidia.com/gpu, 1 cpu in h100`."""
+        by_flavor: dict[str, list[str]] = {}
+        for each in self.amounts:
+            amount = readable_quantity(each.resource, each.amount)
+            by_flavor.setdefault(each.flavor, []).append(f"{amount} {each.resource}")
+        return "; ".join(", ".join(all_) + (flavor and f" in {flavor}") for flavor, all_ in by_flavor.items())
+
 
 class QuotaQueue(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """A queue or a cohort. `system` is `Kueue`, `Volcano` or `KAI`, and `kind` that of its object.
 
-    `parent` is the name of the cohort or queue above it, which is of `parent_kind`. `holders` and `waiters` are
-    its own jobs. `namespaces` are those whose LocalQueues or gangs name it. `notes` are sentences about it,
-    which name no object of a namespace.
+    `parent` is the name of the cohort or queue above it, which is of `parent_kind`. `holders` and `waiters`
+    are its own jobs. `namespaces` are those whose LocalQueues or gangs name it. `notes` are sentences about
+    it, which name no object of a namespace.
     """
 
     system: str
@@ -64,6 +78,16 @@ class QuotaQueue(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     waiters: tuple[QuotaJob, ...] = ()
     namespaces: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+
+    @property
+    def place(self) -> tuple[str, str, str]:
+        """What tells it from all others: a cohort and a queue can have the same name."""
+        return self.system, self.kind, self.name
+
+    @property
+    def above(self) -> tuple[str, str, str] | None:
+        """The `place` of its parent."""
+        return None if self.parent is None else (self.system, self.parent_kind or self.kind, self.parent)
 
 
 class QueuesOfSystem(NamedTuple):
@@ -85,6 +109,14 @@ class QuotaListing(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     queues: tuple[QuotaQueue, ...]
     notes: tuple[str, ...]
     not_watched: tuple[str, ...] | UnsetType = UNSET
+
+
+def with_depths(queues: Iterable[QuotaQueue]) -> Iterator[tuple[int, QuotaQueue]]:
+    """The queues of a listing, each with the number of those above it."""
+    depths: dict[tuple[str, str, str] | None, int] = {}
+    for queue in queues:
+        depths[queue.place] = depths.get(queue.above, -1) + 1
+        yield depths[queue.place], queue
 
 
 def quota_figures(

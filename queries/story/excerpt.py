@@ -80,7 +80,7 @@ class Excerpt:
 
     def entries(self) -> Iterator[Entry]:
         """Its events and gaps in words, oldest first."""
-        own = entries(self.events(), self.ref.subject, self.cluster.event)
+        own = entries(self.events(), self.ref.subject, self.cluster.event, self.cluster)
         return heapq.merge(own, self.gaps(), key=lambda entry: entry.position)
 
     @property

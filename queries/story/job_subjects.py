@@ -1,4 +1,4 @@
-"""The objects that a job has ever had: its own, the jobs below it, its groups and its Pods.
+"""The objects that a job has ever had: its own, the jobs below it, its Workloads, groups and Pods.
 
 The log has no index by owner. But controllers name what they make after the job. So the objects with its name
 in theirs are read, and their owner references decide. A Pod with another name counts only while it exists,
@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD
 from ganger.domain.log.events import Added, ObjectObserved, PodAdded
 from ganger.domain.log.upcasters import CURRENT
 from ganger.live.jobs.makers import Makers
@@ -79,6 +79,7 @@ def _named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
         POD.name,
         POD_GROUP.name,
         COMPOSITE_POD_GROUP.name,
+        WORKLOAD.name,
         *(each.declared.kind.name for each in READERS),
     }
     subjects = [

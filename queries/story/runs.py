@@ -116,7 +116,7 @@ class Run:
 def runs_of(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> list[Run]:
     """The runs in `events` of the history of `subject`, by their first event."""
     findings_at = cache(lambda position: attempt_in(cluster.event(position)))
-    changes, is_observed = ReadChanges(subject), cluster.state.observed is not None
+    changes, is_observed = ReadChanges(subject, cluster), cluster.state.observed is not None
     runs: list[Run] = []
     in_batch: dict[Hashable, Run] = {}
     in_row: dict[Hashable, tuple[Hashable, Run]] = {}
@@ -129,7 +129,7 @@ def runs_of(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> li
         found = None
         if isinstance(payload, ev.GroupAttempted):
             found = payload if payload.same_as is None else findings_at(payload.same_as)
-        change = changes.of(payload)
+        change = changes.of(payload, stored)
         voice, result = _result(payload, found, change)
         earlier = in_row.get(voice)
         if earlier is not None and earlier[0] == result:

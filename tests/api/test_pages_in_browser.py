@@ -9,8 +9,12 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page
 
+from ganger.live.files import Tally, opened_source
+from ganger.live.following import follow
 from ganger.store.engine import open_store
 from ganger.store.files.importing import import_log
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
 from rounds import sample
 from serving import serving
 from tokens import token_of, write_tokens
@@ -18,6 +22,7 @@ from tokens import token_of, write_tokens
 INCIDENTS = Path(__file__).parents[2] / "examples" / "incidents"
 TREE, GANG = "part-too-big", "too-few-gpus"
 
+QUEUES = INCIDENTS.parent / "clusters" / "kueue-lent.json"
 PAGES = [
     f"/clusters/{TREE}/ui",
     f"/clusters/{TREE}/ui/decisions",
@@ -35,6 +40,7 @@ PAGES = [
     f"/clusters/{GANG}/ui?at=2026-03-02T10:00:00Z",
     f"/clusters/{GANG}/ui/namespaces/research/pods/llama-pretrain-0",
     f"/clusters/{GANG}/ui/namespaces/research/podgroups/llama-pretrain/whatif?change=delete",
+    "/clusters/queues/ui/quota",
 ]
 WAITING = PAGES[5]
 
@@ -57,12 +63,15 @@ CUT_OFF = """() => [...document.querySelectorAll("body *")]
 
 @pytest.fixture(scope="module")
 def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """A server with two incidents, each as a cluster."""
+    """A server with two incidents, each as a cluster, and a cluster with queues."""
     folder = tmp_path_factory.mktemp("served")
     with closing(open_store(str(folder / "ganger.db"), create=True)) as store:
         for name in (TREE, GANG):
             with (INCIDENTS / f"{name}.jsonl").open("rb") as log:
                 import_log(store, name, log)
+        clock = VirtualClock(0)
+        with opened_source(QUEUES, QUEUES.name, Tally()) as source:
+            assert follow(Cluster.open(store, "queues", clock=clock), clock, [source]) == []
     with serving(folder, "--no-worker") as server:
         yield server.url
 

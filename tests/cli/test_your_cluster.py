@@ -1,5 +1,6 @@
 """The README and the pages about real clusters: each output on them is what the command prints."""
 
+import gzip
 import json
 import os
 import re
@@ -23,7 +24,7 @@ NOW = "Thu, 17 Dec 2026 07:47:10 GMT"
 
 COMMANDS = [
     pytest.param(page, command, id=f"{page.stem}: {command}")
-    for page in (PAGE, ROOT / "docs" / "other-schedulers.md", ROOT / "docs" / "whatif.md")
+    for page in (PAGE, *(ROOT / "docs" / f"{name}.md" for name in ("other-schedulers", "quota", "whatif")))
     for command in re.findall(r"^    \$ (.+)$", page.read_text(encoding="utf-8"), flags=re.MULTILINE)
 ]
 
@@ -48,13 +49,17 @@ FILES = {
 
 def _objects(name: str) -> dict[str, Any]:
     """What `kubectl get` would have printed of the cluster of an example."""
+    if name == "kueue-lent":
+        text = gzip.decompress((ROOT / "tests/stages/quota/named/lent-no-reclaim/after.json.gz").read_bytes())
+        text = re.sub(rb"n04-([ab])\b", rb"team-\1", text).replace(b"n04-", b"")
+        return json.loads(text.replace(b"n04", b"research"))
     if name in ("native", "one-more-node"):
         changes = read_changes(AUDITED / "gang-lacks-gpus.jsonl")
         return as_listed(changes[:22] if name == "native" else changes[22:23])
     return as_listed(recorded(FILES[name].recording)[: FILES[name].changes])
 
 
-@pytest.mark.parametrize("name", ["native", "one-more-node", *FILES])
+@pytest.mark.parametrize("name", ["native", "one-more-node", "kueue-lent", *FILES])
 def test_the_examples_are_what_was_recorded(name: str, request: pytest.FixtureRequest) -> None:
     path, text = EXAMPLES / f"{name}.json", json.dumps(_objects(name), indent=1) + "\n"
     if request.config.getoption("--rewrite-golden"):

@@ -53,7 +53,7 @@ VALUES: Final = (
 )
 READS: Final = (
     *("/api/v1/pods", "/api/v1/nodes", "/api/v1/events", "/metrics", "/readyz", "/ui", "/ui/nodes"),
-    *("/ganger/v1/queue", "/ganger/v1/state", "/ganger/v1/attempts"),
+    *("/ganger/v1/queue", "/ganger/v1/quota", "/ganger/v1/state", "/ganger/v1/attempts"),
 )
 PATCHES: Final = ("application/merge-patch+json", "application/strategic-merge-patch+json")
 TYPES: Final = ("application/json", "application/yaml", "application/merge-patch+json", "text/plain", "")

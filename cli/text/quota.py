@@ -1,0 +1,52 @@
+"""The tree of queues as text: a table of figures, a table of jobs, and what is to be said of each queue."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from ganger.cli.console import align
+from ganger.domain.explaining.explanation import title
+from ganger.domain.kube.readable_amounts import readable_quantity
+from ganger.queries.quota.listing import FEW_JOBS, QuotaJob, QuotaListing, QuotaQueue, with_depths
+from ganger.queries.tables.unsafe_characters import visible
+
+_FIGURES: Final = ("NAME", "FLAVOR", "RESOURCE", "QUOTA", "LIMIT", "USED", "BORROWED", "LENT", "WAITING")
+_JOBS: Final = ("QUEUE", "JOB", "STATE", "SINCE", "AMOUNTS")
+_BLANK: Final = " "
+"""A cell which stays empty: `align` fills one without any text."""
+
+
+def quota_lines(listing: QuotaListing, *, all_jobs: bool) -> Iterator[str]:
+    """Without `all_jobs`, only the first few holders and waiters of each queue are named."""
+    rows = [row for depth, queue in with_depths(listing.queues) for row in _figure_rows(queue, depth)]
+    yield from align([_FIGURES, *rows])
+    most = None if all_jobs else FEW_JOBS
+    jobs = [
+        row
+        for queue in listing.queues
+        for state, found in (("holds", queue.holders), ("waits", queue.waiters))
+        for row in _job_rows(queue.name, state, found, most)
+    ]
+    if jobs:
+        yield from ("", *align([_JOBS, *jobs]))
+    if notes := [f"{queue.kind} {queue.name}: {each}" for queue in listing.queues for each in queue.notes]:
+        yield from ("", *map(visible, notes))
+
+
+def _figure_rows(queue: QuotaQueue, depth: int) -> Iterator[Sequence[str]]:
+    name = f"{'  ' * depth}{queue.kind} {queue.name}"
+    if not queue.figures:
+        yield name, *("-" for _ in _FIGURES[1:])
+    for each in queue.figures:
+        amounts = each.quota, each.limit, each.used, each.borrowed, each.lent, each.waiting
+        cells = ("-" if amount is None else readable_quantity(each.resource, amount) for amount in amounts)
+        yield name, each.flavor or "-", each.resource, *cells
+        name = _BLANK
+
+
+def _job_rows(queue: str, state: str, jobs: Sequence[QuotaJob], most: int | None) -> Iterator[Sequence[str]]:
+    shown = jobs[:most]
+    for job in shown:
+        name = "a job in another namespace" if job.job is None else title(job.job)
+        yield queue, name, state, job.since or "-", job.amounts_in_words() or "-"
+    if more := len(jobs) - len(shown):
+        yield queue, f"and {more} more", state, "-", f"see `ganger quota {queue}`"

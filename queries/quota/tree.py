@@ -1,0 +1,117 @@
+"""The queues of all systems as one tree, and the part of it that a reader asks for and may see."""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Final
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from ganger.domain.errors import NotFound
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.state.state import State
+from ganger.queries.past.gaps import not_watched_at
+from ganger.queries.quota.listing import QueuesOfSystem, QuotaJob, QuotaListing, QuotaQueue
+from ganger.worker.cluster import Cluster
+
+_QUEUE_KINDS: Final = (
+    "ClusterQueue.kueue.x-k8s.io",
+    "Queue.scheduling.volcano.sh",
+    "Queue.scheduling.run.ai",
+)
+
+
+def has_queues(state: State) -> bool:
+    """Whether a queue of any system was read."""
+    return any(state.read_objects.get(kind) for kind in _QUEUE_KINDS)
+
+
+def quota_of(cluster: Cluster, state: State, now: int) -> QuotaListing:
+    """All queues of `state` at `now` (microseconds), with all names. `part_of` makes it fit a reader."""
+    systems = _systems(cluster, state)
+    queues = [queue for system in systems for queue in system.queues]
+    notes = [note for system in systems for note in system.notes]
+    if not queues and not notes:
+        notes.append(_why_no_queues(state))
+    return QuotaListing(
+        position=state.position,
+        time=rfc3339_micro(now),
+        queues=tuple(_in_order(queues)),
+        notes=tuple(notes),
+        not_watched=(state.observed is not None and not_watched_at(cluster.log, now)) or UNSET,
+    )
+
+
+def part_of(
+    listing: QuotaListing, *, sees: Callable[[str], bool] | None = None, queue: str | None = None
+) -> QuotaListing:
+    """What a reader `sees` of `listing`; with the name of a `queue`, only it and those above and below it.
+
+    `sees` is None for a reader of all namespaces. Any other gets the queues that their namespaces name, and
+    those above. Other jobs in them have no name. Raises NotFound if no such `queue` is seen. `sees` can wait,
+    so do not call this with a lock.
+    """
+    queues, notes = listing.queues, listing.notes
+    if sees is not None:
+        own = [each for each in queues if any(sees(f"Namespace/{name}") for name in each.namespaces)]
+        queues = tuple(_as_seen(each, sees) for each in _with_those_above(own, queues))
+        if listing.queues and not queues:
+            notes = ("No LocalQueue or gang in your namespaces names a queue that was read.", *notes)
+    if queue is not None:
+        below: dict[object, QuotaQueue] = {}
+        for each in queues:
+            if each.name == queue or each.above in below:
+                below[each.place] = each
+        if not below:
+            raise NotFound(f'queue or cohort "{queue}" not found', name=queue, kind="Queue")
+        queues = tuple(_with_those_above(below.values(), queues))
+    return replace(listing, queues=queues, notes=notes)
+
+
+def _systems(cluster: Cluster, state: State) -> list[QueuesOfSystem]:
+    if state.observed is None:
+        return []
+    from ganger.queries.quota.kueue import kueue_queues  # it loads the model of Kueue
+
+    return [kueue_queues(state)]
+
+
+def _why_no_queues(state: State) -> str:
+    if state.observed is None:
+        return "This cluster is simulated, so it has no queues of Kueue, Volcano or KAI."
+    return "No queue of Kueue, Volcano or KAI was read. `ganger dump-command` prints how to save them, too."
+
+
+def _in_order(queues: Sequence[QuotaQueue]) -> Iterator[QuotaQueue]:
+    """Each queue before those below it. Queues in or below a cycle have no top, and come last."""
+    by_place = {
+        each.place: each for each in sorted(queues, key=lambda each: (each.system, each.name, each.kind))
+    }
+    children: dict[object, list[QuotaQueue]] = {}
+    for each in by_place.values():
+        children.setdefault(each.above if each.above in by_place else None, []).append(each)
+    parents = [each for each in by_place.values() if each.place in children]
+    ahead = [*children.get(None, ()), *parents][::-1]
+    while ahead:
+        if (queue := by_place.pop(ahead.pop().place, None)) is not None:
+            yield queue
+            ahead += reversed(children.get(queue.place, ()))
+
+
+def _with_those_above(some: Iterable[QuotaQueue], every: Sequence[QuotaQueue]) -> list[QuotaQueue]:
+    """In the order of `every`."""
+    above = {each.place: each.above for each in every}
+    kept = set()
+    for queue in some:
+        place: tuple[str, str, str] | None = queue.place
+        while place is not None and place not in kept:
+            kept.add(place)
+            place = above.get(place)
+    return [each for each in every if each.place in kept]
+
+
+def _as_seen(queue: QuotaQueue, sees: Callable[[str], bool]) -> QuotaQueue:
+    def named(jobs: Iterable[QuotaJob]) -> tuple[QuotaJob, ...]:
+        return tuple(each if each.job and sees(each.job) else replace(each, job=None) for each in jobs)
+
+    namespaces = tuple(name for name in queue.namespaces if sees(f"Namespace/{name}"))
+    return replace(queue, holders=named(queue.holders), waiters=named(queue.waiters), namespaces=namespaces)

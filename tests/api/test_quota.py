@@ -1,0 +1,220 @@
+"""The tree of queues, a job's admissions, and what a tenant reads of both."""
+
+import gzip
+import json
+import re
+from copy import deepcopy
+from pathlib import Path
+
+import pytest
+
+from api_world import BOOK
+from ganger.domain.findings.phrase import Ref
+from ganger.live.files import Tally, opened_source
+from ganger.live.following import follow
+from ganger.queries.story.excerpt import Excerpt
+from html_pages import Page
+from observed import added
+from rounds import sample
+from tokens import bearer, require_tokens
+
+NAMED = Path(__file__).parents[1] / "stages" / "quota" / "named"
+READER, ADMIN = bearer("ada"), bearer("root")
+GPU = "nvidia.com/gpu"
+
+
+def _objects(case, moment="after"):
+    return json.loads(gzip.decompress((NAMED / case / f"{moment}.json.gz").read_bytes()))["items"]
+
+
+def _watch(api, tmp_path, changes):
+    file = tmp_path / "cluster.jsonl"
+    file.write_text("\n".join(map(json.dumps, changes)))
+    with opened_source(file, file.name, Tally()) as source:
+        assert follow(api.served.cluster, api.clock, [source]) == []
+
+
+def _gpus(answer):
+    """By queue: quota, limit, used, borrowed, lent, waiting."""
+    names = "quota", "limit", "used", "borrowed", "lent", "waiting"
+    return {
+        queue["name"]: " ".join(each[name] or "-" for name in names)
+        for queue in answer["queues"]
+        for each in queue["figures"]
+        if each["resource"] == GPU
+    }
+
+
+def _with_others_apart(objects):
+    """All jobs but `train` move to the namespace `zzteam`, and get names that begin with `zz`."""
+    home = next(each["metadata"]["name"] for each in objects if each["kind"] == "Namespace")
+    text = re.sub(r'\b(old|older|big)\b(?=["-])', r"zz\1", json.dumps(objects))
+    found = json.loads(re.sub(rf"{home}/(?=(?:job-)?zz)", "zzteam/", text))
+    for each in list(found):
+        if each["kind"] in ("Namespace", "LocalQueue"):
+            found.append(each := deepcopy(each))
+            each["metadata"] |= {"uid": f"copy-{each['metadata']['uid']}"}
+            each["metadata"]["name" if each["kind"] == "Namespace" else "namespace"] = "zzteam"
+        elif "zz" in each["metadata"]["name"]:
+            each["metadata"]["namespace"] = "zzteam"
+            each.get("involvedObject", {})["namespace"] = "zzteam"
+    return home, found
+
+
+@pytest.mark.parametrize("moment", ["after", "after-v1beta1"])
+def test_the_tree_has_the_figures_and_the_jobs(api, tmp_path, moment):
+    _watch(api, tmp_path, added(*_objects("lent-no-reclaim", moment)))
+    answer = api.get(f"{BOOK}/quota")
+    assert list(_gpus(answer).items()) == [
+        ("n04-org", "16 16 16 0 0 8"),
+        ("n04-a", "8 16 0 0 8 8"),
+        ("n04-b", "8 16 16 8 0 0"),
+    ]
+    _, lender, borrower = answer["queues"]
+    assert [each["job"] for each in lender["waiters"]] == ["Job/n04/train"]
+    assert [each["job"] for each in borrower["holders"]] == ["Job/n04/old"]
+    assert list(_gpus(api.get(f"{BOOK}/quota?queue=n04-b"))) == ["n04-org", "n04-b"]
+    assert api.client.get(f"{BOOK}/quota?queue=other").status_code == 404
+    assert 'href="/ui/quota"' in api.client.get("/ui").text
+    assert "Job n04/old" in Page(api.client.get("/ui/quota").text).text
+
+
+@pytest.mark.parametrize("case", sample(sorted(each.name for each in NAMED.iterdir()), every=4))
+def test_the_use_of_a_queue_is_what_kueue_has_counted(api, tmp_path, case):
+    objects = _objects(case)
+    _watch(api, tmp_path, added(*objects))
+    found = {
+        (queue["name"], each["flavor"], each["resource"]): (each["used"], each["borrowed"])
+        for queue in api.get(f"{BOOK}/quota")["queues"]
+        for each in queue["figures"]
+    }
+    counted = {
+        (queue["metadata"]["name"], flavor["name"], each["name"]): (each["total"], each["borrowed"])
+        for queue in objects
+        if queue["kind"] == "ClusterQueue"
+        for flavor in queue["status"]["flavorsReservation"]
+        for each in flavor["resources"]
+    }
+    assert counted
+    assert {key: found[key] for key in counted} == counted
+
+
+def test_a_cluster_without_queues_says_so_and_has_no_link(api):
+    api.served.cluster.apply([{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1"}}])
+    assert api.get(f"{BOOK}/quota")["notes"] == [
+        "This cluster is simulated, so it has no queues of Kueue, Volcano or KAI."
+    ]
+    assert "/ui/quota" not in api.client.get("/ui").text
+
+
+@pytest.mark.parametrize(
+    ("left_out", "note", "figures"),
+    [
+        ({"ClusterQueue"}, "its ClusterQueues were not read", None),
+        ({"ClusterQueue", "LocalQueue", "Workload"}, "No queue of Kueue, Volcano or KAI was read", None),
+        ({"Workload"}, "cannot tell what is used", "8 16 - - - -"),
+        ({"LocalQueue"}, "1 Workload is not counted", "8 16 0 0 8 0"),
+    ],
+)
+def test_what_was_not_read_is_said(api, tmp_path, left_out, note, figures):
+    _watch(api, tmp_path, added(*(one for one in _objects("lent-no-reclaim") if one["kind"] not in left_out)))
+    answer = api.get(f"{BOOK}/quota")
+    assert note in " ".join(answer["notes"])
+    assert _gpus(answer).get("n04-a") == figures
+
+
+def test_cohorts_in_a_cycle_have_no_figures(api, tmp_path):
+    cohorts = [
+        {
+            "apiVersion": "kueue.x-k8s.io/v1beta2",
+            "kind": "Cohort",
+            "metadata": {"name": name, "uid": name},
+            "spec": {"parentName": parent},
+        }
+        for name, parent in (("n04-org", "top"), ("top", "n04-org"))
+    ]
+    _watch(api, tmp_path, added(*_objects("lent-no-reclaim"), *cohorts))
+    answer = api.get(f"{BOOK}/quota")
+    assert answer["notes"] == [
+        "A cycle of parentName has cohort n04-org and top. There are no figures below it."
+    ]
+    assert (len(answer["queues"]), _gpus(answer)) == (4, {})
+    assert "no figures" in Page(api.client.get("/ui/quota").text).text
+
+
+def test_an_eviction_and_the_quota_before_it_are_told_after_the_jobs_are_deleted(api, tmp_path):
+    before, after = (_objects("preempts-newest", moment) for moment in ("before", "after"))
+    jobs = [each for each in after if each["kind"] in ("Job", "Workload")]
+    changes = [{"type": change, "object": each} for change in ("MODIFIED", "DELETED") for each in jobs]
+    _watch(api, tmp_path, [*added(*before), *changes])
+    history = f"{BOOK}/namespaces/n41/jobs/old/history"
+    for told in (
+        [each.summary for each in Excerpt(api.served.cluster, Ref("Job", "n41", "old")).entries()],
+        [each["text"] for each in api.get(f"{history}?view=story")["items"]],
+    ):
+        assert [each for each in told if each.startswith("Workload")] == [
+            "Workload job-old-75832 admitted in ClusterQueue n41-a with flavor n41-h100",
+            "Workload job-old-75832 preempted by Job train, which has priority in the same ClusterQueue",
+            "Workload job-old-75832 deleted",
+        ]
+    story = api.get(f"{history}?view=story")["items"]
+    earlier = next(each["position"] for each in story if "preempted by" in each["text"]) - 1
+    holders = [api.get(f"{BOOK}/quota{at}")["queues"][0]["holders"] for at in (f"?at={earlier}", "")]
+    assert [[each["job"] for each in found] for found in holders] == [["Job/n41/older", "Job/n41/old"], []]
+
+
+def test_a_tenant_sees_its_queues_and_those_above(api, tmp_path):
+    home, objects = _with_others_apart(_objects("lent-no-reclaim"))
+    require_tokens(
+        api, tmp_path, ada={"namespaces": [home]}, bob={"namespaces": ["idle"]}, root={"namespaces": ["*"]}
+    )
+    own = [
+        each
+        for each in objects
+        if (each["metadata"].get("namespace"), each["metadata"]["name"]) != (home, "b")
+    ]
+    _watch(api, tmp_path, added(*own))
+    whole = _gpus(api.get(f"{BOOK}/quota", **ADMIN))
+    assert _gpus(api.get(f"{BOOK}/quota", **READER)) == {name: whole[name] for name in ("n04-org", "n04-a")}
+    assert api.client.get(f"{BOOK}/quota?queue=n04-b", headers=READER).status_code == 404
+    nothing = api.get(f"{BOOK}/quota", **bearer("bob"))
+    assert nothing["queues"] == []
+    assert "in your namespaces" in nothing["notes"][0]
+
+
+def test_a_tenant_does_not_learn_which_job_has_preempted_its_own(api, tmp_path):
+    _, objects = _with_others_apart(_objects("preempts-newest"))
+    require_tokens(api, tmp_path, ada={"namespaces": ["zzteam"]}, root={"namespaces": ["*"]})
+    _watch(api, tmp_path, added(*objects))
+    history = f"{BOOK}/namespaces/zzteam/jobs/zzold/history"
+    assert "preempted by Job n41/train" in api.client.get(f"{history}?view=story", headers=ADMIN).text
+    story, events = (api.client.get(history + view, headers=READER).text for view in ("?view=story", ""))
+    assert "preempted by a Job in another namespace" in story
+    assert "Preempted to" in events
+    assert not re.findall(r"n41/train|job-train|b61bee52|b836c258", story + events)
+
+
+WITH_OTHERS = [
+    each.name
+    for each in sorted(NAMED.iterdir())
+    if any(one["kind"] == "Job" and one["metadata"]["name"] == "old" for one in _objects(each.name))
+]
+
+
+@pytest.mark.parametrize("case", sample(WITH_OTHERS, every=3))
+def test_a_tenant_reads_figures_and_causes_but_no_name_of_another_job(api, tmp_path, case):
+    home, objects = _with_others_apart(_objects(case))
+    require_tokens(api, tmp_path, ada={"namespaces": [home]}, root={"namespaces": ["*"]})
+    _watch(api, tmp_path, added(*objects))
+    kind, name = json.loads((NAMED / case / "truth.json").read_text())["probe"].split("/")
+    job = f"/namespaces/{home}/{kind}s/{name}"
+    for url in (f"{BOOK}/quota", "/ui/quota", f"{BOOK}{job}/why", f"{BOOK}{job}/history", f"/ui{job}"):
+        reply = api.client.get(url, headers=READER)
+        assert reply.status_code == 200, (url, reply.text)
+        assert not re.findall(r".{,80}zz[a-z]+", reply.text), url
+    whole, shown = (api.get(f"{BOOK}/quota", **user) for user in (ADMIN, READER))
+    assert "zzold" in json.dumps(whole)
+    assert [each["figures"] for each in shown["queues"]] == [each["figures"] for each in whole["queues"]]
+    whole, shown = (api.get(f"{BOOK}{job}/why", **user)["findings"] for user in (ADMIN, READER))
+    assert [each["code"] for each in shown] == [each["code"] for each in whole]
+    assert not [each["text"] for each in shown if "(hidden)" in each["text"]]

@@ -1,0 +1,31 @@
+"""`ganger quota` on a file, a store and a server."""
+
+import json
+from pathlib import Path
+
+from serving import serving
+
+EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "clusters" / "kueue-lent.json"
+
+
+def test_a_file_a_store_and_a_server_give_the_same_tree(ganger, folder):
+    printed = ganger("quota", "-f", str(EXAMPLE)).out
+    assert "Job research/old" in printed
+    assert ganger("log", "import", str(EXAMPLE)).code == 0
+    assert ganger("quota").out == printed
+    assert json.loads(ganger("quota", "--at", "1", "-o", "json").out)["queues"] == []
+    with serving(folder, "--no-worker") as server:
+        assert ganger("quota", "--server", server.url).out == printed
+        assert "team-a" not in ganger("quota", "team-b", "--server", server.url).out
+    assert 'queue or cohort "team-c" not found' in ganger.error("quota", "team-c")
+
+
+def test_many_jobs_are_all_named_only_for_one_queue(ganger, folder):
+    listed = json.loads(EXAMPLE.read_text())
+    waiting = next(each for each in listed["items"] if each["metadata"]["name"].startswith("job-train"))
+    for number in range(7):
+        metadata = {"name": f"more-{number}", "namespace": "research", "uid": str(number)}
+        listed["items"].append({**waiting, "metadata": metadata})
+    (folder / "many.json").write_text(json.dumps(listed))
+    assert "and 3 more" in ganger("quota", "-f", "many.json").out
+    assert ganger("quota", "team-a", "-f", "many.json").out.count("waits") == 8
