@@ -23,9 +23,9 @@ def admit(
 ) -> Admission:
     """Kueue's next decision on `workload`, which takes the place of the one with its key in `objects`.
 
-    Other waiting Workloads of the tree have their turns, too. `fits_topology` judges the nodes of flavors with
-    a topology; without it the model cannot tell for those. `tree`, the tree of `objects`, saves summing the
-    usage again, and is not changed.
+    Other waiting Workloads of the tree have their turns, too. `fits_topology` judges the nodes of flavors
+    with a topology; without it the model cannot tell for those. `tree`, the tree of `objects`, saves summing
+    the usage again, and is not changed.
     """
     held = workload.reservation
     if held and not (workload.finished or workload.evicted or eviction_due(objects, workload)):

@@ -1,8 +1,9 @@
 """Kueue's cycles over the waiting Workloads. Source: Kueue 0.17, Scheduler.schedule and pkg/cache/queue.
 
-A cycle takes the head of each queue. All heads bid on the same usage, and are then handled in turn. A head that
-fails is put aside until quota is given back in its tree; in a StrictFIFO queue it stays. One that only lost to
-an earlier head stays, too. Victims give back their quota when the cycle ends, and their preemptor bids again.
+A cycle takes the head of each queue. All heads bid on the same usage, and are then handled in turn. A head
+that fails is put aside until quota is given back in its tree; in a StrictFIFO queue it stays. One that only
+lost to an earlier head stays, too. Victims give back their quota when the cycle ends. They queue again one
+cycle later: Kueue retries a preemptor without pause, so it normally sees the free quota first.
 """
 
 from collections.abc import Iterable, Mapping
@@ -59,13 +60,14 @@ class QuotaCycles:
         self.unknown: dict[str, tuple[QueueStop, ...]] = {}
         self.moved = True
         self._lines: dict[str, _Line] = {}
+        self._returning: list[KueueWorkload] = []
         self._clock_us = draft.objects.now_us
         self._failed: dict[tuple[object, ...], QuotaBid] = {}
         self._failed_at = draft.changes
         for workload in waiting:
             self._enqueue(workload)
         for line in list(self._lines.values()):
-            # The order of such a queue follows the past usage of its LocalQueues, with weights that no object has.
+            # Such a queue is ordered by the past usage of its LocalQueues, with weights that no object has.
             mode = line.queue.admission_mode
             if (
                 mode != "NoAdmissionFairSharing"
@@ -96,12 +98,13 @@ class QuotaCycles:
         """One cycle. Afterwards `moved` says whether the next one can differ."""
         bids = [self._bid(head, line.queue) for line in self._lines.values() if (head := line.head)]
         turns = self._contend([bid for bid in bids if self._can_judge(bid)])
-        self.moved = False
+        self.moved = bool(self._returning)
         for turn in turns:
             self._follow(turn)
         victims = [holder for turn in turns if turn.granted for holder, _ in turn.bid.victims]
-        for holder in victims:
-            self._enqueue(self.draft.release(holder.workload))
+        for workload in self._returning:
+            self._enqueue(workload)
+        self._returning = [self.draft.release(holder.workload) for holder in victims]
         if victims:
             for line in self._lines.values():
                 line.wake()

@@ -39,7 +39,7 @@ class QuotaDraft:
         self.changes = 0
         self._queue_stops: dict[str, tuple[QueueStop, ...]] = {}
         self._route_stops: dict[tuple[str, str], tuple[QueueStop, ...]] = {}
-        self._holders: dict[QuotaNode, list[QuotaHolder]] = {}
+        self._holders: dict[QuotaNode, dict[tuple[Pair, ...], list[QuotaHolder]]] = {}
 
     def stops(self, workload: KueueWorkload) -> tuple[QueueStop, ...]:
         """All that stops `workload` before any figure counts."""
@@ -59,17 +59,18 @@ class QuotaDraft:
         """Whether the queue is inactive. It still lends, and its Workloads cannot be victims."""
         return any(not stop.cannot_tell for stop in self._stops_of(self.objects.cluster_queues[queue.name]))
 
-    def holders(self, queue: QuotaNode) -> list[QuotaHolder]:
-        """The holders of `queue`, sorted."""
-        if queue not in self._holders:
-            self._holders[queue] = sorted(
+    def holders(self, queue: QuotaNode, pairs: tuple[Pair, ...]) -> list[QuotaHolder]:
+        """The Workloads of `queue` that hold one of `pairs`, sorted."""
+        known = self._holders.setdefault(queue, {})
+        if pairs not in known:
+            known[pairs] = sorted(
                 QuotaHolder(
                     not one.evicted, one.priority, -held.since_us, one.uid, one.key, queue, held.usage, one
                 )
                 for one in self.tree.holders(queue)
-                if (held := one.reservation)
+                if (held := one.reservation) and not held.usage.keys().isdisjoint(pairs)
             )
-        return self._holders[queue]
+        return known[pairs]
 
     def reserve(self, workload: KueueWorkload, reservation: QuotaReservation) -> None:
         self.tree.add(

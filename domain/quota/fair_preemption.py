@@ -7,6 +7,7 @@ LessThanInitialShare.
 
 from collections import deque
 from collections.abc import Iterator, Mapping
+from itertools import pairwise
 from typing import TypeAlias
 
 from ganger.domain.quota.answers import VictimReason
@@ -50,6 +51,12 @@ class _FairSearch:
         self._shares: dict[QuotaNode, DominantShare | None] = {}
 
     def offers(self, lines: _Lines) -> Iterator[tuple[QuotaHolder, VictimReason]]:
+        for holder, reason in self._by_strategies(lines):
+            yield holder, reason
+            for node in self._tree.path(holder.queue):
+                self._shares.pop(node, None)
+
+    def _by_strategies(self, lines: _Lines) -> Iterator[tuple[QuotaHolder, VictimReason]]:
         overdrawn = dict(self._tree.overdrawn(self._own, self._need.request))
         within_quota = overdrawn.keys().isdisjoint(self._need.short)
         again: _Lines = {}
@@ -60,6 +67,9 @@ class _FairSearch:
                 continue
             ours, theirs = self._rivals(queue)
             share = self._share(ours)
+            if share > self._share(theirs):  # A share only falls when a victim goes, so none would pass.
+                again.setdefault(queue, deque()).extend(line)
+                line.clear()
             while line:
                 holder = line.popleft()
                 with self._tree.without([holder.workload]):
@@ -76,27 +86,34 @@ class _FairSearch:
 
     def _richest(self, lines: _Lines) -> Iterator[QuotaNode]:
         """The queue to look at next, for as long as one has candidates and may lose them."""
-        below: dict[QuotaNode, dict[QuotaNode, None]] = {}
+        # For each cohort, its open children and their shares; None is one to be looked at anew.
+        below: dict[QuotaNode, dict[QuotaNode, DominantShare | None]] = {}
         for queue in lines:
             path = self._tree.path(queue)
-            for child, parent in zip(path, path[1:], strict=False):
+            for child, parent in pairwise(path):
                 below.setdefault(parent, {})[child] = None
 
         def is_open(node: QuotaNode) -> bool:
             return bool(lines.get(node) or below.get(node))
 
+        def reopen(node: QuotaNode) -> None:
+            for child, parent in pairwise(self._tree.path(node)):
+                below[parent][child] = None
+
         def descend(node: QuotaNode) -> QuotaNode | None:
             if node.kind == "ClusterQueue":
                 return node
-            children = below[node] = {
-                child: None
-                for child in below[node]
-                if is_open(child) and (child in self._own_path or self._borrowers_share(child))
-            }
-            if not children:
+            shares = below[node]
+            for child in [child for child, share in shares.items() if share is None]:
+                if is_open(child) and (child in self._own_path or self._borrowers_share(child)):
+                    shares[child] = self._share(child)
+                else:
+                    del shares[child]
+            if not shares:
+                reopen(node)
                 return None
-            highest = max(map(self._share, children))
-            equals = [child for child in children if self._share(child) == highest]
+            highest = max(filter(None, shares.values()))
+            equals = [child for child, share in shares.items() if share == highest]
             # Of equals a cohort goes first, then the queue with the first candidate.
             if cohorts := [child for child in equals if child.kind == "Cohort"]:
                 return descend(min(cohorts))
@@ -105,8 +122,7 @@ class _FairSearch:
         while is_open(root := self._own_path[-1]):
             if found := descend(root):
                 yield found
-                for node in self._tree.path(found):
-                    self._shares.pop(node, None)
+                reopen(found)
 
     def _rivals(self, queue: QuotaNode) -> tuple[QuotaNode, QuotaNode]:
         """The two children of the common ancestor: above the own queue, and above `queue`."""

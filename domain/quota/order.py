@@ -37,7 +37,7 @@ class _Finalist(NamedTuple):
 
 
 def _tournament(draft: QuotaDraft, bids: Sequence[QuotaBid]) -> Iterator[QuotaBid]:
-    """Each cohort sends up the head of its child with the lowest share. Only a winner's path is played again."""
+    """Each cohort sends up the head of its child with the lowest share. A winner's path is played again."""
     tree = draft.tree
     heads = {bid.need.queue.node: bid for bid in bids}
     finalists: dict[QuotaNode, _Finalist | None] = {}

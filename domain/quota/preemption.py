@@ -6,6 +6,7 @@ and Workloads of its own queue. A pass takes them in that order until the Worklo
 
 from collections.abc import Iterator
 from heapq import merge
+from itertools import pairwise
 from typing import NamedTuple
 
 from ganger.domain.quota.answers import VictimReason
@@ -30,7 +31,7 @@ class Debtor(NamedTuple):
 def debtors(tree: QuotaTree, need: QuotaNeed) -> Iterator[Debtor]:
     """The other queues of the tree from which quota could be taken back."""
     path, request, by_right = tree.path(need.queue.node), need.request, False
-    for own, ancestor in zip(path, path[1:], strict=False):
+    for own, ancestor in pairwise(path):
         by_right = by_right or all(
             tree.used(own, pair) + amount <= tree.total(own, pair) for pair, amount in request.items()
         )

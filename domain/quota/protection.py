@@ -31,6 +31,6 @@ def protected(draft: QuotaDraft, need: QuotaNeed) -> tuple[Protected, ...]:
 
     found: dict[tuple[ProtectionRule, str], list[str]] = {}
     for queue in sorted(tree.queues(tree.path(own)[-1]), key=lambda one: (one != own, one)):
-        for holder in filter(need.is_held_by, draft.holders(queue)):
+        for holder in draft.holders(queue, need.short):
             found.setdefault((rule(holder), queue.name), []).append(holder.key)
     return tuple(Protected(why, name, tuple(sorted(keys))) for (why, name), keys in found.items())

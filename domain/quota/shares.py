@@ -1,8 +1,11 @@
-"""A node's share under fair sharing. Source: Kueue 0.17, dominantResourceShare, here in exact fractions."""
+"""A node's share under fair sharing. Source: Kueue 0.17, dominantResourceShare.
+
+A share is a fraction, kept as an integer with 512 binary places because integers compare much faster. Two
+fractions with denominators below 2^256 differ by more than the last place, so their order is exact.
+"""
 
 from collections import Counter
 from collections.abc import Mapping
-from fractions import Fraction
 from typing import NamedTuple
 
 from ganger.domain.quota.objects import Pair, QuotaNode
@@ -13,10 +16,11 @@ class DominantShare(NamedTuple):
     """Shares compare as tuples: a borrower of weight 0 is above all others, and its `value` is unweighted."""
 
     weightless: bool
-    value: Fraction
+    value: int
 
 
-NO_SHARE = DominantShare(False, Fraction(0))
+NO_SHARE = DominantShare(False, 0)
+_PLACES = 512
 
 
 class FairShares:
@@ -27,7 +31,7 @@ class FairShares:
         self._lendable: dict[QuotaNode, Counter[str]] = {}
 
     def of(self, node: QuotaNode, more: Mapping[Pair, int] | None = None) -> DominantShare:
-        """The largest part of a resource that `node` borrows, with `more` usage, in thousandths by weight."""
+        """The largest part of a resource that `node` borrows, with `more` usage, divided by its weight."""
         tree = self._tree
         if (parent := tree.parent(node)) is None:
             return NO_SHARE
@@ -35,11 +39,14 @@ class FairShares:
         for pair, over in tree.overdrawn(node, more or {}):
             borrowed[pair.resource] = borrowed.get(pair.resource, 0) + over
         lendable = self._lendable_by(parent)
-        parts = [Fraction(1000 * over, lendable[name]) for name, over in borrowed.items() if lendable[name]]
-        if not parts:
-            return NO_SHARE
         weight = tree.weight(node)
-        return DominantShare(not weight, max(parts) / (weight or 1))
+        above, below = weight.as_integer_ratio() if weight else (1, 1)
+        parts = [
+            (over * below << _PLACES) // (lendable[name] * above)
+            for name, over in borrowed.items()
+            if lendable[name]
+        ]
+        return DominantShare(not weight, max(parts)) if parts else NO_SHARE
 
     def _lendable_by(self, cohort: QuotaNode) -> Counter[str]:
         if cohort not in self._lendable:

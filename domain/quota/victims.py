@@ -24,9 +24,6 @@ class QuotaNeed(NamedTuple):
         own = other.name == self.queue.name
         return self.queue.within_cluster_queue if own else self.queue.reclaim_within_cohort
 
-    def is_held_by(self, holder: QuotaHolder) -> bool:
-        return not holder.usage.keys().isdisjoint(self.short)
-
     def outranks(self, holder: QuotaHolder, policy: str) -> bool:
         """Whether `policy` lets the waiting Workload preempt `holder`."""
         if policy == "LowerOrNewerEqualPriority" and holder.priority == self.workload.priority:
@@ -39,7 +36,8 @@ def candidates_in(draft: QuotaDraft, need: QuotaNeed, queue: QuotaNode) -> list[
     policy = need.policy_for(queue)
     if policy == "Never" or draft.is_stopped(queue):
         return []
-    return [one for one in draft.holders(queue) if need.outranks(one, policy) and need.is_held_by(one)]
+    holders = draft.holders(queue, need.short)
+    return holders if policy == "Any" else [one for one in holders if need.outranks(one, policy)]
 
 
 def is_met(draft: QuotaDraft, need: QuotaNeed, victims: Victims, *, borrowing: bool = True) -> bool:

@@ -1,0 +1,178 @@
+"""The model says what Kueue would do with a Workload, and why."""
+
+import pytest
+
+from ganger.domain.kube.node_selectors import Term, equality
+from ganger.domain.kube.taints import Taint
+from ganger.domain.quota.admission import admit
+from ganger.domain.quota.answers import BindingLimit, Protected, QueueStop, QuotaEviction
+from ganger.domain.quota.objects import Cohort, PairQuota, QuotaNode, ResourceFlavor
+from ganger.domain.quota.settle import settle
+from tests.quota_trees import GPU, objects, queue, running, waiting
+
+TRAIN = waiting("train", "a", 4, created_us=50)
+STRICT = {"queueing_strategy": "StrictFIFO"}
+
+
+@pytest.mark.parametrize(
+    ("given", "outcome", "stop"),
+    [
+        (objects(), "waits", QueueStop("missing", "LocalQueue", "team/a")),
+        (objects(unread={"LocalQueue"}), "unknown", QueueStop("unread", "LocalQueue", "team/a")),
+        (objects(queue("a", 4, flavors=["t4"])), "waits", QueueStop("missing", "ResourceFlavor", "t4")),
+        (
+            objects(queue("a", 4, flavors=["t4"]), unread={"ResourceFlavor"}),
+            "unknown",
+            QueueStop("unread", "ResourceFlavor", "t4"),
+        ),
+        (
+            objects(queue("a", 4, checks={"c": ()}), checks={"c": False}),
+            "waits",
+            QueueStop("checkInactive", "AdmissionCheck", "c"),
+        ),
+        (
+            objects(queue("a", 4, stop_policy="Hold")),
+            "waits",
+            QueueStop("held", "ClusterQueue", "a", "spec.stopPolicy", "Hold"),
+        ),
+        (
+            objects(queue("a", 4, namespace_selector=None)),
+            "waits",
+            QueueStop("namespaceNotSelected", "ClusterQueue", "a", "spec.namespaceSelector"),
+        ),
+        (
+            objects(queue("a", 4, namespace_selector=(equality("k", "v"),))),
+            "unknown",
+            QueueStop("unread", "Namespace", "team"),
+        ),
+        (
+            objects(queue("a", 4, queueing_strategy="LIFO")),
+            "unknown",
+            QueueStop("unknownPolicy", "ClusterQueue", "a", "spec.queueingStrategy", "LIFO"),
+        ),
+        (
+            objects(queue("a", 4, "x"), Cohort(name="x", parent="y"), Cohort(name="y", parent="x")),
+            "unknown",
+            QueueStop("cycle", "Cohort", "x", "spec.parentName", "x > y > x"),
+        ),
+    ],
+    ids=lambda value: getattr(value, "cause", ""),
+)
+def test_a_stop_names_its_object(given, outcome, stop):
+    answer = admit(given, TRAIN)
+    assert (answer.outcome, answer.stops) == (outcome, (stop,))
+
+
+@pytest.mark.parametrize(("until", "outcome"), [(101, "waits"), (100, "admitted")])
+def test_a_backoff_ends(until, outcome):
+    assert admit(objects(queue("a", 4)), waiting("train", "a", 4, requeue_at_us=until)).outcome == outcome
+
+
+@pytest.mark.parametrize(
+    ("things", "limit"),
+    [
+        (
+            [queue("a", 2, borrow=1), queue("b", 8)],
+            BindingLimit(QuotaNode("ClusterQueue", "a"), "borrowingLimit", 1),
+        ),
+        ([queue("a", 2), queue("b", 8, lend=1)], BindingLimit(QuotaNode("Cohort", "all"), "nominalQuota", 3)),
+        (
+            [
+                queue("a", 2, "x"),
+                queue("b", 8),
+                Cohort(name="x", parent="all", quotas={GPU: PairQuota(0, 1)}),
+            ],
+            BindingLimit(QuotaNode("Cohort", "x"), "borrowingLimit", 1),
+        ),
+    ],
+)
+def test_the_limit_that_binds_is_named(things, limit):
+    (resource,) = admit(objects(*things), TRAIN).grades[0].resources
+    assert (resource.most, resource.limit) == (3, limit)
+
+
+@pytest.mark.parametrize(
+    ("own", "other", "rule"),
+    [
+        (queue("a", 4), queue("b", 2), "reclaimWithinCohort"),
+        (queue("a", 4, reclaim_within_cohort="LowerPriority"), queue("b", 2), "priority"),
+        (queue("a", 4, reclaim_within_cohort="Any"), queue("b", 2, stop_policy="Hold"), "stopped"),
+        (queue("a", 3, reclaim_within_cohort="Any"), queue("b", 2), "mustBorrow"),
+        (queue("a", 2, reclaim_within_cohort="Any"), queue("b", 4), "withinQuota"),
+    ],
+)
+def test_the_rule_that_protects_a_holder_is_named(own, other, rule):
+    answer = admit(objects(own, other, running("old", "b", 4)), TRAIN)
+    assert answer.grades[0].resources[0].protected == (Protected(rule, "b", ("team/old",)),)
+
+
+@pytest.mark.parametrize(
+    ("flavor", "pod_set", "out"),
+    [
+        ({"node_taints": (Taint("spot", "", "NoSchedule"),)}, {}, "taint"),
+        ({"node_labels": {"zone": "a"}}, {"node_selector": {"zone": "b"}}, "nodeSelector"),
+        ({"node_labels": {"zone": "a"}}, {"affinity": (Term((equality("zone", "b"),), ()),)}, "nodeAffinity"),
+        ({"topology": "racks"}, {}, "topology"),
+    ],
+)
+def test_a_flavor_that_is_out_is_passed_over(flavor, pod_set, out):
+    given = objects(queue("a", 4, flavors=["h100", "a100"]), ResourceFlavor(name="h100", **flavor))
+    answer = admit(given, waiting("train", "a", 4, pod_set=pod_set))
+    assert (answer.grades[0].out, answer.flavors) == (out, {"main": {"gpu": "a100"}})
+
+
+def test_only_a_strict_queue_lets_none_pass():
+    huge = waiting("huge", "a", 9)
+    assert admit(objects(queue("a", 4, **STRICT), huge), TRAIN).ahead == "team/huge"
+    assert admit(objects(queue("a", 4), huge), TRAIN).outcome == "admitted"
+
+
+def test_a_strict_head_without_victims_blocks_its_neighbour():
+    given = objects(queue("a", 0), queue("b", 8, **STRICT), running("old", "b", 4), waiting("next", "b", 8))
+    assert admit(given, TRAIN).blocked_by == ("team/next",)
+
+
+def test_an_older_workload_gets_the_quota_first():
+    answer = admit(objects(queue("a", 4), waiting("older", "a", 2)), TRAIN)
+    assert (answer.outcome, answer.blocked_by) == ("waits", ("team/older",))
+
+
+def test_partial_admission_takes_the_most_that_fit():
+    answer = admit(objects(queue("a", 5)), waiting("train", "a", 9, pod_set={"min_count": 2}))
+    assert answer.counts == {"main": 5}
+
+
+def test_the_checks_of_the_chosen_flavor_remain():
+    given = objects(queue("a", 4, checks={"x": (), "y": ("a100",)}), checks={"x": True, "y": True})
+    assert admit(given, TRAIN).checks == ("x",)
+
+
+def test_topology_is_judged_by_the_callers_function():
+    given = objects(
+        queue("a", 8, within_cluster_queue="LowerPriority"),
+        ResourceFlavor(name="h100", topology="racks"),
+        running("in-the-way", "a", 1, priority=-1),
+        running("elsewhere", "a", 1, priority=-2),
+    )
+    answer = admit(given, TRAIN, lambda asked: asked.emptied or "team/in-the-way" in asked.without)
+    assert [victim.workload for victim in answer.victims] == ["team/in-the-way"]
+    assert admit(given, TRAIN, lambda _: False).no_topology
+    assert admit(given, TRAIN).outcome == "unknown"
+
+
+def test_settle_says_who_is_evicted_by_whom():
+    given = objects(
+        queue("a", 4, reclaim_within_cohort="Any"),
+        queue("b", 0),
+        queue("c", 1, None, stop_policy="HoldAndDrain"),
+        running("borrower", "b", 4),
+        running("drained", "c", 1),
+        TRAIN,
+    )
+    settled = settle(given)
+    assert settled.evicted == (
+        QuotaEviction("team/drained", "ClusterQueueStopped"),
+        QuotaEviction("team/borrower", "InCohortReclamation", "team/train"),
+    )
+    assert (list(settled.admitted), settled.at_rest) == (["team/train"], True)
+    assert settle(settled.objects).admitted == {}

@@ -1,0 +1,131 @@
+"""What holds for every tree of queues."""
+
+from fractions import Fraction
+
+from hypothesis import given
+from hypothesis import strategies as st
+from msgspec import structs
+
+from ganger.domain.quota.admission import admit
+from ganger.domain.quota.objects import Cohort, PairQuota
+from ganger.domain.quota.settle import settle
+from ganger.domain.quota.tree import QuotaTree
+from tests.quota_trees import GPU, objects, queue, waiting
+
+
+@st.composite
+def trees(draw):
+    """Queues that have admitted what they could, and Workloads that have just come."""
+    random = draw(st.randoms(use_true_random=True))
+    pick = random.choice
+
+    def limit():
+        return pick([None, None, 0, 2, 5])
+
+    def workloads(prefix, count):
+        return [
+            waiting(
+                f"{prefix}{n}",
+                pick(queues).name,
+                pick([1, 2, 3, 6]),
+                priority=pick([0, 0, 1, 2]),
+                created_us=pick([0, 1, 2]),
+                pod_set={"min_count": pick([None, None, 1])},
+            )
+            for n in range(count)
+        ]
+
+    cohorts = [Cohort(name="c0", quotas={GPU: PairQuota(pick([0, 2]))})]
+    for n in range(1, pick([1, 2, 4])):
+        quota = PairQuota(pick([0, 2]), limit(), limit())
+        cohorts.append(Cohort(name=f"c{n}", parent=pick(cohorts).name, quotas={GPU: quota}))
+    queues = [
+        queue(
+            f"q{n}",
+            pick([0, 2, 4, 6]),
+            pick(cohorts).name,
+            borrow=limit(),
+            lend=limit(),
+            flavors=pick([["h100"], ["h100"], ["a100", "h100"]]),
+            weight=pick([Fraction(0), Fraction(1, 2), Fraction(1), Fraction(1)]),
+            queueing_strategy=pick(["BestEffortFIFO", "BestEffortFIFO", "StrictFIFO"]),
+            when_can_borrow=pick(["MayStopSearch", "TryNextFlavor"]),
+            when_can_preempt=pick(["MayStopSearch", "TryNextFlavor"]),
+            within_cluster_queue=pick(["Never", "LowerPriority", "LowerOrNewerEqualPriority"]),
+            reclaim_within_cohort=pick(["Never", "LowerPriority", "Any"]),
+            borrow_within_cohort=pick(["Never", "LowerPriority"]),
+        )
+        for n in range(pick([2, 3, 5]))
+    ]
+    before = settle(
+        objects(*cohorts, *queues, *workloads("old", 14), fair_sharing=pick([False, True]))
+    ).objects
+    holders = {key: one for key, one in before.workloads.items() if one.reservation}
+    return structs.replace(before, workloads=holders, now_us=1000), workloads("new", 6)
+
+
+def joined(before, new):
+    return structs.replace(before, workloads={**before.workloads, **{one.key: one for one in new}})
+
+
+def is_within_limits(tree):
+    """By the definition of the limits, without `free`."""
+    return all(
+        limit is None or tree.used(node, pair) <= tree.total(node, pair) + limit
+        for node in tree.nodes
+        for pair in tree.pairs(node)
+        for limit in [tree.quota(node, pair).borrowing_limit if tree.parent(node) else 0]
+    )
+
+
+def after(before, answer, gone):
+    """The tree with the admission, and without the Workloads `gone`."""
+    staying = {key: one for key, one in before.workloads.items() if key not in gone}
+    tree = QuotaTree(structs.replace(before, workloads=staying))
+    tree.use(before.cluster_queues[answer.cluster_queue].node, answer.usage)
+    return tree
+
+
+@given(trees())
+def test_no_admission_goes_beyond_a_limit(drawn):
+    before, new = drawn
+    assert is_within_limits(QuotaTree(settle(joined(before, new)).objects))
+    for workload in new:
+        answer = admit(before, workload)
+        assert is_within_limits(after(before, answer, {victim.workload for victim in answer.victims}))
+
+
+@given(trees())
+def test_no_victim_could_be_spared(drawn):
+    before, new = drawn
+    for workload in new:
+        answer = admit(before, workload)
+        gone = {victim.workload for victim in answer.victims}
+        node = before.cluster_queues[answer.cluster_queue].node
+        # Without fair sharing, Kueue may take a victim more so that the preemptor need not borrow.
+        avoids_borrowing = not before.fair_sharing and not after(before, answer, gone).borrows(
+            node, answer.usage
+        )
+        for spared in gone:
+            tree = after(before, answer, gone - {spared})
+            assert not is_within_limits(tree) or (avoids_borrowing and tree.borrows(node, answer.usage))
+
+
+@given(trees(), st.randoms(use_true_random=True))
+def test_the_order_of_objects_changes_nothing(drawn, random):
+    whole = joined(*drawn)
+    fields = ("flavors", "cluster_queues", "cohorts", "local_queues", "workloads")
+    items = {name: list(getattr(whole, name).items()) for name in fields}
+    shuffled = structs.replace(
+        whole, **{name: dict(random.sample(one, len(one))) for name, one in items.items()}
+    )
+    assert settle(shuffled) == settle(whole)
+    assert [admit(shuffled, one) for one in drawn[1]] == [admit(whole, one) for one in drawn[1]]
+
+
+@given(trees())
+def test_a_tree_that_is_passed_in_stays_as_it_is(drawn):
+    whole = joined(*drawn)
+    tree = QuotaTree(whole)
+    assert settle(whole, tree=tree) == settle(whole)
+    assert [admit(whole, one, tree=tree) for one in drawn[1]] == [admit(whole, one) for one in drawn[1]]
