@@ -1,6 +1,6 @@
 """The effects of a change as text: the affected jobs, without and with the change."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from itertools import groupby
 from operator import itemgetter
 
@@ -16,6 +16,7 @@ from ganger.domain.kube.times import SECOND, in_seconds, parse_rfc3339
 from ganger.domain.kube.wording import number_of
 from ganger.domain.state.objects import COMPOSITE
 from ganger.live.advising.unread_kinds import how_to_read
+from ganger.replay.comparing.admissions import WorkloadOutcome
 from ganger.replay.comparing.gangs_below_minimum import BelowMinimum
 from ganger.replay.comparing.held_gangs import HeldOutcome
 from ganger.replay.comparing.submitted_jobs import SubmittedJob
@@ -34,6 +35,12 @@ def render_whatif(found: WhatIf) -> Text:
     page.gap()
     for job in found.submitted:
         _submitted(page, job)
+    jobs = {each.workload: each.job for each in found.admissions if each.job}
+    for each in found.admissions:
+        for line in _admission(each, jobs):
+            page.line(line)
+    if found.admissions:
+        page.gap()
     if found.differences:
         rows: list[list[Cell]] = [[("OBJECT", LABEL), ("WITHOUT CHANGE", LABEL), ("WITH CHANGE", LABEL)]]
         rows += [_row(each) for each in found.differences]
@@ -74,6 +81,28 @@ def _submitted(page: TextLines, job: SubmittedJob) -> None:
         for index, (_, line) in enumerate(lines):
             page.line((f"  {'' if index else label:13}", LABEL), line)
     page.gap()
+
+
+def _admission(outcome: WorkloadOutcome, jobs: Mapping[str, str]) -> Iterator[str]:
+    def named(key: str) -> str:
+        return jobs.get(key, f"Workload/{key}").replace("/", " ", 1)
+
+    title = named(outcome.workload)
+    if outcome.preempted_by:
+        yield f"{title} would be preempted by {named(outcome.preempted_by)} ({outcome.evicted})"
+    elif outcome.evicted:
+        yield f"{title} would be evicted ({outcome.evicted})"
+    if outcome.reserved is None:
+        yield f"Cannot tell whether Kueue would admit {title}: {outcome.because}"
+    elif outcome.reserved:
+        pods = sum(outcome.counts.values())
+        flavors = listed(sorted({name for each in outcome.flavors.values() for name in each.values()}))
+        where = f"of {flavors} in ClusterQueue {outcome.cluster_queue}"
+        yield f"{title} would have quota {where} for {pods} {number_of(pods, 'Pod', 'Pods')}"
+        fits = {True: "It would start", False: "It would not start", None: "Cannot tell whether it starts"}
+        yield "  " + ": ".join(filter(None, (fits[outcome.fits], outcome.because)))
+    elif not outcome.evicted:
+        yield f"{title} would wait for quota"
 
 
 def _not_judged(found: WhatIf) -> Iterator[str]:
@@ -191,4 +220,7 @@ def _verdict(found: WhatIf) -> str:
         result = "No other jobs affected"
     if differ:
         result = f"{differ} of {found.compared + len(found.held)} jobs affected"
+    if found.admissions:
+        number = len(found.admissions)
+        result = f"{number} {number_of(number, 'Workload', 'Workloads')} of Kueue affected"
     return result if found.complete else f"{result} until the deadline stopped the simulation"

@@ -62,9 +62,14 @@ def planned(case: Case, placings: Mapping[str, QueuePlacing] | None = None) -> P
     return _Planner(case, placings).plan() if placings else case.once(_plainly_planned)
 
 
-def created_pods(case: Case, roles: Sequence[PodRole]) -> tuple[list[Payload], str]:
-    """The events with which the controller of the job makes Pods of `roles`, or else why it is not known."""
-    return _Planner(case, {}).created(roles)
+def created_pods(
+    case: Case, roles: Sequence[PodRole], placings: Mapping[str, QueuePlacing] | None = None
+) -> tuple[list[Payload], str]:
+    """The events with which the controller of the job makes Pods of `roles`, or else why it is not known.
+
+    With `placings` a queue admits the job, and also releases the Pods that wait.
+    """
+    return _Planner(case, placings or {}).created(roles)
 
 
 def is_about_job(case: Case) -> bool:
@@ -111,12 +116,13 @@ class _Planner:
 
     def created(self, roles: Sequence[PodRole]) -> tuple[list[Payload], str]:
         sets, reason = self._sets_of(roles)
-        top = self._job.parts[0]
-        if reason or top.manifest is None:
+        top = self._job.parts[0] if self._job.parts else None
+        if reason:
             return [], reason
         group = self._leaves[0].key if len(self._leaves) == 1 else None
-        owned = {"ownerReferences": [owner_reference(top.manifest, top.uid)]}
-        payloads = list(self._made(sets, group, self._free_names(self._state.pods, ""), owned))
+        owned = {"ownerReferences": [owner_reference(top.manifest, top.uid)]} if top and top.manifest else {}
+        payloads = list(self._released(None)) if self._placings else []
+        payloads += self._made(sets, group, self._free_names(self._state.pods, ""), owned)
         return payloads, next(iter(self._left_out), "")
 
     def _sets_of(self, roles: Sequence[PodRole]) -> tuple[list[tuple[PodRole, Manifest]], str]:

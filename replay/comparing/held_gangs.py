@@ -1,6 +1,6 @@
 """Gangs that another system holds: a simulation shows whether there is room for them, and no more."""
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from itertools import islice
 from typing import Final
 
@@ -34,12 +34,12 @@ class HeldOutcome(WhatIfPart, frozen=True, kw_only=True):
         return bool(self.room) != bool(self.room_without) or bool(self.unknown) != bool(self.unknown_without)
 
 
-def held_outcomes(without: Fork, changed: Fork) -> Iterator[HeldOutcome]:
-    """The gangs that are held in both forks, by name."""
+def held_outcomes(without: Fork, changed: Fork, judged: Container[str] = ()) -> Iterator[HeldOutcome]:
+    """The gangs that are held in both forks, by name, but for those whose admission is `judged`."""
     held = (
         gang
         for gang in held_gangs(changed.cluster, changed.state)
-        if without.state.group_of(gang.group.subject) is not None
+        if without.state.group_of(gang.group.subject) is not None and gang.group.subject not in judged
     )
     for gang in islice(held, _MOST):
         subject = gang.group.subject

@@ -3,7 +3,7 @@
 A fork has no controller for jobs. The Pods of a job are made once, if no stage before scheduling stops it.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
@@ -13,14 +13,16 @@ from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.headline import headline_first
 from ganger.domain.findings.phrase import Audience, Ref, joined
 from ganger.domain.findings.shown import ShownFinding, shown_finding
+from ganger.live.jobs.reader import PodRole
 from ganger.live.jobs.registry import READER_OF
+from ganger.live.queues.kueue.job_workloads import queue_named_by
 from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.stages.case import Case
 from ganger.queries.stages.remedies import doubts_placement
 from ganger.queries.stages.runner import findings_of
-from ganger.queries.trials.planned_pods import created_pods
+from ganger.queries.trials.planned_pods import QueuePlacing, created_pods
 from ganger.queries.trials.read_edits import declared_for, read_edit, ref_of
 from ganger.queries.trials.trial import Trial
+from ganger.replay.comparing.kueue_turns import case_in
 from ganger.replay.forking.forks import Fork
 from ganger.replay.forking.outcomes import WhatIfPart
 from ganger.worker.batch import RequestOutcome
@@ -30,7 +32,6 @@ _EARLY: Final = (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION)
 """The stages that decide whether a job gets Pods."""
 
 _NO_SCHEDULER: Final = "scheduling.noScheduler"
-_QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
 
 
 class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
@@ -45,6 +46,12 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
     starts: bool | None
     findings: tuple[ShownFinding, ...]
     not_judged: str = ""
+
+    @property
+    def cause(self) -> str:
+        """Why it would not start, or why ganger cannot tell."""
+        causes = (each.summary for each in self.findings if each.status is not Effect.UNKNOWN)
+        return self.not_judged or next(causes, "")
 
 
 def apply_any(cluster: Cluster, manifests: Sequence[dict[str, Any]]) -> list[RequestOutcome]:
@@ -61,9 +68,17 @@ def apply_any(cluster: Cluster, manifests: Sequence[dict[str, Any]]) -> list[Req
     return outcomes
 
 
-def case_in(fork: Fork, ref: Ref) -> Case:
-    """`ref` in `fork` as that is now."""
-    return Case(fork.cluster, fork.state, fork.clock.now(), ref, forked_at=fork.branch.base.position)
+class QueueAnswer(NamedTuple):
+    """Whether Kueue lets a job have Pods, or else the `doubt`. With `placings` it has just admitted it.
+
+    The job then makes Pods of `roles`, and `needed` of its Pods must get a node.
+    """
+
+    admits: bool
+    roles: Sequence[PodRole] = ()
+    placings: Mapping[str, QueuePlacing] | None = None
+    needed: int = 0
+    doubt: str = ""
 
 
 class Submission(NamedTuple):
@@ -73,10 +88,11 @@ class Submission(NamedTuple):
     findings: Sequence[Finding]
     needed: int
     not_judged: str
+    is_queued: bool = False
 
     @property
     def is_stopped(self) -> bool:
-        return _stops(self.findings)
+        return self.is_queued or _stops(self.findings)
 
     def result(self, fork: Fork) -> SubmittedJob:
         """What has become of it at the end of `fork`."""
@@ -88,7 +104,8 @@ class Submission(NamedTuple):
             if is_placed:  # room can have come with time. But a fork also places the Pods of any scheduler
                 findings = [each for each in findings if not each.needs_change or each.code == _NO_SCHEDULER]
             elif case.job.pods and not any(each.needs_change for each in findings):
-                findings = [*findings, *(each for each in findings_of(case) if each.holds)]
+                late = (each for each in findings_of(case) if each.stage not in _EARLY)
+                findings = [*findings, *(each for each in late if each.holds)]
         audience = Audience(self.ref.namespace)
         ahead = (replace(each, status=Effect.WOULD_BLOCK) if each.needs_change else each for each in findings)
         doubts = (audience.text(joined(each.clauses, "; ")) for each in findings if doubts_placement(each))
@@ -104,15 +121,19 @@ class Submission(NamedTuple):
         )
 
 
-def submit(changed: Fork, outcomes: Iterable[RequestOutcome]) -> list[Submission]:
-    """Let the controllers of the jobs among `outcomes` act, in their order."""
+def submit(
+    changed: Fork, outcomes: Iterable[RequestOutcome], queued: Mapping[Ref, Submission | None]
+) -> list[Submission]:
+    """Let the controllers of the jobs among `outcomes` act, in order, unless Kueue has `queued` them."""
     jobs = {
         Ref.of(f"{each.kind.name}/{each.key}"): None for each in outcomes if each.kind.qualified in READER_OF
     }
-    return [_submitted(changed, ref) for ref in jobs]
+    return [queued.get(ref) or submitted(changed, ref) for ref in jobs]
 
 
-def release(without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome]) -> Iterator[Submission]:
+def release(
+    without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome], queued: Container[Ref]
+) -> Iterator[Submission]:
     """Let the controllers of other jobs act that were stopped, if `outcomes` have a quota or the like."""
     read = [each for each in outcomes if each.object is not None and declared_for(each.object) is not None]
     own = {Ref.of(f"{each.kind.name}/{each.key}") for each in read if each.kind.qualified in READER_OF}
@@ -120,32 +141,32 @@ def release(without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome]) ->
     for namespace in [""] if "" in places else sorted(places):
         for ref in all_jobs(without.cluster, without.state, namespace or None):
             before = case_in(without, ref)
-            if ref not in own and before.job.missing and _stops(findings_of(before)):
-                yield _submitted(changed, ref)
+            if ref not in own and ref not in queued and before.job.missing and _stops(findings_of(before)):
+                yield submitted(changed, ref)
 
 
-def _submitted(fork: Fork, ref: Ref) -> Submission:
+def submitted(fork: Fork, ref: Ref, queue: QueueAnswer | None = None) -> Submission:
+    """Let the controller of a job act. `queue` is the answer of Kueue, if that is known."""
     case = case_in(fork, ref)
-    job, top = case.job, case.job.parts[0]
+    job, facts = case.job, case.job.parts[0].facts if case.job.parts else None
     found = (each for each in findings_of(case) if not each.code.endswith(".nothingFound"))
     findings = [each for each in found if each.needs_change or each.status is Effect.UNKNOWN]
-    roles = job.missing if job.pods or top.facts is None else top.facts.roles
-    needed = (
-        job.needed if job.pods else (top.facts and top.facts.minimum) or sum(each.number for each in roles)
-    )
+    roles = job.missing if job.pods or facts is None else facts.roles
+    needed = (job.needed if job.pods else (facts and facts.minimum) or sum(one.number for one in roles)) or 0
+    if queue is not None and (queue.placings is not None or queue.doubt):
+        findings = [each for each in findings if each.stage is not Stage.QUEUE]
+        roles, needed = queue.roles, queue.needed
+    if queue is not None and not queue.admits:
+        return Submission(ref, findings, needed, queue.doubt, is_queued=True)
     if _stops(findings):
-        return Submission(ref, findings, needed or 0, "")
-    payloads, reason = created_pods(case, roles)
+        return Submission(ref, findings, needed, "")
+    payloads, reason = created_pods(case, roles, queue.placings if queue else None)
     if payloads:
         fork.cluster.append(payloads, actor=USER)
-    return Submission(ref, findings, needed or 0, reason or _queue_of(top.manifest or {}))
+    if queue is None and job.parts and (named := queue_named_by(job.parts[0])):
+        reason = reason or f"no ClusterQueue was read, so it is not known whether Kueue admits it to {named}"
+    return Submission(ref, findings, needed, reason)
 
 
 def _stops(findings: Iterable[Finding]) -> bool:
     return any(each.needs_change and each.stage in _EARLY for each in findings)
-
-
-def _queue_of(manifest: Mapping[str, Any]) -> str:
-    """Why room for a job is not enough; empty if it names no queue."""
-    queue = (manifest.get("metadata", {}).get("labels") or {}).get(_QUEUE_LABEL)
-    return f"it is not known whether Kueue admits it to the queue {queue}" if queue else ""

@@ -20,9 +20,11 @@ from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.queries.stages.runner import findings_of
 from ganger.queries.times import moments
+from ganger.replay.comparing.admissions import Admissions, WorkloadOutcome
 from ganger.replay.comparing.gangs_below_minimum import BelowMinimum, below_minimum
 from ganger.replay.comparing.held_gangs import HeldOutcome, held_outcomes
-from ganger.replay.comparing.submitted_jobs import SubmittedJob, case_in, release, submit
+from ganger.replay.comparing.kueue_turns import case_in
+from ganger.replay.comparing.submitted_jobs import SubmittedJob, release, submit
 from ganger.replay.comparing.taint_evictions import TaintEviction, taint_evictions
 from ganger.replay.exporting.log_window import end_of_batch
 from ganger.replay.forking.forks import Fork, advance_together, forks_of, keep, pace_of
@@ -100,7 +102,8 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     simulated: the Pods stay. Neither is what other systems do with the gangs that they hold: of these, `held`
     says whether there would be room. `still_waiting` are the first of those that wait in both
     forks, by name. `unread_pods` is true if only the Pods of some namespaces were read. `submitted` are the
-    jobs among the manifests of the change.
+    jobs among the manifests of the change. Where the queues of Kueue were read, `admissions` has the
+    Workloads that the change affects, and `held` has none of which the model can tell.
     """
 
     fork: LogMoment
@@ -117,11 +120,12 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     not_judged: tuple[UnjudgedStart, ...] = ()
     unread_pods: bool = False
     submitted: tuple[SubmittedJob, ...] = ()
+    admissions: tuple[WorkloadOutcome, ...] = ()
 
     @property
     def same(self) -> bool:
         """Whether the change affects no job, group or Pod."""
-        is_affected = self.differences or self.taint_evictions or self.submitted
+        is_affected = self.differences or self.taint_evictions or self.submitted or self.admissions
         return not (is_affected or any(gang.affected for gang in self.held))
 
 
@@ -155,8 +159,10 @@ def whatif(
     courses = [OutcomeTracker(fork) for fork in forks]
     start = without.clock.now()
     outcomes = change(changed.cluster)
-    released = list(release(without, changed, outcomes))
-    submissions = submit(changed, outcomes)
+    kueue = Admissions(without, changed, outcomes) if Admissions.apply_to(changed, outcomes) else None
+    queued = kueue.act() if kueue else {}
+    released = list(release(without, changed, outcomes, queued))
+    submissions = submit(changed, outcomes, queued)
     nodes = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
     evictions = tuple(taint_evictions(without.state, changed.state, sorted(nodes)))
     until = None if span_us is None else start + span_us
@@ -176,7 +182,9 @@ def whatif(
     if save is not None:
         keep(changed, save)
     stopped = (_waiting(each.ref, VerdictKind.GATED, each.findings) for each in released if each.is_stopped)
-    waiting = chain(stopped, _still_waiting(changed, {each.entity for each in found}))
+    in_queues = kueue.waiting() if kueue else ()
+    unadmitted = (_waiting(ref, VerdictKind.GATED, findings_of(case_in(changed, ref))) for ref in in_queues)
+    waiting = chain(stopped, unadmitted, _still_waiting(changed, {each.entity for each in found}))
     return WhatIf(
         fork=LogMoment(position=moment.position, time=rfc3339_micro(start)),
         until=rfc3339_micro(max(fork.clock.now() for fork in forks)),
@@ -187,7 +195,8 @@ def whatif(
         differences=tuple(found),
         below_minimum=tuple(below_minimum(without.state, changed.state)),
         taint_evictions=evictions,
-        held=tuple(held_outcomes(without, changed)),
+        held=tuple(held_outcomes(without, changed, kueue.judged() if kueue else ())),
+        admissions=tuple(kueue.outcomes()) if kueue else (),
         still_waiting=tuple(islice(waiting, _MOST_WAITING)),
         submitted=tuple(each.result(changed) for each in submissions),
         not_judged=tuple(_unjudged_starts(courses[1])),

@@ -1,0 +1,105 @@
+"""What Kueue would do in a fork, by ganger's model of it, until nothing changes any more."""
+
+from collections.abc import Collection, Iterator, Mapping
+from typing import NamedTuple
+
+from msgspec.structs import asdict, replace
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.quota.answers import Admission, QueueStop, QuotaEviction
+from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
+from ganger.domain.quota.settle import settle
+from ganger.live.jobs.registry import READER_OF
+from ganger.live.queues.kueue.job_workloads import workload_of
+from ganger.live.queues.kueue.reading import QUEUE_LABEL, kueue_reading
+from ganger.live.queues.kueue.topology import TopologyRoom
+from ganger.queries.stages.case import Case
+from ganger.queries.trials.planned_pods import ALL_ROLES, QueuePlacing
+from ganger.replay.forking.forks import Fork
+
+
+class KueueTurns(NamedTuple):
+    """`objects` are those before the cycles. All else is by the key of a Workload.
+
+    `jobs` has the job of each Workload that has one, and `unknown` says why the model cannot tell.
+    """
+
+    objects: QuotaObjects
+    jobs: Mapping[str, Ref]
+    admitted: Mapping[str, Admission]
+    evicted: Mapping[str, QuotaEviction]
+    unknown: Mapping[str, str]
+
+    def decision(self, key: str) -> object:
+        """Equal in two forks if Kueue does the same with a Workload in both."""
+        got, lost = self.admitted.get(key), self.evicted.get(key)
+        granted = got and (got.cluster_queue, got.flavors, got.counts, got.victims, got.checks)
+        return granted, lost, self.unknown.get(key)
+
+    def placings(self, key: str) -> dict[str, QueuePlacing]:
+        """What the flavors of an admitted Workload add to its Pods, by pod set."""
+        placings = {}
+        for name, chosen in self.admitted[key].flavors.items():
+            flavors = [self.objects.flavors[each] for each in sorted(set(chosen.values()))]
+            placings[name] = QueuePlacing(
+                {label: value for each in flavors for label, value in each.node_labels.items()},
+                [asdict(one) for each in flavors for one in each.tolerations],
+            )
+        return {ALL_ROLES: next(iter(placings.values()))} if len(placings) == 1 else placings
+
+
+def case_in(fork: Fork, ref: Ref) -> Case:
+    """`ref` in `fork` as that is now."""
+    return Case(fork.cluster, fork.state, fork.clock.now(), ref, forked_at=fork.branch.base.position)
+
+
+def kueue_turns(fork: Fork, edited: Collection[Ref] = ()) -> KueueTurns:
+    """The cycles on `fork` as it is now. Jobs that are `edited`, or lack a Workload, get theirs first."""
+    state, reading = fork.state, kueue_reading(fork.state)
+    workloads, jobs = dict(reading.objects.workloads), {}
+    stops = {key: reading.stops_for(each) for key, each in workloads.items() if not each.finished}
+    for ref, uid, body in _jobs(fork):
+        if (stored := reading.owned.get(uid)) is not None and ref not in edited:
+            jobs[stored.workload.key] = ref
+        elif ref in edited or (QUEUE_LABEL.encode() in body and b'"ownerReferences"' not in body):
+            job = case_in(fork, ref).job
+            is_due = ref in edited or (job.missing and not job.pods)
+            if is_due and (found := workload_of(state, job)) is not None:
+                key = found.workload.key
+                workloads[key], jobs[key], stops[key] = found.workload, ref, found.stops
+    objects = replace(reading.objects, workloads=workloads, now_us=fork.clock.now())
+    waiting = {key: found for key, found in stops.items() if found and workloads[key].reservation is None}
+    taking_part = {key: each for key, each in workloads.items() if key not in waiting}
+    settled = settle(replace(objects, workloads=taking_part), TopologyRoom(state).fits)
+    unknown = {
+        key: "; ".join(map(_doubt, found))
+        for key, found in {**settled.unknown, **waiting}.items()
+        if all(each.cannot_tell for each in found)
+    }
+    if not settled.at_rest:
+        unknown |= dict.fromkeys(settled.admitted, "Workloads would preempt each other for ever")
+    admitted = {key: each for key, each in settled.admitted.items() if key not in unknown}
+    return KueueTurns(objects, jobs, admitted, {each.workload: each for each in settled.evicted}, unknown)
+
+
+def holds_quota(workload: KueueWorkload | None) -> bool:
+    return workload is not None and workload.reservation is not None and not workload.evicted
+
+
+def _jobs(fork: Fork) -> Iterator[tuple[Ref, str, bytes]]:
+    for kind, reader in READER_OF.items():
+        for key, each in sorted(fork.state.read_objects.get(kind, {}).items()):
+            yield Ref.of(f"{reader.declared.kind.name}/{key}"), each.uid, each.body
+
+
+def _doubt(stop: QueueStop) -> str:
+    named = f"{stop.kind} {stop.name}"
+    match stop.cause:
+        case "unread":
+            return f"{named} was not read" if stop.name else f"not all {stop.kind}s were read"
+        case "cycle":
+            return f"the cohorts form a cycle: {stop.value}"
+        case "unknownPolicy":
+            return f"{named} has {stop.field}: {stop.value}, which ganger does not know"
+        case _:
+            return f"ganger cannot judge {stop.field} of {named}: {stop.value}"
