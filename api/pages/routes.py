@@ -148,7 +148,7 @@ def quota(request: Request, served: Existing, at: At = None, queue: str | None =
         title="Quota",
         notes=found.notes,
         queues=list(with_depths(found.queues)),
-        is_part=queue is not None,
+        only=queue,
         most=FEW_JOBS if queue is None else ROWS,
     )
 
