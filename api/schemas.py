@@ -23,6 +23,7 @@ from ganger.domain.log.envelope import Envelope
 from ganger.queries.disagreements.listing import DisagreementList
 from ganger.queries.overview_items import UnstartedJobs
 from ganger.queries.past.timeline import Timeline
+from ganger.queries.quota.listing import QuotaListing
 from ganger.queries.story.items import StoryPage
 from ganger.replay.comparing.tried_help import TriedHelp
 from ganger.replay.comparing.whatif import WhatIf
@@ -177,6 +178,7 @@ _ANSWERS: Final = (
     StoryPage,
     Timeline,
     DisagreementList,
+    QuotaListing,
     NodeMap,
     TriedHelp,
     UnstartedJobs,
