@@ -152,7 +152,7 @@ class Forest:
         """Whether `group` has its quorum; groups in a ring may be said to have theirs or not."""
         if group.kind == POD_GROUP:
             members = self._members.get(group.key)
-            return members is not None and members.created >= group.min_count
+            return (0 if members is None else members.created) >= group.min_count
         return self.ready_below(group.key) >= group.min_count
 
     def ready_below(self, key: str) -> int:

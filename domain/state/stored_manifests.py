@@ -41,6 +41,9 @@ RUN_SECONDS = "ganger.dev/run-seconds"
 SYSTEM = "ganger.dev/system"
 """Annotation: the system that a gang belongs to which is not Kubernetes' own, such as `Volcano`."""
 
+NEEDS_NO_POD = "needsNoPod"
+"""A field in the spec of a subgroup of another system whose minimum is 0, which `minCount` cannot be."""
+
 _WHOLE_SECONDS = re.compile(r"[0-9]{1,10}")
 
 _MOST_DEVICES = 2**63 - 1
@@ -139,11 +142,13 @@ def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created
     gang = policy.get("gang")
     topology = (spec.get("schedulingConstraints") or {}).get("topology") or []
     alpha = alpha_version_of(metadata.annotations) if kind == POD_GROUP else None
+    foreign = SYSTEM in (metadata.annotations or ())
+    minimum = 1 if gang is None else gang["minCount" if kind == POD_GROUP else "minGroupCount"]
     return Group(
         key=metadata.key,
         kept_uid=kept_uid(metadata.uid),
         policy="basic" if gang is None else "gang",
-        min_count=1 if gang is None else gang["minCount" if kind == POD_GROUP else "minGroupCount"],
+        min_count=0 if foreign and spec.get(NEEDS_NO_POD) else minimum,
         priority=spec.get("priority", 0),
         preemption_policy=intern(spec.get("preemptionPolicy", PREEMPT_LOWER)),
         parent=spec.get("parentCompositePodGroupName"),
@@ -154,7 +159,7 @@ def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created
         revision=arrival,
         created_us=created_us,
         kind=kind,
-        foreign=SYSTEM in (metadata.annotations or ()),
+        foreign=foreign,
         claims=_group_claims(body) if "resourceClaims" in spec else _NO_CLAIMS,
         alpha=None if alpha is None else AlphaOrigin(alpha, "priority" in spec),
     )

@@ -6,7 +6,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind
-from ganger.domain.state.stored_manifests import SYSTEM
+from ganger.domain.state.stored_manifests import NEEDS_NO_POD, SYSTEM
 from ganger.live.foreign.adapter import ForeignGang, SubGroup
 from ganger.live.kept_objects import KeptMetadata
 
@@ -71,6 +71,8 @@ def _spec(part: SubGroup, below: int) -> dict[str, Any]:
     """What `part` needs to start; `below` is how many parts are right below it."""
     minimum = {"minGroupCount": part.minimum or below} if below else {"minCount": max(part.minimum or 1, 1)}
     spec: dict[str, Any] = {"schedulingPolicy": {"gang": minimum}}
+    if part.parent and part.minimum == 0 and not below:
+        spec[NEEDS_NO_POD] = True
     if part.topology_key is not None:
         spec["schedulingConstraints"] = {"topology": [{"key": part.topology_key}]}
     return spec

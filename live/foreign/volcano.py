@@ -1,7 +1,7 @@
 """Volcano, which also schedules for Spark, Ray, Kubeflow and LeaderWorkerSet."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import msgspec
@@ -24,6 +24,8 @@ from ganger.live.verdicts import ADMITTED, SCHEDULED, Verdict, how_often, verdic
 
 MINIMUM_OF_TASKS = "spec.minTaskMember"
 """It decides only if some Pods of the gang get no node."""
+
+NETWORK_TOPOLOGY = "spec.networkTopology"
 
 _SCHEDULER = "volcano"
 _OF_GANG = " tasks in gang unschedulable: "
@@ -71,7 +73,7 @@ class Volcano(Adapter):
     def gang(self, metadata: KeptMetadata, body: dict[str, Any]) -> ForeignGang:
         """Its PodGroup."""
         group = msgspec.convert(body, _VolcanoPodGroup)
-        requests = _requests(group.spec)
+        requests = requests_among(group.spec.min_resources)
         pod_sets = _pod_sets(group.spec, requests)
         return ForeignGang(
             group.spec.min_member,
@@ -111,19 +113,19 @@ def _not_judged(spec: _VolcanoSpec) -> Iterator[str]:
     if spec.min_task_member and 0 < sum(spec.min_task_member.values()) <= spec.min_member:
         yield MINIMUM_OF_TASKS
     if spec.network_topology is not None and spec.network_topology.mode == "hard":
-        yield "spec.networkTopology"
+        yield NETWORK_TOPOLOGY
     if spec.sub_group_policy:
         yield "spec.subGroupPolicy"
 
 
-def _requests(spec: _VolcanoSpec) -> dict[str, str]:
-    """What its Pods request together.
+def requests_among(resources: Mapping[str, Quantity]) -> dict[str, str]:
+    """What Pods request, of a list of resources of Volcano.
 
     `minResources` names most resources twice, as `cpu` and `requests.cpu`, and counts Pods like a resource.
     """
     return {
         name: canonical_quantity(str(amount))
-        for name, amount in spec.min_resources.items()
+        for name, amount in resources.items()
         if name != "pods" and not name.startswith(("requests.", "limits.", "count/"))
     }
 

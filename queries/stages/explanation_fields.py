@@ -59,6 +59,7 @@ def explanation_of(case: Case, found: Remedied, audience: Audience) -> Explanati
     fields: _Fields = {}
     if waiter is not None and not waiter.is_logged:
         fields = _by_standing(waiter, said)
+        fields |= _of_gang_queue(waiter, said, fields)
     if waiter is None or waiter.standing is Standing.DONE:
         fields = _of_other_stages(case, told, said)
     told = replace(told, **fields)
@@ -146,6 +147,19 @@ def _by_standing(waiter: Waiter, said: _Findings) -> _Fields:
             return fields | found | {"summary": waiter.message or told.summary}
         case _:
             return fields | _not_refused(waiter, told, said)
+
+
+def _of_gang_queue(waiter: Waiter, said: _Findings, fields: _Fields) -> _Fields:
+    """A Queue of Volcano or KAI comes before the room on the nodes."""
+    if (found := said.first("queue.unusable", "queue.overLimit")) is None:
+        return {}
+    text = said.clauses(found)
+    return {
+        "cause": Cause(kind=CauseKind.QUOTA, path=(waiter.record.subject,), text=text),
+        "finding": text,
+        "agrees": found.agrees,
+        "not_judged": tuple(each for each in fields.get("not_judged", ()) if each != QUOTA),
+    }
 
 
 def _of_its_scheduler(waiter: Waiter) -> _Fields:

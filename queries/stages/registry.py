@@ -18,7 +18,11 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         "not_understood",
         "pods_not_made",
     ),
-    Stage.QUEUE: ("held",),
+    Stage.QUEUE: (
+        "volcano",
+        "kai",
+        "held",
+    ),
     Stage.CREATION: (
         "namespace_terminating",
         "service_account",

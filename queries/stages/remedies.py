@@ -129,6 +129,7 @@ class _RemedyTests:
         the budget."""
         others = [each for each in self._findings if each.stage is not Stage.SCHEDULING]
         needs_checks = is_job or sum(each.needs_change for each in self._findings) > 1
+        needs_checks |= self._case.waiter is not None and self._case.waiter.has_own_rules
         after = self._case.after(remedy.edits) if needs_checks else None
         if after is None:
             return _judged(remedy, others)

@@ -278,17 +278,25 @@ class Waiter:
             return None
         if (nodes := unread_nodes(cluster, state)) is not None and nodes.all_of_them:
             return Doubt(nodes.text, (UNREAD_NODES,))
-        if self.system is not None and (level := topology_alias(state, self.system, self.group)):
+        if self.opinion.judged or self.system is None:
+            return None
+        if level := topology_alias(state, self.system, self.group):
             kind = self.system.topology_aliases
             text = f"no node has the label {level}, but a {kind}, which is not read, may have it as an alias"
             return Doubt(text, (kind,))
         return None
 
     @property
+    def has_own_rules(self) -> bool:
+        """Whether its scheduler follows fields that the search for remedies does not."""
+        return bool(unread_fields(self.state, self.manifest_of, self.group, self.pods, all_fit=False))
+
+    @property
     def unread_fields(self) -> Doubt | None:
         """The fields that may refuse it although `opinion` has found room."""
         all_fit = self.opinion is not None and self.opinion.decision.binds_all
         names = unread_fields(self.state, self.manifest_of, self.group, self.pods, all_fit=all_fit)
+        names = [each for each in names if self.opinion is None or each not in self.opinion.judged]
         return (
             Doubt(f"it does not judge {' and '.join(names)}, which may decide", tuple(names))
             if names
@@ -307,7 +315,11 @@ class Waiter:
     def _explained(self, opinion: Opinion) -> Explanation:
         kind, key = self._asked.subject.split("/", 1)
         unread = PastCluster(self.cluster, self.state, self.now).unread_nodes_of(self.record)
-        return explain(opinion.after, kind, key, now=self.now, attempt=opinion.recorded, unread_nodes=unread)
+        told = explain(opinion.after, kind, key, now=self.now, attempt=opinion.recorded, unread_nodes=unread)
+        if not opinion.rule or (cause := told.cause) is None:
+            return told
+        clauses = (opinion.rule, *(cause.clauses or (cause.text,)))
+        return replace(told, cause=replace(cause, text=f"{opinion.rule}; {cause.text}", clauses=clauses))
 
     @cached_property
     def logged(self) -> Explanation:

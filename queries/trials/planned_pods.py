@@ -23,6 +23,7 @@ from ganger.live.jobs.pods_of_jobs import owner_reference
 from ganger.live.jobs.reader import PodRole
 from ganger.queries.stages.case import Case
 from ganger.queries.trials.admitted_gangs import pod_with_defaults, priority_of, why_not_made
+from ganger.queries.trials.own_rules import resolve_aliases
 from ganger.queries.trials.planned_claims import PlannedClaims
 from ganger.queries.trials.trial import Trial
 
@@ -108,6 +109,9 @@ class _Planner:
             self._trial.assume(self._fitted(self._leaves[0], number, min(priorities)))
         self._trial.assume(self._released(gang))
         self._trial.assume(self._made(sets, group, self._free_names(self._state.pods), {}))
+        for root in self._job.groups:
+            if root.foreign:
+                resolve_aliases(self._trial, self._trial.state.group_of(root.subject) or root)
         state = self._trial.state
         first = state.pods[self._waiting[0].key if self._waiting else next(iter(self._roles))]
         entity = state.entity_of(first)

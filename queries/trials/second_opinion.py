@@ -31,11 +31,17 @@ _RECENT: Final = 20
 
 
 class Opinion(NamedTuple):
-    """What ganger decided on `before`; `after` is the State in which that is known."""
+    """What ganger decided on `before`; `after` is the State in which that is known.
+
+    `judged` names the fields of another system that it has followed. `rule` is one of that system, in words,
+    by which it refuses.
+    """
 
     before: State
     after: State
     decision: Decision
+    judged: tuple[str, ...] = ()
+    rule: str = ""
 
     @property
     def refuses(self) -> bool:
@@ -124,14 +130,32 @@ class SecondOpinion:
     def _decide(self, state: State) -> Opinion | None:
         entity = self._entity(state)
         group = self._group(state)
+        trial = Trial(self.cluster, state, 0, self.made)
         if self.admitted and group is not None:
-            state = if_admitted(Trial(self.cluster, state, 0, self.made), group).state
+            trial = if_admitted(trial, group)
+            state = trial.state
             entity = self._entity(state)
         if entity is not None and entity.hold is not None and self.single and group is not None:
-            state = one_by_one(Trial(self.cluster, state, 0, self.made), group).state
+            trial = one_by_one(trial.fork(), group)
+            state = trial.state
             entity = self._entity(state)
         if entity is None or entity.hold is not None:
             return None
+        if group is None or not group.foreign:
+            return self._tried(state, entity)
+        from ganger.queries.trials.own_rules import narrow, with_own_topology
+
+        trial, group = trial.fork(), self._group(state) or group
+        judged = with_own_topology(trial, group)
+        opinion = self._tried(trial.state, trial.state.queue.entities[entity.name])._replace(judged=judged)
+        trial, group = trial.fork(), self._group(trial.state) or group
+        if not opinion.refuses and (rule := narrow(trial, group, list(state.pending_of(entity)))):
+            narrowed = self._tried(trial.state, trial.state.queue.entities[entity.name])
+            if narrowed.refuses and self._entity(trial.state) is not None:
+                return narrowed._replace(judged=judged, rule=rule)
+        return opinion
+
+    def _tried(self, state: State, entity: Entity) -> Opinion:
         now = max(self.now, state.at)
         decision = Trial(self.cluster, state, now).decide(entity)
         if decision.attempt.outcome == "scheduled":

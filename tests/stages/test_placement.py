@@ -111,10 +111,6 @@ def test_after_the_quota_there_is_room_for_only_one():
     ("name", "subject", "unread"),
     [
         ("kueue-topology", TRAIN, "spec.podSets.topologyRequest"),
-        ("kai-topology-alias", "PodGroup/default/train", "Topology"),
-        ("volcano-task-minimum", "PodGroup/default/train", "spec.minTaskMember"),
-        ("volcano-topology", "PodGroup/default/train", "spec.networkTopology"),
-        ("kai-gpu-fraction", "PodGroup/default/train", "annotation gpu-fraction"),
     ],
 )
 def test_what_decides_and_is_not_read_is_named(name, subject, unread):

@@ -11,6 +11,7 @@ from ganger.live.foreign.adapter import Adapter
 from ganger.live.foreign.missing_quota import missing_quota, quota_clauses, quota_remedies
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
+from ganger.queries.stages.queue.by_objects import is_held_by_gang_queue
 from ganger.queries.stages.waiter import Waiter
 
 
@@ -19,7 +20,7 @@ class HeldByQueue(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         waiter = case.waiter
-        if waiter is None or waiter.is_logged:
+        if waiter is None or waiter.is_logged or is_held_by_gang_queue(case):
             return
         if waiter.holder is not None:
             yield _held(waiter, waiter.holder)

@@ -10,6 +10,7 @@ from ganger.live.advising.unread_kinds import about_unread, unread_kinds
 from ganger.live.advising.unread_objects import unread_nodes
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
+from ganger.queries.stages.queue.by_objects import is_held_by_gang_queue
 from ganger.queries.stages.scheduling.placement_words import its_pods
 from ganger.queries.stages.waiter import Doubt, Standing, Waiter
 
@@ -22,7 +23,8 @@ class FitsOrNotJudged(Check):
         if waiter is None or waiter.is_logged:
             return
         if waiter.standing is Standing.FITS:
-            yield _fits(case, waiter)
+            if not is_held_by_gang_queue(case):
+                yield _fits(case, waiter)
         elif waiter.standing is Standing.UNKNOWN and waiter.unread is not None:
             yield _cannot_tell(case, waiter, waiter.unread)
         elif waiter.standing is Standing.REFUSED and (doubt := _doubt_of_refusal(waiter)) is not None:

@@ -1,0 +1,128 @@
+"""What the queues of Volcano and KAI have in common: a tree, in which the Pods on nodes use the quota."""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from types import MappingProxyType
+from typing import Final, NamedTuple, TypeAlias
+
+ByResource: TypeAlias = Mapping[str, int]
+
+_NOTHING: Final[ByResource] = MappingProxyType({})
+
+
+class GangQueue(NamedTuple):
+    """A Queue. A resource that `limit` or `quota` lacks is not bounded by it.
+
+    `reported` is the use in its status. It is set only if some Pods were not read.
+    """
+
+    name: str
+    parent: str | None = None
+    limit: ByResource = _NOTHING
+    quota: ByResource = _NOTHING
+    guarantee: ByResource = _NOTHING
+    weight: int = 1
+    state: str = "Open"
+    reported: ByResource = _NOTHING
+
+
+class QueuedGang(NamedTuple):
+    """A PodGroup in its `queue`. `job` is the subject of its owner, or its own.
+
+    Its Pods on nodes have `allocated`, and the others request `pending`. Of that, it needs `step` at once to
+    go on. `minimum` is Volcano's `minResources`. `since` is when its first Pod began to run, or else when it
+    was created, in microseconds.
+    """
+
+    uid: str
+    job: str
+    queue: str
+    since: int = 0
+    priority: int = 0
+    allocated: ByResource = _NOTHING
+    pending: ByResource = _NOTHING
+    step: ByResource = _NOTHING
+    minimum: ByResource = _NOTHING
+    phase: str = ""
+    preemptible: bool = True
+
+
+class Overrun(NamedTuple):
+    """`asked` of `resource` is more than what `holders` leave of `limit`, which `rule` sets for `queue`."""
+
+    queue: str
+    rule: str
+    resource: str
+    limit: int
+    asked: int
+    used: int
+    holders: tuple[tuple[QueuedGang, int], ...]
+
+
+@dataclass(frozen=True)
+class GangQueues:
+    """The queues of one system by name, and its gangs by uid.
+
+    `cluster` is what all nodes have; None if some were not read. `problems` has why a Queue cannot be read.
+    """
+
+    queues: Mapping[str, GangQueue]
+    gangs: Mapping[str, QueuedGang]
+    cluster: ByResource | None = None
+    problems: Mapping[str, str] = field(default_factory=dict)
+
+    def chain(self, name: str) -> list[GangQueue]:
+        """The queue and its ancestors. The last has a parent if that is missing, or if they form a cycle."""
+        found: dict[str, GangQueue] = {}
+        above: str | None = name
+        while above is not None and above in self.queues and above not in found:
+            found[above] = self.queues[above]
+            above = found[above].parent
+        return list(found.values())
+
+    def children(self, name: str) -> list[str]:
+        return sorted(each.name for each in self.queues.values() if each.parent == name)
+
+    def own(self, name: str) -> list[QueuedGang]:
+        return [each for each in self.below(name) if each.queue == name]
+
+    def below(self, name: str) -> Sequence[QueuedGang]:
+        """The gangs of a queue and of all below it, the oldest first."""
+        return self._below.get(name, ())
+
+    @cached_property
+    def _below(self) -> dict[str, list[QueuedGang]]:
+        chains = {name: self.chain(name) for name in self.queues}
+        found: dict[str, list[QueuedGang]] = {}
+        for gang in sorted(self.gangs.values(), key=lambda each: (each.since, each.job, each.uid)):
+            for queue in chains.get(gang.queue, ()):
+                found.setdefault(queue.name, []).append(gang)
+        return found
+
+    def overruns(
+        self,
+        queue: GangQueue,
+        rule: str,
+        limits: ByResource,
+        asked: ByResource,
+        held: Callable[[QueuedGang], ByResource] | None = None,
+    ) -> Iterator[Overrun]:
+        """Where `asked` exceeds `limits` of `queue`. `held` is what counts of a gang, if not all it has."""
+        for resource in sorted(name for name in asked if asked[name] and name in limits):
+            holders = tuple(
+                (gang, amount)
+                for gang in self.below(queue.name)
+                if (amount := (held(gang) if held else gang.allocated).get(resource, 0))
+            )
+            used = max(sum(amount for _, amount in holders), 0 if held else queue.reported.get(resource, 0))
+            if used + asked[resource] > limits[resource]:
+                yield Overrun(queue.name, rule, resource, limits[resource], asked[resource], used, holders)
+
+
+def summed(amounts: Iterable[ByResource]) -> dict[str, int]:
+    total: dict[str, int] = {}
+    for each in amounts:
+        for resource, amount in each.items():
+            total[resource] = total.get(resource, 0) + amount
+    return total

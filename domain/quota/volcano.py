@@ -1,0 +1,97 @@
+"""The limits of Volcano's queues. Source: Volcano 1.15, plugins `proportion` and `capacity`.
+
+Both keep a queue below a ceiling: its `capability`, and what the guarantees of other queues leave of the
+cluster. `proportion` also keeps it within its share by `weight`. `capacity` has no such share, and checks the
+ancestors, too. Which plugin runs is not in the objects.
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, Overrun, QueuedGang, summed
+
+CAPABILITY: Final = "capability"
+GUARANTEES: Final = "guarantees"
+SHARE: Final = "share"
+ROOT: Final = "root"
+PENDING: Final = "Pending"
+
+
+def uses_capacity(tree: GangQueues) -> bool:
+    """Whether a queue has a field that only the plugin `capacity` reads."""
+    return any(each.quota or each.parent not in (None, ROOT) for each in tree.queues.values())
+
+
+def volcano_overruns(tree: GangQueues, gang: QueuedGang) -> list[Overrun]:
+    """The ceilings that keep `gang` out of its queue, or else keep its Pods off the nodes.
+
+    The size of the cluster is left out: that is a lack of room.
+    """
+    chain = tree.chain(gang.queue)
+    asked, held = (gang.minimum, _reserved) if gang.phase == PENDING else (gang.step, None)
+    found: dict[tuple[str, str], Overrun] = {}
+    for queue in chain if uses_capacity(tree) else chain[:1]:
+        for rule, limits in ((CAPABILITY, queue.limit), (GUARANTEES, _left_by_guarantees(tree, queue))):
+            for each in tree.overruns(queue, rule, limits, asked, held):
+                known = found.setdefault((queue.name, each.resource), each)
+                found[queue.name, each.resource] = min(known, each, key=lambda one: one.limit)
+    return list(found.values())
+
+
+def share_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[Overrun]:
+    """Where the share by weight keeps the Pods of `gang` off the nodes."""
+    if gang.phase != PENDING and not uses_capacity(tree):
+        limits = {name: shares(tree, name).get(gang.queue) for name in gang.step}
+        known = {name: amount for name, amount in limits.items() if amount is not None}
+        yield from tree.overruns(tree.queues[gang.queue], SHARE, known, gang.step)
+
+
+def ceiling(tree: GangQueues, queue: GangQueue) -> dict[str, int]:
+    """The most that `queue` can have, for the resources of which that is less than the cluster has."""
+    left = _left_by_guarantees(tree, queue)
+    return {**left, **{name: min(most, left.get(name, most)) for name, most in queue.limit.items()}}
+
+
+def shares(tree: GangQueues, resource: str) -> dict[str, int]:
+    """What `proportion` gives each queue with gangs; nothing if it is not known how much the nodes have.
+
+    In rounds, what remains is divided by weight among the queues that can use more.
+    """
+    if tree.cluster is None or resource not in tree.cluster:
+        return {}
+    queues = [each for _, each in sorted(tree.queues.items()) if tree.own(each.name)]
+    most = {}
+    for queue in queues:
+        gangs = tree.own(queue.name)
+        wanted = sum(each.allocated.get(resource, 0) + each.pending.get(resource, 0) for each in gangs)
+        most[queue.name] = min(wanted, ceiling(tree, queue).get(resource, wanted))
+    given = dict.fromkeys(most, 0)  # in thousandths, so that rounding loses no whole unit
+    while queues and (remaining := tree.cluster[resource] * 1000 - sum(given.values())) > 0:
+        weights = sum(each.weight for each in queues)
+        for queue in queues:
+            part = min(given[queue.name] - (-remaining * queue.weight // weights), most[queue.name] * 1000)
+            given[queue.name] = max(part, queue.guarantee.get(resource, 0) * 1000)
+        queues = [each for each in queues if given[each.name] < most[each.name] * 1000]
+    return {name: amount // 1000 for name, amount in given.items()}
+
+
+def _left_by_guarantees(tree: GangQueues, queue: GangQueue) -> dict[str, int]:
+    """What the guarantees of its siblings leave, of the cluster or of the ceiling of its parent."""
+    chain = tree.chain(queue.name)
+    if tree.cluster is None or queue.name == ROOT or chain[-1].parent in tree.queues:
+        return {}
+    above = ceiling(tree, chain[1]) if chain[1:] and chain[1].name != ROOT else {}
+    siblings = (each for each in tree.queues.values() if (each.parent or ROOT) == (queue.parent or ROOT))
+    promised = summed(each.guarantee for each in siblings if each.name != ROOT)
+    return {
+        name: max(above.get(name, tree.cluster.get(name, 0)) - amount, 0) + queue.guarantee.get(name, 0)
+        for name, amount in promised.items()
+        if amount > queue.guarantee.get(name, 0)
+    }
+
+
+def _reserved(gang: QueuedGang) -> ByResource:
+    """Enqueue counts the minimum of each gang that it has let in, and nothing that a gang has above that."""
+    if gang.phase == "Inqueue" or (gang.phase == "Running" and gang.allocated and not gang.step):
+        return gang.minimum
+    return {name: min(amount, gang.minimum.get(name, 0)) for name, amount in gang.allocated.items()}

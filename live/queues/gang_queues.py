@@ -1,0 +1,108 @@
+"""Reads the queues of Volcano or KAI, and the gangs in them, from a State."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, ClassVar
+from weakref import WeakKeyDictionary
+
+from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, QueuedGang, summed
+from ganger.domain.state.group_forest import Tree
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.state import State
+from ganger.live.advising.unread_objects import lacks_other_namespaces
+from ganger.live.jobs.makers import ManifestsAt
+from ganger.live.read_kinds.declaration import ReadKind
+from ganger.live.read_kinds.objects import objects_of_kind
+
+
+class GangQueueReader(ABC):
+    """Reads the objects of one system."""
+
+    system: ClassVar[str]
+    queue_kind: ClassVar[ReadKind]
+    group_kind: ClassVar[ReadKind]
+
+    def __init__(self) -> None:
+        self._known: WeakKeyDictionary[State, tuple[int, GangQueues]] = WeakKeyDictionary()
+
+    def read(self, state: State, manifests_at: ManifestsAt) -> GangQueues:
+        """All queues and gangs. They are read once for a State, however many jobs are asked about."""
+        known = self._known.get(state)
+        if known is None or known[0] != state.position:
+            known = self._known[state] = state.position, self._read(state, manifests_at)
+        return known[1]
+
+    @abstractmethod
+    def queue(self, manifest: Mapping[str, Any]) -> GangQueue:
+        """Raises ValueError if a field is wrong."""
+
+    @abstractmethod
+    def completed(self, state: State, gang: QueuedGang, manifest: Mapping[str, Any]) -> QueuedGang:
+        """`gang` with what the `manifest` of its PodGroup adds."""
+
+    @abstractmethod
+    def assumed(self, tree: GangQueues) -> str:
+        """What is assumed of the configuration of its scheduler."""
+
+    def requests(self, pods: Sequence[Pod], manifests_at: ManifestsAt) -> dict[str, ByResource]:
+        """What a queue counts of each Pod, by its key."""
+        return {pod.key: {name: int(amount) for name, amount in pod.spec.shape.requests} for pod in pods}
+
+    def _read(self, state: State, manifests_at: ManifestsAt) -> GangQueues:
+        queues, problems, is_partial = {}, {}, lacks_other_namespaces(state)
+        for manifest in objects_of_kind(state, self.queue_kind):
+            try:
+                queue = self.queue(manifest)
+                queues[queue.name] = queue if is_partial else queue._replace(reported={})
+            except ValueError as error:
+                problems[manifest["metadata"]["name"]] = str(error)
+        groups = (*state.groups.values(), *state.composites.values())
+        roots = {each.uid: each for each in groups if each.foreign and each.parent is None}
+        gangs = {
+            root.uid: self.completed(state, self._gang(state, root, manifest, manifests_at), manifest)
+            for manifest in objects_of_kind(state, self.group_kind)
+            if (root := roots.get(manifest["metadata"]["uid"])) is not None
+        }
+        nodes = [state.nodes.facts(name).allocatable for name in state.nodes.names()]
+        cluster = summed({name: int(amount) for name, amount in each.items()} for each in nodes)
+        return GangQueues(queues, gangs, cluster if nodes and not state.absent else None, problems)
+
+    def _gang(
+        self, state: State, root: Group, manifest: Mapping[str, Any], manifests_at: ManifestsAt
+    ) -> QueuedGang:
+        leaves = state.leaves_of(root.kind, root.key)
+        bound = state.bound_below(root.kind, root.key)
+        pending = [pod for key in leaves for pod in pending_in(state, key)]
+        requests = self.requests([*bound, *pending], manifests_at)
+        step = list(_needed(state, state.forest.tree(root))) or pending[:1]
+        metadata = manifest["metadata"]
+        owner = next(iter(metadata.get("ownerReferences") or ()), {"kind": "PodGroup", **metadata})
+        return QueuedGang(
+            root.uid,
+            f"{owner['kind']}/{metadata['namespace']}/{owner['name']}",
+            str(manifest.get("spec", {}).get("queue") or ""),
+            min((pod.started_us or pod.created_us for pod in bound), default=root.created_us),
+            root.priority,
+            allocated=summed(requests[pod.key] for pod in bound),
+            pending=summed(requests[pod.key] for pod in pending),
+            step=summed(requests[pod.key] for pod in step),
+        )
+
+
+def pending_in(state: State, group: str) -> list[Pod]:
+    """The Pods of a PodGroup that wait for a node."""
+    members = state.members_of(group)
+    return [state.pods[key] for key in sorted((*members.pending, *members.foreign))]
+
+
+def _needed(state: State, tree: Tree) -> Iterator[Pod]:
+    """The Pods that a group lacks on nodes for its minimum. Of subgroups, those that lack the fewest."""
+    group = tree.group
+    if tree.children:
+        for pods in sorted((list(_needed(state, each)) for each in tree.children), key=len)[
+            : group.min_count
+        ]:
+            yield from pods
+    else:
+        lacking = group.min_count - len(state.members_of(group.key).bound)
+        yield from pending_in(state, group.key)[: max(lacking, 0)]

@@ -1,0 +1,99 @@
+"""The queues of Volcano and KAI, what their PodGroups say of them, and their kinds for topology."""
+
+from typing import Final
+
+from ganger.domain.kube.kinds import Kind
+from ganger.live.read_kinds.declaration import ReadKind, Value, fields
+
+_VOLCANO: Final = "scheduling.volcano.sh"
+_KAI: Final = "scheduling.run.ai"
+
+VOLCANO_QUEUE: Final = ReadKind(
+    Kind(name="Queue", group=_VOLCANO, versions=("v1beta1",), plural="queues", namespaced=False),
+    fields(
+        spec=fields(
+            "weight",
+            "parent",
+            capability=Value.AMOUNTS,
+            deserved=Value.AMOUNTS,
+            guarantee=fields(resource=Value.AMOUNTS),
+        ),
+        status=fields("state", allocated=Value.AMOUNTS),
+    ),
+)
+
+VOLCANO_POD_GROUP: Final = ReadKind(
+    Kind(name="PodGroup", group=_VOLCANO, versions=("v1beta1",), plural="podgroups"),
+    fields(
+        spec=fields(
+            "minMember",
+            "queue",
+            minResources=Value.AMOUNTS,
+            minTaskMember=Value.AMOUNTS,
+            networkTopology=fields("mode highestTierAllowed", "highestTierName"),
+        ),
+        status=fields("phase"),
+    ),
+)
+
+HYPER_NODE: Final = ReadKind(
+    Kind(
+        name="HyperNode",
+        group="topology.volcano.sh",
+        versions=("v1alpha1",),
+        plural="hypernodes",
+        namespaced=False,
+    ),
+    fields(
+        spec=fields(
+            "tier",
+            "tierName",
+            members=fields(
+                "type",
+                selector=fields(
+                    exactMatch=fields(names="name"),
+                    regexMatch=fields(names="pattern"),
+                    labelMatch=Value.SELECTOR,
+                ),
+            ),
+        )
+    ),
+)
+
+KAI_QUEUE: Final = ReadKind(
+    Kind(name="Queue", group=_KAI, versions=("v2",), plural="queues", namespaced=False),
+    fields(
+        spec=fields(
+            names="parentQueue", resources=dict.fromkeys(("gpu", "cpu", "memory"), fields("quota limit"))
+        ),
+        status=fields(allocated=Value.AMOUNTS),
+    ),
+)
+
+KAI_POD_GROUP: Final = ReadKind(
+    Kind(name="PodGroup", group=_KAI, versions=("v2alpha2",), plural="podgroups"),
+    fields(
+        spec=fields(
+            "preemptibility",
+            "queue priorityClassName",
+            topologyConstraint=fields(names="topology"),
+            subGroups=fields(topologyConstraint=fields(names="topology")),
+        )
+    ),
+)
+
+KAI_TOPOLOGY: Final = ReadKind(
+    Kind(
+        name="Topology", group="kai.scheduler", versions=("v1alpha1",), plural="topologies", namespaced=False
+    ),
+    fields(spec=fields(levels=fields(names="nodeLabel alias"))),
+)
+
+GANG_QUEUE_KINDS: Final = (
+    VOLCANO_QUEUE,
+    VOLCANO_POD_GROUP,
+    HYPER_NODE,
+    KAI_QUEUE,
+    KAI_POD_GROUP,
+    KAI_TOPOLOGY,
+)

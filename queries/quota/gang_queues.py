@@ -1,0 +1,110 @@
+"""The Queues of Volcano and KAI for `ganger quota`."""
+
+from collections.abc import Callable, Iterator
+
+from msgspec.structs import replace
+
+from ganger.domain.kube.readable_amounts import scarce_first
+from ganger.domain.kube.resources import CPU
+from ganger.domain.kube.times import rfc3339
+from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, QueuedGang, summed
+from ganger.domain.quota.kai import GPU
+from ganger.domain.quota.volcano import ceiling
+from ganger.domain.state.state import State
+from ganger.live.jobs.makers import ManifestsAt
+from ganger.live.queues.gang_queues import GangQueueReader
+from ganger.live.queues.kai import KAI_QUEUES
+from ganger.live.queues.volcano import VOLCANO_QUEUES
+from ganger.queries.quota.listing import (
+    QueuesOfSystem,
+    QuotaFigures,
+    QuotaJob,
+    QuotaQueue,
+    quota_amount,
+    quota_figures,
+)
+
+
+def volcano_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
+    """The quota is `spec.deserved`, and the limit what `spec.capability` and the guarantees leave."""
+    return _listed(VOLCANO_QUEUES, state, manifests_at, ceiling)
+
+
+def kai_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
+    return _listed(KAI_QUEUES, state, manifests_at, lambda _, queue: queue.limit)
+
+
+def _listed(
+    reader: GangQueueReader,
+    state: State,
+    manifests_at: ManifestsAt,
+    limit_of: Callable[[GangQueues, GangQueue], ByResource],
+) -> QueuesOfSystem:
+    if not any(state.read_objects.get(kind.name) for kind in (reader.queue_kind, reader.group_kind)):
+        return QueuesOfSystem()
+    tree, system = reader.read(state, manifests_at), reader.system
+    queues = tuple(_queue(system, tree, each, limit_of(tree, each)) for each in tree.queues.values())
+    notes = [f"Queue {name} of {system} cannot be read: {why}" for name, why in tree.problems.items()]
+    if {each.queue for each in tree.gangs.values()} - {*tree.queues, *tree.problems}:
+        notes.append(f"Some PodGroups of {system} name a Queue that does not exist or was not read")
+    return QueuesOfSystem(queues, (*notes, *([f"Assumed: {reader.assumed(tree)}"] if queues else ())))
+
+
+def _queue(system: str, tree: GangQueues, queue: GangQueue, limit: ByResource) -> QuotaQueue:
+    own, chain = tree.own(queue.name), tree.chain(queue.name)
+    parent = queue.parent if queue.parent in tree.queues and chain[-1].parent not in tree.queues else None
+    notes = [f"its state is {queue.state}"] if queue.state != "Open" else []
+    if queue.parent != parent:
+        notes.append(f"its parent {queue.parent} is missing, or its ancestors form a cycle")
+    return QuotaQueue(
+        system=system,
+        kind="Queue",
+        name=queue.name,
+        parent=parent,
+        parent_kind=parent and "Queue",
+        figures=tuple(_figures(tree, queue, limit)),
+        holders=tuple(_job(each, each.allocated) for each in own if each.allocated),
+        waiters=tuple(_job(each, _waiting(each)) for each in own if _waiting(each)),
+        namespaces=tuple(sorted({each.job.split("/")[1] for each in own})),
+        notes=tuple(notes),
+    )
+
+
+def _figures(tree: GangQueues, queue: GangQueue, limit: ByResource) -> Iterator[QuotaFigures]:
+    """Neither system records whose idle quota a queue uses, so nothing is `lent`."""
+    gangs = tree.below(queue.name)
+    allocated, waiting = summed(each.allocated for each in gangs), summed(map(_waiting, gangs))
+    for name in sorted({*queue.quota, *limit, *allocated, *waiting}, key=scarce_first):
+        quota, used = queue.quota.get(name), max(allocated.get(name, 0), queue.reported.get(name, 0))
+        figures = quota_figures(
+            _counted_like(name),
+            quota=quota,
+            limit=limit.get(name),
+            used=used,
+            borrowed=0 if quota is None else max(used - quota, 0),
+            waiting=waiting.get(name, 0),
+        )
+        yield replace(figures, resource=name)
+
+
+def _waiting(gang: QueuedGang) -> ByResource:
+    return gang.pending or (
+        gang.minimum if gang.phase in ("Pending", "Inqueue") and not gang.allocated else {}
+    )
+
+
+def _job(gang: QueuedGang, amounts: ByResource) -> QuotaJob:
+    names = sorted(amounts, key=scarce_first)
+    return QuotaJob(
+        job=gang.job,
+        amounts=tuple(
+            replace(quota_amount(_counted_like(each), amounts[each]), resource=each) for each in names
+        ),
+        since=rfc3339(gang.since),
+        priority=gang.priority,
+    )
+
+
+def _counted_like(resource: str) -> str:
+    """KAI's GPUs are in thousandths, as cpu is."""
+    return CPU if resource == GPU else resource
