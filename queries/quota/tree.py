@@ -70,9 +70,13 @@ def part_of(
 def _systems(cluster: Cluster, state: State) -> list[QueuesOfSystem]:
     if state.observed is None:
         return []
+    from ganger.queries.quota.gang_queues import kai_queues, volcano_queues
     from ganger.queries.quota.kueue import kueue_queues  # it loads the model of Kueue
 
-    return [kueue_queues(state)]
+    return [
+        kueue_queues(state),
+        *(each(state, cluster.manifests_at) for each in (volcano_queues, kai_queues)),
+    ]
 
 
 def _why_no_queues(state: State) -> str:
