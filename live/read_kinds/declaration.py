@@ -22,6 +22,8 @@ class Value(enum.Enum):
     AMOUNTS = enum.auto()
     """Quantities by the names of resources."""
     NAMES_BY_RESOURCE = enum.auto()
+    NUMBERS_BY_NAME = enum.auto()
+    """Numbers by names that somebody chose."""
     POD_TEMPLATE = enum.auto()
     """A PodTemplateSpec, of which only what decides its creation and scheduling is kept."""
 

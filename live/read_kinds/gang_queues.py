@@ -29,7 +29,7 @@ VOLCANO_POD_GROUP: Final = ReadKind(
             "minMember",
             "queue",
             minResources=Value.AMOUNTS,
-            minTaskMember=Value.AMOUNTS,
+            minTaskMember=Value.NUMBERS_BY_NAME,
             networkTopology=fields("mode highestTierAllowed", "highestTierName"),
         ),
         status=fields("phase"),

@@ -154,6 +154,8 @@ class ReadRedactor(Redactor):
                     return {self._resource(name): amount for name, amount in value.items()}
                 case Value.NAMES_BY_RESOURCE:
                     return {resource: self._kept(name, Value.NAME) for resource, name in value.items()}
+                case Value.NUMBERS_BY_NAME:
+                    return {self._kept(name, Value.NAME): number for name, number in value.items()}
                 case Value.LABELS:
                     return self._mapping("labels", value)
                 case Value.SELECTOR:
