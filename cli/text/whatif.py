@@ -36,8 +36,8 @@ def render_whatif(found: WhatIf) -> Text:
     for job in found.submitted:
         _submitted(page, job)
     jobs = {each.workload: each.job for each in found.admissions if each.job}
-    for each in found.admissions:
-        for line in _admission(each, jobs):
+    for outcome in found.admissions:
+        for line in _admission(outcome, jobs):
             page.line(line)
     if found.admissions:
         page.gap()

@@ -84,10 +84,8 @@ class Admissions:
         return {turns.jobs[key]: self._submissions.get(key) for key in settled}
 
     def judged(self) -> set[str]:
-        """The groups of the Workloads of which the model can tell, or of which the answer says it cannot."""
-        turns = self._turns
-        keys = (key for key in turns.objects.workloads if key in self._differing or key not in turns.unknown)
-        return {f"{POD_GROUP}/{key}" for key in keys}
+        """The groups of the Workloads with which Kueue does something else."""
+        return {f"{POD_GROUP}/{key}" for key in self._differing}
 
     def waiting(self) -> Iterator[Ref]:
         """The jobs that get no quota with the change, as without it."""

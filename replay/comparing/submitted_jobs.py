@@ -151,7 +151,7 @@ def submitted(fork: Fork, ref: Ref, queue: QueueAnswer | None = None) -> Submiss
     job, facts = case.job, case.job.parts[0].facts if case.job.parts else None
     found = (each for each in findings_of(case) if not each.code.endswith(".nothingFound"))
     findings = [each for each in found if each.needs_change or each.status is Effect.UNKNOWN]
-    roles = job.missing if job.pods or facts is None else facts.roles
+    roles: Sequence[PodRole] = job.missing if job.pods or facts is None else facts.roles
     needed = (job.needed if job.pods else (facts and facts.minimum) or sum(one.number for one in roles)) or 0
     if queue is not None and (queue.placings is not None or queue.doubt):
         findings = [each for each in findings if each.stage is not Stage.QUEUE]

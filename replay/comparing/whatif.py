@@ -103,7 +103,7 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     says whether there would be room. `still_waiting` are the first of those that wait in both
     forks, by name. `unread_pods` is true if only the Pods of some namespaces were read. `submitted` are the
     jobs among the manifests of the change. Where the queues of Kueue were read, `admissions` has the
-    Workloads that the change affects, and `held` has none of which the model can tell.
+    Workloads that the change affects, and `held` leaves them out.
     """
 
     fork: LogMoment
