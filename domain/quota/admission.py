@@ -54,6 +54,9 @@ def admit(
     cycles = QuotaCycles(draft, [workload, *(one for one in others if one.key != workload.key)])
     if not alone.succeeds:
         return structs.replace(_refused(draft, alone), ahead=_ahead(cycles, alone))
+    if alone.choice.level == 0 and cycles.head(queue) is workload:
+        # A head that need not borrow has its turn before those that do, so theirs need not be played.
+        cycles.leave_out(lambda other: other != queue.node and tree.borrows(other, alone.need.request))
     return _among_others(cycles, alone)
 
 

@@ -6,7 +6,7 @@ lost to an earlier head stays, too. Victims give back their quota when the cycle
 cycle later: Kueue retries a preemptor without pause, so it normally sees the free quota first.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from heapq import heapify, heappop, heappush
 from typing import NamedTuple
 
@@ -15,7 +15,7 @@ import msgspec
 from ganger.domain.quota.answers import Grade, QueueStop
 from ganger.domain.quota.bids import QuotaBid, bid_of
 from ganger.domain.quota.draft import QuotaDraft, QuotaHolder
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaReservation
+from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode, QuotaReservation
 from ganger.domain.quota.order import Place, in_turn, place_of
 from ganger.domain.quota.stops import queue_of
 
@@ -78,6 +78,10 @@ class QuotaCycles:
 
     def head(self, queue: ClusterQueue) -> KueueWorkload | None:
         return self._lines[queue.name].head if queue.name in self._lines else None
+
+    def leave_out(self, is_left_out: Callable[[QuotaNode], bool]) -> None:
+        """Forget the Workloads that wait in some queues."""
+        self._lines = {name: line for name, line in self._lines.items() if not is_left_out(line.queue.node)}
 
     def _enqueue(self, workload: KueueWorkload) -> None:
         if stops := self.draft.stops(workload):

@@ -21,16 +21,9 @@ _Lines: TypeAlias = dict[QuotaNode, deque[QuotaHolder]]
 
 def fair_victims(draft: QuotaDraft, need: QuotaNeed) -> Victims:
     """The victims that let the Workload fit; none if the shares do not allow enough."""
-    tree, own = draft.tree, need.queue.node
-    queues = [own] if need.queue.reclaim_within_cohort == "Never" else tree.queues(tree.path(own)[-1])
-    lines = {
-        queue: deque(holders)
-        for queue in queues
-        if (queue == own or tree.borrows(queue, need.short))
-        and (holders := candidates_in(draft, need, queue))
-    }
+    tree = draft.tree
     victims: Victims = []
-    for holder, reason in _FairSearch(draft, need).offers(lines):
+    for holder, reason in _FairSearch(draft, need).offers():
         tree.use(holder.queue, holder.usage, -1)
         victims.append((holder, reason))
         if is_met(draft, need, victims):
@@ -49,20 +42,37 @@ class _FairSearch:
         self._own = need.queue.node
         self._own_path = draft.tree.path(self._own)
         self._shares: dict[QuotaNode, DominantShare | None] = {}
+        self._within_quota = need.is_within_quota(draft.tree)
 
-    def offers(self, lines: _Lines) -> Iterator[tuple[QuotaHolder, VictimReason]]:
-        for holder, reason in self._by_strategies(lines):
+    def offers(self) -> Iterator[tuple[QuotaHolder, VictimReason]]:
+        for holder, reason in self._by_strategies(self._candidates()):
             yield holder, reason
             for node in self._tree.path(holder.queue):
                 self._shares.pop(node, None)
 
+    def _candidates(self) -> _Lines:
+        """The candidates of each queue, without the branches that both strategies would pass over.
+
+        Such a branch has a lower share than the own one has even without all its candidates.
+        """
+        tree, need = self._tree, self._need
+        lines = {self._own: candidates_in(self._draft, need, self._own)}
+        for ours, parent in pairwise(self._own_path if need.queue.reclaim_within_cohort != "Never" else ()):
+            lowest = NO_SHARE
+            if not self._within_quota:
+                with tree.without([holder.workload for line in lines.values() for holder in line]):
+                    lowest = self._draft.shares.of(ours, self._request_at(ours))
+            for theirs in tree.children(parent):
+                if theirs != ours and self._share(theirs) >= lowest:
+                    borrowers = (queue for queue in tree.queues(theirs) if tree.borrows(queue, need.short))
+                    lines |= {queue: candidates_in(self._draft, need, queue) for queue in borrowers}
+        return {queue: deque(line) for queue, line in lines.items() if line}
+
     def _by_strategies(self, lines: _Lines) -> Iterator[tuple[QuotaHolder, VictimReason]]:
-        overdrawn = dict(self._tree.overdrawn(self._own, self._need.request))
-        within_quota = overdrawn.keys().isdisjoint(self._need.short)
         again: _Lines = {}
         for queue in self._richest(lines):
             line = lines[queue]
-            if queue == self._own or within_quota:
+            if queue == self._own or self._within_quota:
                 yield line.popleft(), "InClusterQueue" if queue == self._own else "InCohortReclamation"
                 continue
             ours, theirs = self._rivals(queue)
@@ -135,11 +145,14 @@ class _FairSearch:
     def _borrowers_share(self, node: QuotaNode) -> DominantShare | None:
         """The share of `node` with the request counted in; None if it borrows nothing."""
         if node not in self._shares:
-            more: Mapping[Pair, int] = {}
-            if node in self._own_path:
-                more = self._need.request
-                for lower in self._own_path[: self._own_path.index(node)]:
-                    more = self._tree.beyond_kept(lower, more)
+            more = self._request_at(node) if node in self._own_path else {}
             borrows = self._tree.overdrawn(node, more)
             self._shares[node] = self._draft.shares.of(node, more) if borrows else None
         return self._shares[node]
+
+    def _request_at(self, node: QuotaNode) -> Mapping[Pair, int]:
+        """The part of the request that `node`, on the own path, would see."""
+        more = self._need.request
+        for lower in self._own_path[: self._own_path.index(node)]:
+            more = self._tree.beyond_kept(lower, more)
+        return more

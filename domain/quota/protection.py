@@ -11,7 +11,7 @@ def protected(draft: QuotaDraft, need: QuotaNeed) -> tuple[Protected, ...]:
     tree, own = draft.tree, need.queue.node
     by_right = {debtor.branch[0]: debtor.by_right for debtor in debtors(tree, need)}
     fair = draft.objects.fair_sharing
-    within_quota = dict(tree.overdrawn(own, need.request)).keys().isdisjoint(need.short)
+    within_quota = need.is_within_quota(tree)
 
     def rule(holder: QuotaHolder) -> ProtectionRule:
         policy = need.policy_for(holder.queue)

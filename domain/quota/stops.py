@@ -75,6 +75,9 @@ def queue_stops(tree: QuotaTree, queue: ClusterQueue) -> Iterator[QueueStop]:
             yield _absent(objects, "AdmissionCheck", check)
         elif not objects.checks[check]:
             yield QueueStop("checkInactive", "AdmissionCheck", check)
+    root = tree.path(queue.node)[-1]
+    if root.kind == "Cohort" and root.name not in objects.cohorts and "Cohort" in objects.unread:
+        yield QueueStop("unread", "Cohort", root.name)  # It may have quota, limits and a parent.
     if cycle := tree.cycle(queue.node):
         yield QueueStop("cycle", "Cohort", cycle[0], "spec.parentName", " > ".join((*cycle, cycle[0])))
     for attribute, (field, known) in _POLICIES.items():

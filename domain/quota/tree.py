@@ -11,7 +11,15 @@ from contextlib import contextmanager
 from fractions import Fraction
 
 from ganger.domain.quota.answers import BindingLimit
-from ganger.domain.quota.objects import Cohort, KueueWorkload, Pair, PairQuota, QuotaNode, QuotaObjects
+from ganger.domain.quota.objects import (
+    ClusterQueue,
+    Cohort,
+    KueueWorkload,
+    Pair,
+    PairQuota,
+    QuotaNode,
+    QuotaObjects,
+)
 
 _NO_QUOTA = PairQuota()
 
@@ -27,7 +35,8 @@ class QuotaTree:
         self._parent: dict[QuotaNode, QuotaNode] = {}
         self._quotas: dict[QuotaNode, Mapping[Pair, PairQuota]] = {}
         self._weight: dict[QuotaNode, Fraction] = {}
-        for spec in (*objects.cluster_queues.values(), *objects.cohorts.values()):
+        specs: list[ClusterQueue | Cohort] = [*objects.cluster_queues.values(), *objects.cohorts.values()]
+        for spec in specs:
             self._quotas[spec.node], self._weight[spec.node] = spec.quotas, spec.weight
             if above := spec.parent if isinstance(spec, Cohort) else spec.cohort:
                 self._parent[spec.node] = QuotaNode("Cohort", above)
@@ -246,7 +255,8 @@ class QuotaTree:
         """Undo `add`."""
         if held := workload.reservation:
             queue = QuotaNode("ClusterQueue", held.cluster_queue)
-            if queue in self._holders and self._holders[queue].pop(workload.key, None):
+            if workload.key in self._holders.get(queue, ()):
+                del self._holders[queue][workload.key]
                 self.use(queue, held.usage, -1)
 
     def use(self, queue: QuotaNode, usage: Mapping[Pair, int], sign: int = 1) -> None:

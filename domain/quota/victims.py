@@ -6,6 +6,7 @@ from typing import NamedTuple, TypeAlias
 from ganger.domain.quota.answers import TopologyQuestion, VictimReason
 from ganger.domain.quota.draft import QuotaDraft, QuotaHolder
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode
+from ganger.domain.quota.tree import QuotaTree
 
 Victims: TypeAlias = list[tuple[QuotaHolder, VictimReason]]
 
@@ -23,6 +24,10 @@ class QuotaNeed(NamedTuple):
         """The policy of the waiting Workload's queue towards the Workloads of `other`."""
         own = other.name == self.queue.name
         return self.queue.within_cluster_queue if own else self.queue.reclaim_within_cohort
+
+    def is_within_quota(self, tree: QuotaTree) -> bool:
+        """Whether the queue would borrow none of the short pairs, with the request counted in."""
+        return not any(pair in self.short for pair, _ in tree.overdrawn(self.queue.node, self.request))
 
     def outranks(self, holder: QuotaHolder, policy: str) -> bool:
         """Whether `policy` lets the waiting Workload preempt `holder`."""

@@ -17,6 +17,7 @@ STRICT = {"queueing_strategy": "StrictFIFO"}
 @pytest.mark.parametrize(
     ("given", "outcome", "stop"),
     [
+        (objects(queue("a", 4), unread={"Cohort"}), "unknown", QueueStop("unread", "Cohort", "all")),
         (objects(), "waits", QueueStop("missing", "LocalQueue", "team/a")),
         (objects(unread={"LocalQueue"}), "unknown", QueueStop("unread", "LocalQueue", "team/a")),
         (objects(queue("a", 4, flavors=["t4"])), "waits", QueueStop("missing", "ResourceFlavor", "t4")),

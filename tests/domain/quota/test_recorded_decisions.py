@@ -1,0 +1,42 @@
+"""The model decides as Kueue 0.17.8 did when the Workload `train` came to a random tree of queues."""
+
+import gzip
+import json
+from pathlib import Path
+
+import pytest
+
+from asking import case_of
+from ganger.domain.quota.admission import admit
+from ganger.domain.quota.settle import settle
+from ganger.live.queues.kueue.reading import quota_objects
+
+RECORDED = json.loads(gzip.decompress(Path(__file__).with_name("recorded_decisions.json.gz").read_bytes()))
+# The victims queued again before Kueue retried their preemptor, and took the quota back: a race.
+VICTIMS_CAME_FIRST = {"random-084"}
+
+
+def as_recorded(held, victims):
+    return {
+        "reserved": held is not None,
+        "flavors": held.flavors if held else {},
+        "counts": held.counts if held else {},
+        "victims": {one.workload.partition("/")[2]: one.reason for one in victims},
+    }
+
+
+@pytest.mark.parametrize("name", RECORDED)
+def test_the_first_decision_and_the_state_at_rest(name):
+    recorded = RECORDED[name]
+    key = f"{recorded['namespace']}/train"
+    with case_of(recorded["objects"], "workload/train") as case:
+        objects = quota_objects(case.state)
+
+    answer = admit(objects, objects.workloads[key])
+    assert answer.outcome != "unknown"
+    assert as_recorded(answer if answer.outcome == "admitted" else None, answer.victims) == recorded["first"]
+
+    settled = settle(objects)
+    victims = [one for one in settled.evicted if one.by == key]
+    at_rest = as_recorded(settled.objects.workloads[key].reservation, victims)
+    assert (at_rest == recorded["final"]) == (name not in VICTIMS_CAME_FIRST), at_rest
