@@ -7,6 +7,7 @@ from ganger.domain.quota.bids import QuotaBid, bid_of
 from ganger.domain.quota.cycles import QuotaCycles
 from ganger.domain.quota.draft import FitsTopology, QuotaDraft
 from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
+from ganger.domain.quota.preemption import debtors
 from ganger.domain.quota.protection import protected
 from ganger.domain.quota.settle import turns_of, waiting_by_root
 from ganger.domain.quota.stops import eviction_due, queue_of
@@ -54,10 +55,18 @@ def admit(
     cycles = QuotaCycles(draft, [workload, *(one for one in others if one.key != workload.key)])
     if not alone.succeeds:
         return structs.replace(_refused(draft, alone), ahead=_ahead(cycles, alone))
-    if alone.choice.level == 0 and cycles.head(queue) is workload:
-        # A head that need not borrow has its turn before those that do, so theirs need not be played.
-        cycles.leave_out(lambda other: other != queue.node and tree.borrows(other, alone.need.request))
+    if cycles.head(queue) is workload:
+        cycles.leave_out(_later_queues(tree, alone))
     return _among_others(cycles, alone)
+
+
+def _later_queues(tree: QuotaTree, bid: QuotaBid) -> set[str]:
+    """The queues whose turns need not be played: they borrow, and so come after a head that does not."""
+    need = bid.need._replace(short=tuple(bid.need.request))
+    own_cohorts = tree.path(need.queue.node)[1:-1] if tree.objects.fair_sharing else ()
+    if bid.choice.level or any(tree.overdrawn(cohort, need.request) for cohort in own_cohorts):
+        return set()
+    return {debtor.branch[0].name for debtor in debtors(tree, need)}
 
 
 def _stopped(queue: str | None, stops: tuple[QueueStop, ...]) -> Admission:

@@ -6,7 +6,7 @@ lost to an earlier head stays, too. Victims give back their quota when the cycle
 cycle later: Kueue retries a preemptor without pause, so it normally sees the free quota first.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from heapq import heapify, heappop, heappush
 from typing import NamedTuple
 
@@ -15,7 +15,7 @@ import msgspec
 from ganger.domain.quota.answers import Grade, QueueStop
 from ganger.domain.quota.bids import QuotaBid, bid_of
 from ganger.domain.quota.draft import QuotaDraft, QuotaHolder
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode, QuotaReservation
+from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaReservation
 from ganger.domain.quota.order import Place, in_turn, place_of
 from ganger.domain.quota.stops import queue_of
 
@@ -60,6 +60,7 @@ class QuotaCycles:
         self.unknown: dict[str, tuple[QueueStop, ...]] = {}
         self.moved = True
         self._lines: dict[str, _Line] = {}
+        self._left_out: set[str] = set()
         self._returning: list[KueueWorkload] = []
         self._clock_us = draft.objects.now_us
         self._failed: dict[tuple[object, ...], QuotaBid] = {}
@@ -79,9 +80,9 @@ class QuotaCycles:
     def head(self, queue: ClusterQueue) -> KueueWorkload | None:
         return self._lines[queue.name].head if queue.name in self._lines else None
 
-    def leave_out(self, is_left_out: Callable[[QuotaNode], bool]) -> None:
-        """Forget the Workloads that wait in some queues."""
-        self._lines = {name: line for name, line in self._lines.items() if not is_left_out(line.queue.node)}
+    def leave_out(self, queues: set[str]) -> None:
+        """Give no more turns to the Workloads of `queues`."""
+        self._left_out |= queues
 
     def _enqueue(self, workload: KueueWorkload) -> None:
         if stops := self.draft.stops(workload):
@@ -100,7 +101,8 @@ class QuotaCycles:
 
     def run(self) -> list[HeadTurn]:
         """One cycle. Afterwards `moved` says whether the next one can differ."""
-        bids = [self._bid(head, line.queue) for line in self._lines.values() if (head := line.head)]
+        lines = (line for name, line in self._lines.items() if name not in self._left_out)
+        bids = [self._bid(head, line.queue) for line in lines if (head := line.head)]
         turns = self._contend([bid for bid in bids if self._can_judge(bid)])
         self.moved = bool(self._returning)
         for turn in turns:
