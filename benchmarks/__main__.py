@@ -26,6 +26,7 @@ MODULES = {
     "record": ("P32", "P35", "P36", "P37"),
     "record_large": ("P33", "P34"),
     "devices": ("P38",),
+    "quota": ("P39",),
 }
 """The modules, with the rows that each measures."""
 

@@ -26,7 +26,7 @@ def measure() -> list[Row]:
     with TemporaryDirectory() as folder:
         _write_store(folder)
         commands = [(REFERENCE,), *((GANGER, *words) for _, words in ROWS)]
-        runs = [[_cpu_seconds(command, folder) for command in commands] for _ in range(RUNS + 1)]
+        runs = [[cpu_seconds(command, folder) for command in commands] for _ in range(RUNS + 1)]
     reference, *ours = (median(taken) for taken in zip(*runs[1:], strict=True))  # the first one compiles
     return [
         Row(
@@ -58,7 +58,7 @@ def _write_store(folder: str) -> None:
     store.close()
 
 
-def _cpu_seconds(command: Sequence[str], folder: str) -> float:
+def cpu_seconds(command: Sequence[str], folder: str) -> float:
     """User and system time of Python with the code and the arguments of `command`."""
     # pip compiles what it installs, so Python is to compile ganger as well, and to keep that.
     compiling = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}

@@ -11,7 +11,7 @@ from typing import Optional
 import msgspec
 from msgspec import UNSET, UnsetType, field
 
-from ganger.domain.findings.shown import JobCounts, ShownFinding
+from ganger.domain.findings.shown import JobCounts, ShownAdmission, ShownFinding
 from ganger.domain.kube.versions.rules import ClusterVersion, Evidence
 
 LEVELS = (0, 1, 2, 3)
@@ -554,6 +554,7 @@ class Explanation(Brief, frozen=True, kw_only=True):
     Observed clusters: `scheduler` is what the scheduler of the cluster says, and `finding` what ganger finds.
     `agrees` says whether both refuse the object. It is None if one of them says nothing, or if something may
     decide that ganger does not judge: `not_judged` names it. `rules` are those that it judged by.
+    `admission` is None for a job that is not Kueue's, and where ganger cannot tell.
     """
 
     entity: str | None = None
@@ -598,6 +599,7 @@ class Explanation(Brief, frozen=True, kw_only=True):
     agrees: bool | None = None
     not_judged: tuple[str, ...] = ()
     finding: str = ""
+    admission: ShownAdmission | None = None
     rules: AppliedRules | UnsetType = UNSET
 
     @property

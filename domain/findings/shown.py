@@ -46,6 +46,18 @@ class JobCounts(msgspec.Struct, frozen=True, kw_only=True):
     running: int
 
 
+class ShownAdmission(msgspec.Struct, frozen=True, kw_only=True):
+    """What Kueue would do with a Workload now: `admitted`, `preempts` or `waits`.
+
+    `flavors` and `counts` are by pod set. `victims` are the subjects that the reader may see.
+    """
+
+    outcome: str
+    flavors: dict[str, dict[str, str]]
+    counts: dict[str, int]
+    victims: tuple[str, ...]
+
+
 def shown_finding(finding: Finding, audience: Audience) -> ShownFinding:
     """`finding` without what `audience` may not see."""
     summary, clauses = audience.text(finding.summary), tuple(map(audience.text, finding.clauses))

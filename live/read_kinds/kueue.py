@@ -45,6 +45,8 @@ KUEUE_WORKLOAD: Final = _declared(
             ),
         ),
         status=fields(
+            "",
+            "clusterName",
             admission=fields(
                 "",
                 "clusterQueue",

@@ -22,7 +22,7 @@ from ganger.domain.explaining.explanation import (
 from ganger.domain.explaining.next_try import missing_below
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Audience
-from ganger.domain.findings.shown import shown_finding
+from ganger.domain.findings.shown import ShownAdmission, shown_finding
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Group, Pod
@@ -34,6 +34,7 @@ from ganger.live.memberships import also_called
 from ganger.live.verdicts import GATED
 from ganger.queries.observed_preemptions import preemption_of_group, preemption_of_pod
 from ganger.queries.stages.case import SCHEDULED_KINDS, Case
+from ganger.queries.stages.queue.kueue.stored import ticket_of
 from ganger.queries.stages.remedies import Remedied, helpful_changes
 from ganger.queries.stages.started import counts_of, has_started
 from ganger.queries.stages.waiter import Standing, Waiter
@@ -71,6 +72,19 @@ def explanation_of(case: Case, found: Remedied, audience: Audience) -> Explanati
         would_help_cut_off=found.cut_off,
         job=None if case.ref.kind in SCHEDULED_KINDS else counts_of(case),
         started=has_started(case, findings),
+        admission=_admission(case, audience),
+    )
+
+
+def _admission(case: Case, audience: Audience) -> ShownAdmission | None:
+    if not case.level or (ticket := ticket_of(case)) is None or ticket.admission.outcome == "unknown":
+        return None
+    found = ticket.admission
+    return ShownAdmission(
+        outcome=found.outcome,
+        flavors={name: dict(each) for name, each in found.flavors.items()},
+        counts=dict(found.counts),
+        victims=tuple(filter(audience.sees, (f"Workload/{each.workload}" for each in found.victims))),
     )
 
 

@@ -19,6 +19,13 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         "pods_not_made",
     ),
     Stage.QUEUE: (
+        "kueue.elsewhere",
+        "kueue.stops",
+        "kueue.turn",
+        "kueue.coverage",
+        "kueue.limits",
+        "kueue.topology",
+        "kueue.reserved",
         "volcano",
         "kai",
         "held",

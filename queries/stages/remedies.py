@@ -8,8 +8,9 @@ from msgspec.structs import replace
 from ganger.domain.counterfactuals.search_budget import CutOff, SearchBudget
 from ganger.domain.explaining.explanation import HelpfulChange
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
-from ganger.domain.findings.phrase import Audience, Ref, refs_in
+from ganger.domain.findings.phrase import Audience, Ref, few_of, refs_in
 from ganger.queries.stages.case import Case
+from ganger.queries.stages.queue.kueue.stored import ticket_of
 from ganger.queries.stages.runner import findings_of
 
 
@@ -69,7 +70,7 @@ def _shown(remedy: Remedy, audience: Audience) -> HelpfulChange:
 def doubts_placement(finding: Finding) -> bool:
     """Whether `finding` says that ganger cannot tell if the Pods get nodes."""
     is_unknown = finding.status is Effect.UNKNOWN and not finding.code.endswith(".notRead")
-    return is_unknown and finding.stage is Stage.SCHEDULING
+    return is_unknown and (finding.stage is Stage.SCHEDULING or finding.code == "queue.notJudged")
 
 
 class _RemedyTests:
@@ -79,7 +80,8 @@ class _RemedyTests:
 
     def run(self) -> Remedied:
         findings = [
-            replace(each, remedies=tuple(map(self._tested, each.remedies))) for each in self._findings
+            _without_useless(replace(each, remedies=tuple(map(self._tested, each.remedies))))
+            for each in self._findings
         ]
         index = next((index for index, each in enumerate(findings) if _is_for_search(each)), None)
         if index is not None:
@@ -97,7 +99,7 @@ class _RemedyTests:
             self._cut_off = True
             return remedy
         after = self._case.after(remedy.edits)
-        return remedy if after is None else _judged(remedy, findings_of(after))
+        return remedy if after is None else _with_victims(_judged(remedy, findings_of(after)), after)
 
     def _searched(self) -> Iterator[Remedy]:
         from ganger.queries.trials.help_search import help_on
@@ -137,6 +139,22 @@ class _RemedyTests:
         if remedy.evicts:  # no check waits for the victims to end
             left = [each for each in left if each.stage is not Stage.SCHEDULING]
         return _judged(remedy, left)
+
+
+def _with_victims(remedy: Remedy, after: Case) -> Remedy:
+    """`remedy`, which says whom Kueue would preempt `after` it."""
+    if (ticket := ticket_of(after)) is None or not ticket.victims:
+        return remedy
+    phrase = (*remedy.phrase, " (preempts ", *few_of((job,) for job in ticket.victims), ")")
+    pods = (pod.key for each in ticket.admission.victims for pod in ticket.pods_of(each.workload))
+    return replace(remedy, phrase=phrase, evicts=tuple(pods))
+
+
+def _without_useless(finding: Finding) -> Finding:
+    """Drop the remedies after which a queue still holds the job, if another one gets it through."""
+    useful = tuple(each for each in finding.remedies if each.remains != finding.summary)
+    has_better = finding.stage is Stage.QUEUE and any(each.proved or each.remains for each in useful)
+    return replace(finding, remedies=useful) if has_better else finding
 
 
 def _is_for_search(finding: Finding) -> bool:

@@ -19,6 +19,8 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
     facts = job.parts[0].facts if job.parts else None
     if facts is not None and facts.has_ended:
         return facts.succeeded is not None
+    if ended := next((each for each in findings if each.code == "queue.finished"), None):
+        return not ended.holds
     holding = {finding.stage for finding in findings if finding.holds}
     if not holding.issubset(_OF_SOME_PODS):
         return False

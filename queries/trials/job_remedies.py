@@ -59,6 +59,13 @@ def only_bound_pods(case: Case, plan: PlannedJob) -> Remedy | None:
     return _Rewording(case, plan).smaller(job.parts[0], by=len(plan.pods))
 
 
+def fewer_pods(case: Case, *, by: int) -> Remedy | None:
+    """Make a job smaller; None if no field says its size, or if no Pod would be left."""
+    if not is_about_job(case):
+        return None
+    return _Rewording(case, PlannedJob(case.trial(), None)).smaller(case.job.parts[0], by=by)
+
+
 def _as_found(change: CandidateChange) -> Remedy:
     return Remedy(
         kind=change.kind,

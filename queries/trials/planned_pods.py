@@ -22,6 +22,7 @@ from ganger.live.foreign.registry import ADAPTERS
 from ganger.live.jobs.pods_of_jobs import owner_reference
 from ganger.live.jobs.reader import PodRole
 from ganger.queries.stages.case import Case
+from ganger.queries.stages.queue.kueue.stored import needs_no_room, ticket_of
 from ganger.queries.trials.admitted_gangs import pod_with_defaults, priority_of, why_not_made
 from ganger.queries.trials.own_rules import resolve_aliases
 from ganger.queries.trials.planned_claims import PlannedClaims
@@ -79,7 +80,14 @@ def is_about_job(case: Case) -> bool:
 
 
 def _plainly_planned(case: Case) -> PlannedJob:
-    return _Planner(case, {}).plan()
+    """A job of Kueue is planned as that would admit it."""
+    if needs_no_room(case):
+        return PlannedJob(case.trial(), None)
+    if (ticket := ticket_of(case)) is None or (ticket.has_reservation and not case.job.missing):
+        return _Planner(case, {}).plan()
+    from ganger.queries.stages.queue.kueue.placing import as_admitted, placings_of
+
+    return _Planner(as_admitted(ticket), placings_of(ticket)).plan()
 
 
 class _Planner:
@@ -144,11 +152,11 @@ class _Planner:
         sets = self._trial.manifest_at(self._leaves[0].manifest)["spec"].get("podSets") or ()
         return [
             PodRole(
-                each.get("name", ""),
+                each.get("name", str(index)),
                 each["number"],
                 {"metadata": {"labels": each["labels"]}, "spec": each["spec"]},
             )
-            for each in sets
+            for index, each in enumerate(sets)
         ]
 
     def _set_of(self, role: PodRole) -> Manifest:
@@ -238,7 +246,7 @@ class _Planner:
             each for each in spec.pop("schedulingGates", None) or () if not _is_of_queue(each["name"])
         ]:
             spec["schedulingGates"] = gates
-        if placing := self._placings.get(role) or self._placings.get(ALL_ROLES):
+        if placing := self._placings.get(role.lower()) or self._placings.get(ALL_ROLES):
             spec["nodeSelector"] = {**(spec.get("nodeSelector") or {}), **placing.node_selector}
             spec["tolerations"] = [*(spec.get("tolerations") or ()), *placing.tolerations]
 

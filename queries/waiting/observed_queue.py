@@ -103,5 +103,6 @@ def _waits_for(case: Case, gang: HeldGang) -> str:
         ours = Audience().text(joined(first.clauses, "; "))
         if first.code == "queue.deactivated":
             return ours
-        why = ours if first.remedies else why
+        is_known = first.remedies or first.code == "queue.quotaExceeded"
+        why = ours if is_known else why or ours
     return ": ".join(filter(None, (f"when {gang.system.lets_go}", why)))

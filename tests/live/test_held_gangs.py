@@ -14,9 +14,14 @@ from ganger.replay.comparing.whatif import whatif
 from observed import RECORDINGS, observed, read_changes, recorded
 
 HELD = [
-    pytest.param("kueue/not-admitted-quota", 20, "when Kueue admits it: quota for ", id="Kueue: quota"),
+    pytest.param(
+        "kueue/not-admitted-quota",
+        20,
+        "when Kueue admits it: its queue can get at most 4 ",
+        id="Kueue: quota",
+    ),
     pytest.param("kueue/no-such-queue", 10, "when Kueue admits it: LocalQueue team-a", id="Kueue: no queue"),
-    pytest.param("kueue/preempted", 122, "when Kueue admits it: quota for ", id="Kueue: preempted"),
+    pytest.param("kueue/preempted", 122, "when Kueue admits it: it needs 6 ", id="Kueue: preempted"),
     pytest.param(
         "volcano/gang-lacks-gpus", 40, "when Volcano lets it into its queue: resource", id="Volcano"
     ),
@@ -120,7 +125,10 @@ def test_quota_is_read_in_what_kueue_says(message: str, texts: list[str], remedi
             "kueue/preempted",
             128,
             "default/job-batch-96345",
-            ["raise the quota for nvidia.com/gpu in flavor h100 by 4"],
+            [
+                "wait for the end of Job urgent",
+                "raise nominalQuota of ClusterQueue research in h100 from 8 to 12 nvidia.com/gpu",
+            ],
             id="there is no room either",
         ),
     ],

@@ -12,6 +12,7 @@ from ganger.live.foreign.missing_quota import missing_quota, quota_clauses, quot
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
 from ganger.queries.stages.queue.by_objects import is_held_by_gang_queue
+from ganger.queries.stages.queue.kueue.stored import ticket_of
 from ganger.queries.stages.waiter import Waiter
 
 
@@ -21,6 +22,8 @@ class HeldByQueue(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         waiter = case.waiter
         if waiter is None or waiter.is_logged or is_held_by_gang_queue(case):
+            return
+        if (ticket := ticket_of(case)) is not None and ticket.explains_hold:
             return
         if waiter.holder is not None:
             yield _held(waiter, waiter.holder)

@@ -18,6 +18,7 @@ from ganger.live.advising.unread_objects import unread_nodes
 from ganger.live.foreign.adapter import Adapter
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
+from ganger.queries.stages.queue.kueue.stored import ticket_of
 from ganger.queries.stages.scheduling.placement_words import about_cause, cause_clauses
 from ganger.queries.stages.waiter import Standing, Waiter
 from ganger.queries.trials.second_opinion import Opinion
@@ -40,7 +41,7 @@ class RoomAhead(Check):
         waiter, job = case.waiter, case.job
         standing = Standing.DONE if waiter is None else waiter.standing
         if waiter is not None and waiter.holder is not None and waiter.group is not None:
-            if waiter.is_fork or (waiter.opinion is None and job.missing):
+            if waiter.is_fork or (waiter.opinion is None and job.missing) or _kueue_changes_room(case):
                 yield from _if_planned(case, Effect.BLOCKS if waiter.is_held_for_room else Effect.WOULD_BLOCK)
             else:
                 yield from _if_admitted(waiter, waiter.holder)
@@ -84,7 +85,23 @@ def _if_planned(case: Case, status: Effect) -> Iterator[Finding]:
         told = explain(
             opinion.after, plan.entity.kind, plan.entity.key, now=case.now, attempt=opinion.recorded
         )
-        yield about_cause(_room(status, _room_for(opinion), *cause_clauses(told)), told)
+        yield about_cause(_room(status, _room_for(opinion), *cause_clauses(told), *_flavors(case)), told)
+
+
+def _kueue_changes_room(case: Case) -> bool:
+    if (ticket := ticket_of(case)) is None:
+        return False
+    from ganger.queries.stages.queue.kueue.placing import changes_room
+
+    return changes_room(ticket)
+
+
+def _flavors(case: Case) -> Iterator[Phrase]:
+    if (ticket := ticket_of(case)) is not None:
+        from ganger.queries.stages.queue.kueue.placing import narrowing_flavors
+
+        if names := narrowing_flavors(ticket):
+            yield (f"only the nodes of its flavor count: {', '.join(names)}",)
 
 
 def _if_admitted(waiter: Waiter, system: Adapter) -> Iterator[Finding]:

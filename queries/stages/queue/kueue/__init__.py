@@ -1,0 +1,1 @@
+"""Why Kueue does not admit a job, by the model of its quota, and what would change that."""

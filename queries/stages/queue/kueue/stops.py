@@ -1,0 +1,161 @@
+"""What stops a Workload before any figure of quota counts."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from ganger.domain.findings.commands import kubectl
+from ganger.domain.findings.edits import PutObject
+from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.wording import named, plural, so_many
+from ganger.domain.quota.answers import QueueStop
+from ganger.live.foreign.kueue import Kueue
+from ganger.live.read_kinds.kueue import (
+    CLUSTER_QUEUE,
+    KUEUE_GROUP,
+    KUEUE_KINDS,
+    KUEUE_WORKLOAD,
+    RESOURCE_FLAVOR,
+    WORKLOAD_PRIORITY_CLASS,
+)
+from ganger.queries.stages.case import Case
+from ganger.queries.stages.check import Check
+from ganger.queries.stages.queue.kueue.changes import other_queues, setting, with_priority_class
+from ganger.queries.stages.queue.kueue.stored import ticket_of
+from ganger.queries.stages.queue.kueue.ticket import Ticket
+
+_KINDS: Final = {each.kind.name: each for each in KUEUE_KINDS}
+
+
+class QueueStopsCheck(Check):
+    codes = (
+        "queue.objectMissing",
+        "queue.stopped",
+        "queue.namespaceNotSelected",
+        "queue.backoff",
+        "queue.admissionCheck",
+        "queue.deactivated",
+        "queue.notJudged",
+    )
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if (ticket := ticket_of(case)) is None or ticket.has_reservation:
+            return
+        for stop in ticket.admission.stops:
+            if stop.cannot_tell:
+                yield _cannot_tell(ticket, stop)
+            elif stop.cause != "finished":
+                yield _stopped(ticket, stop)
+
+
+def _no_priority_class(ticket: Ticket, name: str) -> Finding:
+    classes = ticket.priority_classes
+    return ticket.finding(
+        "objectMissing",
+        [(f"WorkloadPriorityClass {name} does not exist, so Kueue makes no Workload",)],
+        [with_priority_class(ticket, *each) for each in classes[:2]]
+        or [Remedy(kind="createObject", phrase=(f"create {WORKLOAD_PRIORITY_CLASS.kind.name} {name}",))],
+    )
+
+
+def _stopped(ticket: Ticket, stop: QueueStop) -> Finding:
+    ref, own = Ref.of(f"{stop.kind}/{stop.name}"), ticket.workload
+    match stop.cause:
+        case "deactivated":
+            workload = Ref("Workload", own.namespace, own.name)
+            phrase = ("set spec.active of ", workload, " to true")
+            remedy = setting("activate", phrase, KUEUE_WORKLOAD, own.key, (("spec", "active"), True))
+            clause = (Kueue().given_up(own.name, "Deactivated"),)
+            return ticket.finding("deactivated", [clause], [remedy])
+        case "backoff":
+            return ticket.finding("backoff", list(_backoff(ticket)), status=Effect.WAITS)
+        case "checkRefused":
+            status = Effect.WAITS if stop.value == "Retry" else None
+            return ticket.finding("admissionCheck", [(ref, f" says {stop.value}")], status=status)
+        case "checkInactive":
+            return ticket.finding("admissionCheck", [(ref, " is not active, so its queue admits nothing")])
+        case "held":
+            phrase = ("set stopPolicy of ", ref, " to None")
+            remedy = setting(
+                "resumeQueue", phrase, _KINDS[stop.kind], stop.name, (("spec", "stopPolicy"), "None")
+            )
+            clause = (ref, f" has stopPolicy {stop.value}")
+            return ticket.finding("stopped", [clause], [remedy, *other_queues(ticket)])
+        case "namespaceNotSelected":
+            return _not_selected(ticket)
+        case _ if stop.kind == WORKLOAD_PRIORITY_CLASS.kind.name:
+            return _no_priority_class(ticket, stop.name)
+        case _:
+            return _missing(ticket, ref)
+
+
+def _backoff(ticket: Ticket) -> Iterator[Phrase]:
+    status = (ticket.manifest or {}).get("status") or {}
+    evicted = ticket.condition("Evicted")
+    if evicted.get("reason") == "PodsReadyTimeout":
+        yield ("it was evicted, since its Pods were not ready in time (waitForPodsReady)",)
+    until = rfc3339(ticket.workload.requeue_at_us or 0)
+    count = (status.get("requeueState") or {}).get("count")
+    yield (
+        f"it is requeued at {until}, after a backoff" + (f" ({so_many(count, 'eviction')})" if count else ""),
+    )
+
+
+def _not_selected(ticket: Ticket) -> Finding:
+    queue, namespace = ticket.queue, ticket.workload.namespace
+    assert queue is not None
+    path = ("spec", "namespaceSelector")
+    if queue.namespace_selector is None:
+        clause = f"ClusterQueue {queue.name} has no namespaceSelector, so it admits no namespace"
+        phrase = f"let the namespaceSelector of ClusterQueue {queue.name} select all namespaces"
+        remedy = setting("selectNamespace", (phrase,), CLUSTER_QUEUE, queue.name, (path, {}))
+    else:
+        clause = f"the namespaceSelector of ClusterQueue {queue.name} does not match Namespace {namespace}"
+        remedy = Remedy(
+            kind="selectNamespace",
+            phrase=(f"give Namespace {namespace} the labels that ClusterQueue {queue.name} selects",),
+            commands=(
+                kubectl("get", "clusterqueue", queue.name, "-o", "jsonpath={.spec.namespaceSelector}"),
+            ),
+        )
+    return ticket.finding("namespaceNotSelected", [(clause,)], [remedy, *other_queues(ticket)])
+
+
+def _missing(ticket: Ticket, ref: Ref) -> Finding:
+    clauses: list[Phrase] = [(ref, " does not exist")]
+    create = Remedy(kind="createObject", phrase=("create ", ref))
+    if ref.kind == "LocalQueue":
+        known = sorted(
+            each.name for each in ticket.objects.local_queues.values() if each.namespace == ref.namespace
+        )
+        clauses.append((f"its namespace has {named(known) or 'none'}",))
+    elif ticket.queue is not None and ref.kind in ("ResourceFlavor", "AdmissionCheck"):
+        clauses.append((f"ClusterQueue {ticket.queue.name} lists it, so it is inactive and admits nothing",))
+    if ref.kind == RESOURCE_FLAVOR.kind.name:
+        flavor = {"apiVersion": f"{KUEUE_GROUP}/v1beta2", "kind": ref.kind, "metadata": {"name": ref.name}}
+        create = Remedy(
+            kind=create.kind, phrase=create.phrase, edits=(PutObject(flavor),), subjects=(ref.subject,)
+        )
+    return ticket.finding("objectMissing", clauses, [*other_queues(ticket), create])
+
+
+def _cannot_tell(ticket: Ticket, stop: QueueStop) -> Finding:
+    ref = Ref.of(f"{stop.kind}/{stop.name}")
+    why = {
+        "unread": " was not read",
+        "cycle": f" is in a cycle of cohorts: {stop.value}",
+        "unknownPolicy": f" has {stop.field} {stop.value}, which ganger does not know",
+        "notModelled": f" has {stop.field} {stop.value}, which ganger does not model",
+    }
+    return Finding(
+        code="queue.notJudged",
+        status=Effect.UNKNOWN,
+        summary=("ganger cannot tell whether Kueue admits it",),
+        clauses=((ref, why[stop.cause]) if stop.name else (f"{plural(stop.kind)} were not read",),),
+        said=ticket.said,
+        not_judged=(stop.field or stop.kind,),
+    )
+
+
+CHECK = QueueStopsCheck()

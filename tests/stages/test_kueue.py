@@ -1,0 +1,66 @@
+"""The causes for which a real Kueue held a job are named, and their remedies are tested."""
+
+import gzip
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+from asking import answer, codes
+from cli_world import Ganger
+
+NAMED = Path(__file__).parent / "quota" / "named"
+NO_CHANGE_ON_A_COPY = {"admission-check-pending"}
+
+
+def objects_of(name, file="after"):
+    return json.loads(gzip.decompress((NAMED / name / f"{file}.json.gz").read_bytes()))["items"]
+
+
+@pytest.mark.parametrize("file", ["after", "after-v1beta1"])
+@pytest.mark.parametrize("folder", sorted(NAMED.glob("*/")), ids=lambda folder: folder.name)
+def test_a_recorded_cause(folder, file, capsys, monkeypatch):
+    truth = json.loads((folder / "truth.json").read_text())
+    words = ("why", truth["probe"], "-n", truth["namespace"], "-f", str(folder / f"{file}.json.gz"))
+    level = "1" if file == "after" else "0"
+    told = json.loads(Ganger(capsys, monkeypatch)(*words, "--level", level, "-o", "json")[1])
+    holding = [each for each in told["findings"] if each["status"] in ("blocks", "waits")]
+    if not truth.get("must"):
+        assert [each for each in holding if each["stage"] == "queue"] == []
+        return
+    text = " ".join(" ".join((each["text"], *each["objects"])) for each in holding)
+    assert [each for each in truth["must"] if not re.search(each, text, re.IGNORECASE)] == [], text
+    if level == "1" and folder.name not in NO_CHANGE_ON_A_COPY:
+        assert any(each["proved"] for each in told["wouldHelp"]), told["wouldHelp"]
+
+
+def test_a_remedy_says_whom_it_preempts():
+    told = answer(objects_of("priority-without-preemption"), "Job/n10/train", forks=50)
+    [found] = [each for each in told.would_help if "withinClusterQueue" in each.change]
+    assert found.proved
+    assert found.change.endswith("(preempts Job old)")
+
+
+def test_more_quota_is_not_enough_without_nodes_of_the_flavor():
+    told = answer(objects_of("quota-and-flavor-nodes-short"), "Job/n34/train", forks=50)
+    raised = next(each for each in told.would_help if each.kind == "raiseQuota")
+    assert not raised.proved
+    assert "room" in raised.remains
+
+
+def test_the_admission_names_the_victims():
+    told = answer(objects_of("preempts-newest", "before"), "Job/n41/train")
+    assert told.admission.outcome == "preempts"
+    assert ["old" in each and "older" not in each for each in told.admission.victims] == [True]
+
+
+def test_an_unknown_policy_is_not_judged():
+    objects = objects_of("own-queue-full")
+    for each in objects:
+        if each["kind"] == "ClusterQueue":
+            each["spec"]["queueingStrategy"] = "Lottery"
+    told = answer(objects, "Job/n02/train")
+    assert ("queue.notJudged", "unknown") in codes(told)
+    assert told.admission is None
+    assert "insufficient unused quota" in told.findings[0].said.message
