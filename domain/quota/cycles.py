@@ -28,7 +28,7 @@ class HeadTurn(NamedTuple):
     rivals: tuple[str, ...] = ()
 
 
-class _Line:
+class _QueueLine:
     """The Workloads that wait in one queue. A preemptor stays the head until it is admitted or fails."""
 
     def __init__(self, queue: ClusterQueue) -> None:
@@ -59,7 +59,7 @@ class QuotaCycles:
         self.draft = draft
         self.unknown: dict[str, tuple[QueueStop, ...]] = {}
         self.moved = True
-        self._lines: dict[str, _Line] = {}
+        self._lines: dict[str, _QueueLine] = {}
         self._left_out: set[str] = set()
         self._returning: list[KueueWorkload] = []
         self._clock_us = draft.objects.now_us
@@ -90,10 +90,10 @@ class QuotaCycles:
                 self.unknown[workload.key] = stops
         elif queue := queue_of(self.draft.objects, workload):
             if queue.name not in self._lines:
-                self._lines[queue.name] = _Line(queue)
+                self._lines[queue.name] = _QueueLine(queue)
             heappush(self._lines[queue.name].heap, (place_of(workload), workload))
 
-    def _give_up(self, line: _Line, stop: QueueStop) -> None:
+    def _give_up(self, line: _QueueLine, stop: QueueStop) -> None:
         """Leave out all that still wait in `line`."""
         while workload := line.head:
             self.unknown[workload.key] = (stop,)
