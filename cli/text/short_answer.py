@@ -153,7 +153,7 @@ def _passages(
 def _beside_start(findings: Sequence[ShownFinding]) -> Iterator[_Passage]:
     """What a reader must know of a job that has started."""
     for finding in findings:
-        if finding.code == "controller.finished":
+        if finding.code in ("controller.finished", "queue.finished"):
             yield _Passage("Ended", [*map(_Fact, finding.clauses)])
         elif finding.code == "controller.ownerUnknown":
             yield _Passage(
