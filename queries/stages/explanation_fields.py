@@ -34,7 +34,7 @@ from ganger.live.memberships import also_called
 from ganger.live.verdicts import GATED
 from ganger.queries.observed_preemptions import preemption_of_group, preemption_of_pod
 from ganger.queries.stages.case import SCHEDULED_KINDS, Case
-from ganger.queries.stages.queue.kueue.stored import ticket_of
+from ganger.queries.stages.queue.kueue.lookup import ticket_of
 from ganger.queries.stages.remedies import Remedied, helpful_changes
 from ganger.queries.stages.started import counts_of, has_started
 from ganger.queries.stages.waiter import Standing, Waiter

@@ -10,7 +10,7 @@ from ganger.domain.explaining.explanation import HelpfulChange
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Audience, Ref, few_of, refs_in
 from ganger.queries.stages.case import Case
-from ganger.queries.stages.queue.kueue.stored import ticket_of
+from ganger.queries.stages.queue.kueue.lookup import ticket_of
 from ganger.queries.stages.runner import findings_of
 
 

@@ -6,15 +6,14 @@ another job as a whole.
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import deepcopy
-from functools import partial, reduce
-from operator import getitem
-from typing import Any, Final
+from functools import partial
+from typing import Any
 
 from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
 from ganger.domain.explaining.explanation import title
-from ganger.domain.findings.commands import kubectl_delete, kubectl_set
+from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Private, Ref, few_of, joined
@@ -23,17 +22,12 @@ from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.live.creation.as_created import as_created
 from ganger.live.jobs.reader import FieldPath, PodRole
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.jobs.view import JobPart
 from ganger.live.jobs.viewing import view_of
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.stages.case import Case
+from ganger.queries.trials.job_size import LOWER_MINIMUM, fewer_pods, field_at, then_delete
 from ganger.queries.trials.planned_pods import PlannedJob, is_about_job
 from ganger.worker.object_views import record_of
-
-_LOWER_MINIMUM: Final = "lowerMinimum"
-_SIZES: Final = ("parallelism", "replicas")
-"""What the number of Pods is called beside their template."""
 
 
 def remedy_of(case: Case, plan: PlannedJob, tried: TriedChange) -> Remedy | None:
@@ -56,14 +50,7 @@ def only_bound_pods(case: Case, plan: PlannedJob) -> Remedy | None:
     job = case.job
     if not is_about_job(case) or not job.bound or job.groups:
         return None
-    return _Rewording(case, plan).smaller(job.parts[0], by=len(plan.pods))
-
-
-def fewer_pods(case: Case, *, by: int) -> Remedy | None:
-    """Make a job smaller; None if no field says its size, or if no Pod would be left."""
-    if not is_about_job(case):
-        return None
-    return _Rewording(case, PlannedJob(case.trial(), None)).smaller(case.job.parts[0], by=by)
+    return fewer_pods(case, by=len(plan.pods))
 
 
 def _as_found(change: CandidateChange) -> Remedy:
@@ -89,9 +76,9 @@ class _Rewording:
             return self._deletion(change)
         if change.in_template and (self._top is not None or self._is_planned(change)):
             return self._of_template(change)
-        if change.kind == _LOWER_MINIMUM and self._top is not None and not self._is_users(change.subjects[0]):
-            smaller = self.smaller(self._top, by=int(change.before or 0) - int(change.after or 0))
-            return smaller or (None if self._plan.gang else _as_found(change))
+        if change.kind == LOWER_MINIMUM and self._top is not None and not self._is_users(change.subjects[0]):
+            fewer = fewer_pods(self._case, by=int(change.before or 0) - int(change.after or 0))
+            return fewer or (None if self._plan.gang else _as_found(change))
         return None if self._is_planned(change) else _as_found(change)
 
     def preempting(self, tried: TriedChange) -> Phrase:
@@ -170,16 +157,8 @@ class _Rewording:
             edits = (*others, ChangeObject(top.declared.name, ref.key, rewrite))
         name = f" {roles[0].name}" if len(roles) == 1 < len(self._roles) else ""
         what = "Pods" if ref.kind == POD_GROUP else f"template{name}"
-        phrase = (f"{change.in_template} the {what} of ", ref, *self._then_delete(is_template=True))
+        phrase = (f"{change.in_template} the {what} of ", ref, *then_delete(self._case, is_template=True))
         return replace(_as_found(change), phrase=phrase, edits=edits, subjects=(ref.subject,))
-
-    def _then_delete(self, *, is_template: bool) -> Phrase:
-        """What a change of the template, or else of the size, does not reach."""
-        declared = None if self._top is None else self._top.declared
-        reader = None if declared is None else READER_OF[declared.name]
-        if reader is None or not reader.in_the_way or not self._case.job.pending:
-            return ()
-        return (f", then delete {reader.in_the_way}",) if is_template or not reader.rolls_out else ()
 
     def _roles_of(self, keys: Sequence[str]) -> list[PodRole]:
         """The roles of the Pods with `keys`."""
@@ -200,42 +179,10 @@ class _Rewording:
 
     def _rewrite_templates(self, paths: Sequence[FieldPath], rewrite: Rewrite, job: Manifest) -> None:
         for path in dict.fromkeys(paths):
-            template = _at(job, path)
+            template = field_at(job, path)
             pod = {"kind": POD.name, "metadata": {}, "spec": self._completed(template)}
             rewrite(pod)
             template["spec"] = pod["spec"]
-
-    def smaller(self, top: JobPart, *, by: int) -> Remedy | None:
-        """Fewer Pods in the largest role; None if no field says their number."""
-        role = max(self._roles, key=lambda each: each.number, default=None)
-        if role is None or top.declared is None or top.manifest is None or not role.path:
-            return None
-        if top.facts is not None and (top.facts.minimum or 0) > sum(each.number for each in self._roles) - by:
-            return None  # the job would be smaller than its own minimum
-        size = role.number - by
-        for holder in (role.path[:length] for length in range(len(role.path) - 1, 0, -1)):
-            fields = _at(top.manifest, holder)
-            name = next((each for each in _SIZES if isinstance(fields, dict) and each in fields), None)
-            if name is None:
-                continue
-            if size < 1 or fields[name] < role.number:
-                return None
-            whose = f"{role.name} in " if len(self._roles) > 1 else ""
-            return Remedy(
-                kind=_LOWER_MINIMUM,
-                phrase=(
-                    f"lower {name} of {whose}",
-                    top.ref,
-                    f" from {fields[name]} to {size}",
-                    *self._then_delete(is_template=False),
-                ),
-                edits=(ChangeObject(top.declared.name, top.ref.key, partial(_set, holder, name, size)),),
-                subjects=(top.ref.subject,),
-                before=str(fields[name]),
-                after=str(size),
-                commands=(kubectl_set(top.ref, (*holder, name), size, group=top.declared.kind.group),),
-            )
-        return None
 
 
 def _hidable(subject: str, more: str = "") -> Private:
@@ -252,11 +199,3 @@ def _keys_in(edit: Edit) -> Iterator[str]:
         yield from (*edit.pods, *(key for _, key in edit.others))
     elif isinstance(edit, ChangeObject | DeleteObject):
         yield edit.key
-
-
-def _at(manifest: Any, path: FieldPath) -> Any:
-    return reduce(getitem, path, manifest)
-
-
-def _set(holder: FieldPath, name: str, value: int, manifest: Manifest) -> None:
-    _at(manifest, holder)[name] = value

@@ -6,7 +6,7 @@ Pods without a group are put into one gang. So one decision tells whether there 
 from collections.abc import Container, Iterator, Mapping, Sequence
 from copy import deepcopy
 from itertools import count
-from typing import Any, Final, NamedTuple
+from typing import NamedTuple
 
 from msgspec import Raw
 
@@ -22,20 +22,13 @@ from ganger.live.foreign.registry import ADAPTERS
 from ganger.live.jobs.pods_of_jobs import owner_reference
 from ganger.live.jobs.reader import PodRole
 from ganger.queries.stages.case import Case
-from ganger.queries.stages.queue.kueue.stored import needs_no_room, ticket_of
+from ganger.queries.stages.queue.kueue.lookup import ticket_of
+from ganger.queries.stages.queue.kueue.stored import needs_no_room
 from ganger.queries.trials.admitted_gangs import pod_with_defaults, priority_of, why_not_made
 from ganger.queries.trials.own_rules import resolve_aliases
 from ganger.queries.trials.planned_claims import PlannedClaims
+from ganger.queries.trials.queue_placing import ALL_ROLES, QueuePlacing
 from ganger.queries.trials.trial import Trial
-
-ALL_ROLES: Final = ""
-
-
-class QueuePlacing(NamedTuple):
-    """What a queue adds to Pods when it admits them, such as the nodes of a ResourceFlavor."""
-
-    node_selector: Mapping[str, str]
-    tolerations: Sequence[Mapping[str, Any]] = ()
 
 
 class PlannedJob(NamedTuple):

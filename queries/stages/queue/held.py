@@ -12,7 +12,7 @@ from ganger.live.foreign.missing_quota import missing_quota, quota_clauses, quot
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
 from ganger.queries.stages.queue.by_objects import is_held_by_gang_queue
-from ganger.queries.stages.queue.kueue.stored import ticket_of
+from ganger.queries.stages.queue.kueue.lookup import ticket_of
 from ganger.queries.stages.waiter import Waiter
 
 

@@ -18,7 +18,7 @@ from ganger.live.advising.unread_objects import unread_nodes
 from ganger.live.foreign.adapter import Adapter
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
-from ganger.queries.stages.queue.kueue.stored import ticket_of
+from ganger.queries.stages.queue.kueue.lookup import ticket_of
 from ganger.queries.stages.scheduling.placement_words import about_cause, cause_clauses
 from ganger.queries.stages.waiter import Standing, Waiter
 from ganger.queries.trials.second_opinion import Opinion

@@ -10,7 +10,7 @@ from ganger.live.read_kinds.policies import LIMIT_RANGE
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
 from ganger.queries.stages.queue.kueue.changes import other_queues, regrouped, resource_groups
-from ganger.queries.stages.queue.kueue.stored import ticket_of
+from ganger.queries.stages.queue.kueue.lookup import ticket_of
 
 
 class QueueCoverageCheck(Check):

@@ -11,8 +11,8 @@ from ganger.domain.quota.answers import FlavorGrade, Grade, Protected, ResourceG
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
+from ganger.queries.stages.queue.kueue.lookup import ticket_of
 from ganger.queries.stages.queue.kueue.more_quota import quota_remedies, shortages
-from ganger.queries.stages.queue.kueue.stored import ticket_of
 from ganger.queries.stages.queue.kueue.ticket import Ticket
 
 _NAMED_HOLDERS: Final = 3

@@ -103,7 +103,7 @@ def _other_flavor(ticket: Ticket, queue: ClusterQueue, failed: Sequence[FlavorGr
 
 
 def _fewer_pods(ticket: Ticket, short: Sequence[Sequence[ResourceGrade]]) -> Iterator[Remedy]:
-    from ganger.queries.trials.job_remedies import fewer_pods
+    from ganger.queries.trials.job_size import fewer_pods
 
     if ticket.top is None or len(sets := ticket.workload.pod_sets) != 1 or not short:
         return

@@ -8,8 +8,8 @@ from ganger.live.read_kinds.kueue import RESOURCE_FLAVOR
 from ganger.live.read_kinds.objects import object_of
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.queue.kueue.ticket import Ticket
-from ganger.queries.trials.job_remedies import fewer_pods
-from ganger.queries.trials.planned_pods import ALL_ROLES, QueuePlacing
+from ganger.queries.trials.job_size import fewer_pods
+from ganger.queries.trials.queue_placing import ALL_ROLES, QueuePlacing
 
 
 def flavors_of(ticket: Ticket) -> dict[str, list[str]]:

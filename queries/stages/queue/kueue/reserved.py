@@ -8,7 +8,7 @@ from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, few_of
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
-from ganger.queries.stages.queue.kueue.stored import ticket_of
+from ganger.queries.stages.queue.kueue.lookup import ticket_of
 from ganger.queries.stages.queue.kueue.ticket import Ticket
 
 

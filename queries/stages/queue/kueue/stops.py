@@ -22,7 +22,7 @@ from ganger.live.read_kinds.kueue import (
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
 from ganger.queries.stages.queue.kueue.changes import other_queues, setting, with_priority_class
-from ganger.queries.stages.queue.kueue.stored import ticket_of
+from ganger.queries.stages.queue.kueue.lookup import ticket_of
 from ganger.queries.stages.queue.kueue.ticket import Ticket
 
 _KINDS: Final = {each.kind.name: each for each in KUEUE_KINDS}

@@ -1,15 +1,12 @@
 """The Workload that Kueue has made for a job. Nothing here loads the model, so any question may ask."""
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ganger.live.memberships import also_called
-from ganger.live.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_WORKLOAD
+from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.live.read_kinds.objects import object_of
 from ganger.queries.stages.case import Case
-
-if TYPE_CHECKING:
-    from ganger.queries.stages.queue.kueue.ticket import Ticket
 
 
 def stored_workload(case: Case) -> dict[str, Any] | None:
@@ -47,12 +44,3 @@ def needs_no_room(case: Case) -> bool:
         and not case.job.pending
         and (has_finished(workload) or bool(worker_cluster(workload)))
     )
-
-
-def ticket_of(case: Case) -> "Ticket | None":
-    """None if the job is not Kueue's, if it has ended, or if no ClusterQueue was read."""
-    if CLUSTER_QUEUE.name not in case.state.read_objects:
-        return None
-    from ganger.queries.stages.queue.kueue.ticket import new_ticket
-
-    return case.once(new_ticket)

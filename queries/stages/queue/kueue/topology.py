@@ -7,7 +7,7 @@ from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import so_many
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
-from ganger.queries.stages.queue.kueue.stored import ticket_of
+from ganger.queries.stages.queue.kueue.lookup import ticket_of
 
 
 class QueueTopologyCheck(Check):
@@ -16,7 +16,7 @@ class QueueTopologyCheck(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         if (ticket := ticket_of(case)) is None or not ticket.admission.no_topology:
             return
-        from ganger.queries.trials.job_remedies import fewer_pods
+        from ganger.queries.trials.job_size import fewer_pods
 
         sets = {each.name: each for each in ticket.workload.pod_sets}
         clauses: list[Phrase] = []

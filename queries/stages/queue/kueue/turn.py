@@ -7,7 +7,7 @@ from ganger.domain.findings.phrase import Phrase
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
 from ganger.queries.stages.queue.kueue.changes import other_queues, policy
-from ganger.queries.stages.queue.kueue.stored import ticket_of
+from ganger.queries.stages.queue.kueue.lookup import ticket_of
 
 _NAMED = 3
 
