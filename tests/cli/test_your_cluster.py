@@ -98,6 +98,7 @@ def test_the_page_shows_what_a_command_prints(
         "HOME": str(tmp_path),
         "KUBECONFIG": str(write_kubeconfig(tmp_path, prod.url)),
         "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
+        "PYTHONPATH": str(ROOT),
         "TZ": "UTC",
     }
     done = subprocess.run(
@@ -118,7 +119,12 @@ def test_the_readme_shows_lines_of_the_answer(tmp_path: Path) -> None:
     readme = (ROOT / "README.md").read_text(encoding="utf-8")
     ((command, shown),) = re.findall(r"^    \$ (.+)\n((?:    .*\n)+)", readme, flags=re.MULTILINE)
     (tmp_path / "examples").symlink_to(ROOT / "examples")
-    environment = {"HOME": str(tmp_path), "PATH": str(Path(sys.executable).parent), "TZ": "UTC"}
+    environment = {
+        "HOME": str(tmp_path),
+        "PATH": str(Path(sys.executable).parent),
+        "PYTHONPATH": str(ROOT),
+        "TZ": "UTC",
+    }
     done = subprocess.run(
         command.split(), cwd=tmp_path, env=environment, capture_output=True, text=True, check=False
     )
@@ -135,6 +141,7 @@ def test_the_saved_file_answers_as_the_cluster_does(prod: ScriptedApiServer, tmp
         "HOME": str(tmp_path),
         "KUBECONFIG": str(write_kubeconfig(tmp_path, prod.url)),
         "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
+        "PYTHONPATH": str(ROOT),
     }
     subprocess.run(["bash", "-c", command], cwd=tmp_path, env=environment, check=True)
     saved = json.loads((tmp_path / "cluster.json").read_text())
