@@ -14,7 +14,7 @@ from ganger.live.queues.kueue.job_workloads import workload_of
 from ganger.live.queues.kueue.reading import QUEUE_LABEL, kueue_reading
 from ganger.live.queues.kueue.topology import TopologyRoom
 from ganger.queries.stages.case import Case
-from ganger.queries.trials.planned_pods import ALL_ROLES, QueuePlacing
+from ganger.queries.trials.queue_placing import ALL_ROLES, QueuePlacing
 from ganger.replay.forking.forks import Fork
 
 

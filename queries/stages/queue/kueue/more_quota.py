@@ -19,7 +19,7 @@ def shortages(grade: FlavorGrade) -> list[ResourceGrade]:
 def quota_remedies(ticket: Ticket, queue: ClusterQueue, rules: Sequence[Protected]) -> Iterator[Remedy]:
     failed = ticket.failed_grades
     short = [each for grade in failed if (each := shortages(grade))]
-    if ends := [each for one in short if (each := _must_end(ticket, queue, one))]:
+    if ends := [jobs for one in short if (jobs := _must_end(ticket, queue, one))]:
         yield changes.waiting_for(ticket, min(ends, key=len))
     yield from _other_flavor(ticket, queue, failed)
     for one in short:

@@ -66,7 +66,7 @@ def _stopped(ticket: Ticket, stop: QueueStop) -> Finding:
             workload = Ref("Workload", own.namespace, own.name)
             phrase = ("set spec.active of ", workload, " to true")
             remedy = setting("activate", phrase, KUEUE_WORKLOAD, own.key, (("spec", "active"), True))
-            clause = (Kueue().given_up(own.name, "Deactivated"),)
+            clause: Phrase = (Kueue().given_up(own.name, "Deactivated"),)
             return ticket.finding("deactivated", [clause], [remedy])
         case "backoff":
             return ticket.finding("backoff", list(_backoff(ticket)), status=Effect.WAITS)
