@@ -44,7 +44,7 @@ class _Condition(NamedTuple):
     since: str = ""
 
 
-class Admissions:
+class AdmissionTeller:
     """Tells the versions of Workloads, which it gets in the order of the log.
 
     Without a `cluster` no preemptor is named.

@@ -18,7 +18,7 @@ from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.events import KUBE_EVENT
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.live.read_kinds.pod_status import POD_STATUS
-from ganger.queries.past.admissions import Admissions
+from ganger.queries.past.admissions import AdmissionTeller
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -45,7 +45,7 @@ class ReadChanges:
 
     def __init__(self, subject: str, cluster: Cluster | None = None) -> None:
         self._asked = Ref.of(subject)
-        self._admissions = Admissions(Audience(self._asked.namespace), cluster)
+        self._admissions = AdmissionTeller(Audience(self._asked.namespace), cluster)
         self._facts: dict[str, JobFacts] = {}
 
     def of(self, payload: Payload, stored: StoredEvent) -> ReadChange | None:
