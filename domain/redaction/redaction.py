@@ -31,9 +31,21 @@ _Findings = TypeVar("_Findings", ev.GroupAttempted, ev.Advised)
 REDACTED = "(redacted)"
 """Replaces a text that another program wrote."""
 
+_DEVICE_LABELS = frozenset(
+    {
+        "cloud.google.com/gke-accelerator",
+        "k8s.amazonaws.com/accelerator",
+        "nvidia.com/gpu.count",
+        "nvidia.com/gpu.present",
+        "nvidia.com/gpu.product",
+    }
+)
+"""They tell a node that has lost its devices from one that has none. A model's name is still replaced."""
+
 _WELL_KNOWN = frozenset(
     {
         *claims.WELL_KNOWN,
+        *_DEVICE_LABELS,
         RUN_SECONDS,
         PROTECTION,
         SYSTEM,
@@ -421,6 +433,8 @@ class Redactor:
         if not isinstance(value, str) or key in (RUN_SECONDS, SYSTEM):
             return value
         if (key in claims.SWITCHES and value == "true") or (key == WRITTEN_IN and value in ALPHA_VERSIONS):
+            return value
+        if key in _DEVICE_LABELS and (value in ("true", "false") or _is_number(value)):
             return value
         if key in claims.ZONE_KEYS and "__" in value:
             return "__".join(map(self.name, value.split("__")))
