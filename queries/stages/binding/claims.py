@@ -19,7 +19,10 @@ class ClaimsNotReady(Check):
     codes = ("binding.provisioningFailed", "binding.waitsForClaims")
 
     def run(self, case: Case) -> Iterable[Finding]:
-        faults = ((pod, self._failed(case, pod) or self._waits(case, pod)) for pod in unbound_pods(case))
+        pods = unbound_pods(case)
+        # Pods with a claim each would get a finding each if it were named.
+        named = len({claim.uid for pod in pods for claim in _unbound_claims(case, pod)}) == 1
+        faults = ((pod, self._failed(case, pod) or self._waits(case, pod, named=named)) for pod in pods)
         return findings_for(case, ((pod, fault) for pod, fault in faults if fault is not None))
 
     def _failed(self, case: Case, pod: Pod) -> PodFault | None:
@@ -39,14 +42,15 @@ class ClaimsNotReady(Check):
                 )
         return None
 
-    def _waits(self, case: Case, pod: Pod) -> PodFault | None:
+    def _waits(self, case: Case, pod: Pod, *, named: bool) -> PodFault | None:
         """Of another scheduler, only a claim's selected node or the Pod's nominated node shows its choice."""
         is_refused = (
             pod.assumed is None and pod.condition is not None and pod.condition.reason == "Unschedulable"
         )
         chosen = next((claim for claim in _unbound_claims(case, pod) if claim.selected_node), None)
         if chosen is not None and chosen.volume is None and not is_refused:
-            awaited = f"{_maker(case, chosen)} has not made a volume yet"
+            which = f" for PersistentVolumeClaim {chosen.name}" if named else ""
+            awaited = f"{_maker(case, chosen)} has yet to make a volume{which}"
         elif (node := pod.node or pod.nominated) and not is_refused:
             found = not_ready(case.state, replace(pod, node=node))
             if found is None or found.waits_for is None:
