@@ -15,6 +15,8 @@ _FIGURE: Final = re.compile(r"[\d.-]+(?:T\d\d|Z|k|[KMGTPE]i?B?)?|(?:[\d.]+(?:ms|
 _AFTER_A_KIND: Final = re.compile(
     r"(?:pod|group|gang|job|task|workload|namespace|claim|set|deployment|queue)[ /]\Z", re.IGNORECASE
 )
+_REFUSED_VALUE: Final = 'Invalid value: "'
+"""The API server quotes a field of the object that it refuses, also if that is a quantity."""
 
 
 def may_be_name(found: re.Match[str]) -> bool:
@@ -23,6 +25,8 @@ def may_be_name(found: re.Match[str]) -> bool:
     if not is_common(word):
         return True
     before = text[max(start - 20, 0) : start]
+    if before.endswith(_REFUSED_VALUE) and _FIGURE.fullmatch(word):
+        return False
     if before[-1:] + text[end : end + 1] in ('""', "''", "<>"):
         return word == word.lower()
     return word[0].isdigit() and bool(_AFTER_A_KIND.search(before))
