@@ -324,7 +324,7 @@ def test_it_decides_explains_and_replays(project: Project) -> None:
 def test_a_log_is_read_without_it(project: Project) -> None:
     assert "job-0" in project.ganger("get pods", installed=False).stdout
     told = project.ganger("why podgroup/job", installed=False, code=1).stdout
-    assert "node(s) were reserved for another team on all 2 nodes" in told
+    assert "node(s) were reserved for another team on all 2 nodes" in " ".join(told.split())
     assert "Would help   not known: the configuration enables plugin TeamNodes" in told
 
 

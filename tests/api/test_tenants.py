@@ -24,7 +24,7 @@ from ganger.api.auth.access import ACCESS, UserAccess
 from ganger.api.log_stream import Tail
 from ganger.api.tenants.answers import TenantFilter
 from ganger.api.tenants.common_words import WORD, is_common
-from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.kinds import kind_named, known_kind
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
@@ -66,14 +66,20 @@ def _subjects(api: Api) -> list[str]:
     return sorted(each for each in named if re.match(r"Node/|\w+/default/", each) and not ALIKE.search(each))
 
 
+def _in_path(subject: str) -> tuple[str, bool, str]:
+    """Its plural, whether it has a namespace, and its name. Also for kinds that are only read."""
+    word, *key = subject.split("/")
+    kind = known_kind(word)
+    return f"{word.lower()}s" if kind is None else kind.plural, len(key) > 1, key[-1]
+
+
 def _paths(api: Api, route: str, subjects: Sequence[str]) -> set[str]:
     if "{position}" in route:
         return {route.format(position=each + 1) for each in range(api.served.cluster.position)}
-    objects = [(kind_named(each.partition("/")[0]), each.rpartition("/")[2]) for each in subjects]
     fitting = [
-        (kind.plural, name)
-        for kind, name in objects
-        if f"/{kind.plural}/" in route or ("{kind}" in route and kind.namespaced == ("{namespace}" in route))
+        (plural, name)
+        for plural, namespaced, name in map(_in_path, subjects)
+        if f"/{plural}/" in route or ("{kind}" in route and namespaced == ("{namespace}" in route))
     ]
     fixed = {"namespace": "default", "group": "policy", "version": "v1"}
     return {route.format(kind=kind, name=name, **fixed) for kind, name in fitting or [("pods", "default")]}
@@ -414,8 +420,9 @@ def test_a_refusal_shows_the_form_of_a_subject(api: Api) -> None:
 def test_a_name_stays_hidden_after_its_object_is_pruned(api: Api) -> None:
     cluster = _named_by_a_scheduler(api).cluster
     prune(cluster, cluster.position)
-    for url in (PODS, f"{OURS}/pods/a/why", f"{OURS}/pods/a/history", "/ui"):
+    for url in (PODS, f"{OURS}/pods/a/why", f"{OURS}/pods/a/history", "/ui/namespaces/default/pods/a"):
         assert "waits for (hidden)" in _checked(api, secrets_of(api), "GET", url).text
+    assert "it was refused, but fits now" in _checked(api, secrets_of(api), "GET", "/ui").text
 
 
 FREE_TEXTS = (

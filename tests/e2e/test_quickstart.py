@@ -28,6 +28,7 @@ def test_every_command_ends_as_the_text_says(told: list[Told]) -> None:
         ("queue --at 15", 0),
         ("get podgroups,pods --at 15", 0),
         ("history podgroup train", 0),
+        ("history podgroup train --story", 0),
         ("delete podgroup/train pod/train-0 pod/train-1 pod/train-2", 0),
         ("run --until-settled --virtual-time", 0),
         ("why podgroup/train --at 15", 1),
@@ -54,8 +55,9 @@ REFUSED = [
             13, ["attempt 1: Unschedulable", "attempt 2: Scheduled", "bound to gpu-3"], id="history"
         ),
         pytest.param(10, REFUSED, id="as it was"),
-        pytest.param(16, REFUSED, id="as it was, after its deletion"),
-        pytest.param(18, ["same"], id="decided again"),
+        pytest.param(14, ["3 Pods with 2 nvidia.com/gpu each, there is room for 2"], id="the story"),
+        pytest.param(17, REFUSED, id="as it was, after its deletion"),
+        pytest.param(19, ["same"], id="decided again"),
     ],
 )
 def test_the_output_says_what_the_text_says(told: list[Told], index: int, texts: list[str]) -> None:

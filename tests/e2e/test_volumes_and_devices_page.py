@@ -14,4 +14,5 @@ def test_the_gang_waits_until_the_notebook_is_deleted(tmp_path: Path) -> None:
     assert [each for each in told if each.code != 0] == [refused]
     assert lacking(refused, "volume disk-a", "is in zone a") == []
     (shown,) = re.findall(r"```text\n(.*?)```", PAGE.read_text(encoding="utf-8"), flags=re.DOTALL)
-    assert " ".join(refused.output.split()).endswith(" ".join(shown.split()))
+    answer, _, _details = refused.output.partition("\n\n")
+    assert " ".join(answer.split()).endswith(" ".join(shown.split()))
