@@ -48,7 +48,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "serve": "Serve the HTTP API and the web page, and run the scheduler.",
         "queue": "Print the scheduling queue, in the order of the next attempts.",
         "quota": "Print the queues of Kueue, Volcano or KAI: their quota, and who has it.",
-        "why": "Explain why an object is scheduled, pending or deleted.",
+        "why": "Explain why a job has not started, or why a Pod or a group is not scheduled.",
         "history": "Print all events and scheduling attempts of an object.",
         "timeline": "Print charts of a cluster over time: what is in use, and what waits.",
         "config": "Show or set the scheduler configuration.",

@@ -205,12 +205,18 @@ def _refusal(page: TextLines, explanation: Explanation, level: int) -> None:
     for shape in _decisive(explanation, level):
         page.gap()
         _shape(page, shape, summary=explanation.summary, brief=explanation.tree is not None and level < 2)
-    if explanation.fitted or explanation.untried:
+    if explanation.fitted or (explanation.untried and (level > 1 or not _is_beside_cause(explanation))):
         page.gap()
         page.fact("Fit", _names(explanation.fitted))
         page.fact("Not tried", _names(explanation.untried))
     if level > 1:
         _depths(page, explanation)
+
+
+def _is_beside_cause(explanation: Explanation) -> bool:
+    """Whether another group of its tree has decided. Then its row in the tree says that it was not tried."""
+    cause, own = explanation.cause, explanation.group or explanation.object.subject
+    return explanation.tree is not None and cause is not None and own not in cause.path
 
 
 def _depths(page: TextLines, explanation: Explanation) -> None:

@@ -103,6 +103,8 @@ def test_how_long_to_look_for_what_would_help(book: MemoryCluster, ganger: Gange
         "from": "2",
         "to": "1",
         "evicts": [],
+        "commands": [],
+        "remains": "",
     }
     assert (found["wouldHelpCutOff"], none["wouldHelpCutOff"], none["wouldHelp"]) == (False, False, [])
 
@@ -131,7 +133,8 @@ def test_how_long_to_look_for_what_would_help(book: MemoryCluster, ganger: Gange
         ),
         pytest.param(["why", "pg"], "error: give one object: KIND/NAME, ", id="no name"),
         pytest.param(["why", "pg", "big", "few"], "error: give one object", id="two names"),
-        pytest.param(["why"], "error: missing argument '[KIND/]NAME'", id="nothing"),
+        pytest.param(["history"], "error: missing argument '[KIND/]NAME'", id="nothing"),
+        pytest.param(["why", "big", "-A"], "error: give either a name or -A", id="one and all"),
         pytest.param(["history", "pod", "nope"], 'error: pods "nope" not found', id="history of nothing"),
         pytest.param(
             ["history", "pod", "held", "--since", "x"],

@@ -149,13 +149,15 @@ def test_a_password_in_a_url_is_never_printed(
     refusing = ScriptedApiServer(serving_tls()).answer("/api", "refused/unauthorized-401")
     with refusing.running():
         url = form.format(at=f"127.0.0.1:{refusing.port}")
-        told = [ganger.error("queue", "--server", url)]
+        # TLS waits for more bytes than a greeting of SOCKS has, so that proxy is silent.
+        queue = ("queue", "--request-timeout", "200ms") if url.startswith("socks5") else ("queue",)
+        told = [ganger.error(*queue, "--server", url)]
         for server, entries in ((url, {}), (refusing.url, {"proxy-url": url})):
             file = write_kubeconfig(folder, server, cluster=trusting() | entries)
-            told.append(ganger.error("queue", "--kubeconfig", str(file)))
+            told.append(ganger.error(*queue, "--kubeconfig", str(file)))
         monkeypatch.setenv("HTTPS_PROXY", url)
-        told.append(ganger.error("queue", "--server", f"https://{NAME}"))
-        told.append(ganger.error("queue", "--kubeconfig", str(write_kubeconfig(folder, f"https://{NAME}"))))
+        told.append(ganger.error(*queue, "--server", f"https://{NAME}"))
+        told.append(ganger.error(*queue, "--kubeconfig", str(write_kubeconfig(folder, f"https://{NAME}"))))
     assert "secret" not in "\n".join(told).lower()
 
 

@@ -61,12 +61,16 @@ def test_every_reading_command_takes_files(
         ),
         pytest.param("podgroups.scheduling.run.ai/train", "kai", id="KAI"),
         pytest.param("workload.kueue.x-k8s.io/job-train-ca753", "kueue", id="Kueue"),
-        pytest.param("job.batch/train", "kueue", id="a Job"),
     ],
 )
 def test_names_as_kubectl_prints_them(ganger: Ganger, name: str, file: str) -> None:
     told = ganger("why", name, "--level", "0", "-f", str(EXAMPLES / f"{file}.json"))
     assert told.out.startswith("PodGroup default/")
+
+
+def test_a_job_as_kubectl_prints_it(ganger: Ganger) -> None:
+    told = ganger("why", "job.batch/train", "--level", "0", "-f", str(EXAMPLES / "kueue.json"))
+    assert told.out == "Job default/train has not started: Kueue holds it\n"
 
 
 def test_standard_input(ganger: Ganger, folder: Path) -> None:
@@ -142,7 +146,7 @@ def test_the_plugin_has_its_name_in_help_and_errors(
 ) -> None:
     assert run(["why", "--help"], KUBECTL_PLUGIN) == 0
     assert capsys.readouterr().out.startswith("Usage: kubectl ganger why ")
-    assert run(["why"], KUBECTL_PLUGIN) == 2
+    assert run(["why", "--level", "9"], KUBECTL_PLUGIN) == 2
     assert "(see `kubectl ganger why --help`)" in capsys.readouterr().err
     monkeypatch.setenv("KUBECONFIG", str(folder / "missing"))
     assert run(["queue"], KUBECTL_PLUGIN) == 2
@@ -188,12 +192,12 @@ def test_the_past_is_judged_with_nodes_of_another_file(ganger: Ganger, folder: P
     watched = [json.dumps(each) for each in changes[:last] if each["object"]["kind"] != "Node"]
     (folder / "watch.jsonl").write_text("\n".join(watched))
     alone = ganger("why", "llm", "-f", "watch.jsonl")
-    assert "ganger       cannot tell: no Node was read" in alone.out
+    assert "ganger cannot tell why: no Node was read" in " ".join(alone.out.split())
     past = "2026-11-30T04:12:45Z"
     both = ganger("why", "llm", "--at", past, "-f", "watch.jsonl", "-f", "nodes.yaml")
-    assert "ganger       agrees" in both.out
+    assert "; ganger agrees" in both.out
     assert ganger("log", "import", "watch.jsonl", "nodes.yaml").code == 0
-    assert "ganger       agrees" in ganger("why", "llm", "--at", past).out
+    assert "; ganger agrees" in ganger("why", "llm", "--at", past).out
 
 
 def test_what_is_missing_is_said(ganger: Ganger, folder: Path) -> None:

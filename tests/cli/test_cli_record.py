@@ -45,7 +45,8 @@ def test_from_nothing_to_why(recorder: RecordProcess, ganger: Ganger) -> None:
     assert recorder.stop(signal.SIGINT) == 130
     assert "Secrets in them stay in the log" in recorder.notes()
     assert recorder.notes().splitlines()[-1].startswith("stopped after ")
-    assert "the recorder did not run" in ganger("why", "podgroup/llama", "--level", "0").out
+    brief = ganger("why", "podgroup/llama", "--level", "0").out
+    assert "the recorder did not run" in " ".join(brief.split())
     assert "the recorder did not run" in ganger("queue").err
     assert "the recorder did not run" in ganger.error("why", "bert", "--at", rfc3339_micro(wall_us()))
 

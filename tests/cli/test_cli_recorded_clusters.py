@@ -7,31 +7,33 @@ from observed import RECORDINGS
 
 
 @pytest.mark.parametrize(
-    ("recording", "words", "text"),
+    ("recording", "words", "texts"),
     [
         pytest.param(
             "foreign/coscheduling/gang-lacks-gpus",
             ["why", "train", "--at", "2026-12-17T07:33:00Z"],
-            "agreed at that time; it fits now: 3 Pods fit on n1, n2, n3",
+            ["it fits now: 3 Pods fit on n1, n2, n3", "; ganger agreed at that time"],
             id="there is room since the refusal",
         ),
         pytest.param(
             "foreign/kueue/not-admitted-quota",
             ["why", "train", "--at", "2026-12-17T07:05:05Z"],
-            "not tested: ganger does not know the quota of other systems",
+            ["raise the quota for nvidia.com/gpu in flavor h100 by 2 (not tested)"],
             id="more quota would help",
         ),
         pytest.param(
             "audit/clouds/gke-gang-lacks-gpus",
             ["why", "llm", "--at", "2026-12-17T07:47:15Z"],
-            "nothing is known of what default-scheduler says. ganger finds: it needs 3 nodes with 1",
+            ["Because      it needs 3 nodes with 1", "nothing is known of what its scheduler says"],
             id="a log without conditions and Events",
         ),
     ],
 )
-def test_recorded_clusters(ganger: Ganger, recording: str, words: list[str], text: str) -> None:
+def test_recorded_clusters(ganger: Ganger, recording: str, words: list[str], texts: list[str]) -> None:
     (path,) = (RECORDINGS / "clusters").glob(f"{recording}.jsonl*")
-    assert text in ganger(*words, "-f", str(path)).out
+    told = ganger(*words, "-f", str(path)).out
+    for text in texts:
+        assert text in told
 
 
 def test_a_note_about_a_log_says_when_it_ends(ganger: Ganger) -> None:

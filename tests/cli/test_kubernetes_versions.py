@@ -140,8 +140,11 @@ def test_a_redacted_log_gives_the_same_answer(ganger, name):
 
     answer, before = json.loads(ganger("--cluster", "copy", *asked).out), why(ganger)
 
-    for field in ("verdict", "agrees", "rules", "notJudged"):
+    for field in ("verdict", "rules", "notJudged"):
         assert answer[field] == before[field]
+    assert answer["findings"][0]["code"] == before["findings"][0]["code"]
+    # To agree needs the cause that the scheduler named, and its message is redacted.
+    assert answer["agrees"] is (None if before["agrees"] else before["agrees"])
 
 
 def test_each_replica_of_a_group_is_a_gang(folder):

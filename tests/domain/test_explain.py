@@ -649,7 +649,8 @@ def test_the_json_has_the_names_of_the_interface() -> None:
 def test_levels() -> None:
     told = refused().why(GROUP)
     assert at_level(told, 1) is told
-    assert set(msgspec.to_builtins(at_level(told, 0))) == {"object", "at", "verdict", "summary", "note"}
+    brief = {"object", "at", "verdict", "summary", "note", "job", "started", "findings"}
+    assert set(msgspec.to_builtins(at_level(told, 0))) == brief
     with pytest.raises(ValueError, match="level: Invalid value: 4"):
         at_level(told, 4)
 

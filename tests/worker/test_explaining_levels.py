@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-import ganger.queries.why
+import ganger.queries.past.past_cluster
 from build import Manifest, composite, group, node, pod
 from ganger.domain.explaining.explanation import Explanation, VerdictKind
 from ganger.store.engine import Store
@@ -64,7 +64,7 @@ def test_level_1_decides_nothing_again_where_nothing_can_come_of_it(
         asked.append(level)
         return told
 
-    monkeypatch.setattr(ganger.queries.why, "decided_again", noted)
+    monkeypatch.setattr(ganger.queries.past.past_cluster, "decided_again", noted)
     for level in (0, 1):
         for subject in (TREE, "PodGroup/default/a", "Pod/default/b-0", "Node/n"):
             live.why(subject, level=level)
@@ -103,8 +103,8 @@ def test_a_level_adds_and_changes_nothing_else(live: Live) -> None:
     live.apply(node("n", cpu="4"), *GREEDY).settle()
     usual, alike, full = (live.why(TREE, level=level) for level in (1, 2, 3))
     empty: dict[str, Any] = {"looks": (), "preemption": None}
-    assert [ganger.queries.why.replace(each, **empty) for each in (alike, full)] == [
-        ganger.queries.why.replace(usual, **empty)
+    assert [ganger.queries.past.past_cluster.replace(each, **empty) for each in (alike, full)] == [
+        ganger.queries.past.past_cluster.replace(usual, **empty)
     ] * 2
     assert [look.pod for look in alike.looks] == ["b-0"]
     assert [len(look.nodes) for look in full.looks] == [1]
