@@ -36,6 +36,7 @@ class JobFacts(NamedTuple):
     and `zero` to a field whose value 0 lets it want no Pod. `succeeded` and `failed` are its final condition.
     `deadline` is when its controller ends it, in microseconds. `manager` is the controller that it names in
     place of the usual one. `order` is the rule by which some of its Pods are made only after others.
+    `minimum_at` leads to the field that sets `minimum`, if its user can lower that alone.
     """
 
     roles: tuple[PodRole, ...]
@@ -47,6 +48,7 @@ class JobFacts(NamedTuple):
     deadline: int | None = None
     manager: str = ""
     order: str = ""
+    minimum_at: FieldPath = ()
 
     @property
     def has_ended(self) -> bool:

@@ -25,7 +25,7 @@ from ganger.live.jobs.reader import FieldPath, PodRole
 from ganger.live.jobs.viewing import view_of
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.stages.case import Case
-from ganger.queries.trials.job_size import LOWER_MINIMUM, fewer_pods, field_at, then_delete
+from ganger.queries.trials.job_size import LOWER_MINIMUM, fewer_pods, field_at, lower_own_minimum, then_delete
 from ganger.queries.trials.planned_pods import PlannedJob, is_about_job
 from ganger.worker.object_views import record_of
 
@@ -78,6 +78,7 @@ class _Rewording:
             return self._of_template(change)
         if change.kind == LOWER_MINIMUM and self._top is not None and not self._is_users(change.subjects[0]):
             fewer = fewer_pods(self._case, by=int(change.before or 0) - int(change.after or 0))
+            fewer = fewer or lower_own_minimum(self._case, _as_found(change))
             return fewer or (None if self._plan.gang else _as_found(change))
         return None if self._is_planned(change) else _as_found(change)
 

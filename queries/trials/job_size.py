@@ -1,8 +1,10 @@
-"""The remedy that gives a job fewer Pods."""
+"""The remedies that let a job start with fewer Pods."""
 
 from functools import partial, reduce
 from operator import getitem
 from typing import Any, Final
+
+from msgspec.structs import replace
 
 from ganger.domain.findings.commands import kubectl_set
 from ganger.domain.findings.edits import ChangeObject, Manifest
@@ -52,6 +54,28 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
             commands=(kubectl_set(top.ref, (*holder, name), size, group=top.declared.kind.group),),
         )
     return None
+
+
+def lower_own_minimum(case: Case, found: Remedy) -> Remedy | None:
+    """`found`, which lowers the minimum of a group, in the field of the job that its controller copies there.
+
+    None if the job has no such field.
+    """
+    top = _top_of(case)
+    if top is None or top.declared is None or top.facts is None or not top.facts.minimum_at:
+        return None
+    path, size = top.facts.minimum_at, int(found.after or 0)
+    name = str(path[-1])
+    return replace(
+        found,
+        phrase=(f"lower {name} of ", top.ref, f" from {found.before} to {size}"),
+        edits=(
+            *found.edits,
+            ChangeObject(top.declared.name, top.ref.key, partial(_set, path[:-1], name, size)),
+        ),
+        subjects=(top.ref.subject,),
+        commands=(kubectl_set(top.ref, path, size, group=top.declared.kind.group),),
+    )
 
 
 def then_delete(case: Case, *, is_template: bool) -> Phrase:

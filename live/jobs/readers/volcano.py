@@ -44,6 +44,7 @@ class VolcanoJobReader(JobReader):
             succeeded=said if phase in ("Completing", "Completed") else None,
             failed=said if phase in ("Aborting", "Aborted", "Terminating", "Terminated", "Failed") else None,
             order="a task is made when those that it depends on are ready" if is_ordered else "",
+            minimum_at=("spec", "minAvailable"),
         )
 
 
