@@ -12,9 +12,10 @@ from ganger.cli.files import counted
 from ganger.cli.settings import DEFAULT_CLUSTER, ObservedCluster
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
+from ganger.live.advising.unread_objects import LISTS
 from ganger.live.files import Source, Tally, opened_source
 from ganger.live.following import follow
-from ganger.live.later_list import LISTS, two_lists
+from ganger.live.later_list import two_lists
 from ganger.queries.times.moments import Moment as LogMoment
 from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock

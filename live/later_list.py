@@ -10,9 +10,6 @@ from ganger.live.one_moment import one_moment
 from ganger.live.outlines import outline_of
 from ganger.live.same_cluster import check_same_cluster
 
-LISTS = ("objects", "api")
-"""The kinds of sources that are one moment of a cluster."""
-
 
 class TwoLists(NamedTuple):
     """The first list and the changes to the second, in the order of time.

@@ -4,7 +4,7 @@ Each has a name, which `why -o json` prints in `notJudged`.
 """
 
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from ganger.domain.explaining.explanation import CauseKind
 from ganger.domain.kube.kinds import VOLUME_KINDS
@@ -14,9 +14,10 @@ from ganger.domain.state.state import State
 from ganger.live.advising.scheduler_verdicts import HasManifests, is_admitted, system_of
 from ganger.live.advising.unread_kinds import unread_kinds
 from ganger.live.advising.unread_objects import lacks_other_namespaces
-from ganger.live.foreign.adapter import Adapter
-from ganger.live.foreign.registry import adapter_with_scheduler
 from ganger.worker.cluster import Cluster
+
+if TYPE_CHECKING:
+    from ganger.live.foreign.adapter import Adapter
 
 VOLUMES: Final = CauseKind.VOLUMES.value
 RESOURCE_CLAIMS: Final = CauseKind.RESOURCE_CLAIMS.value
@@ -65,8 +66,12 @@ def unknown_plugins(cluster: HasManifests, pods: Sequence[Pod], group: Group | N
     return [f"plugins of {name}" for name, each in _schedulers(cluster, pods, group).items() if each is None]
 
 
-def _schedulers(cluster: HasManifests, pods: Sequence[Pod], group: Group | None) -> dict[str, Adapter | None]:
+def _schedulers(
+    cluster: HasManifests, pods: Sequence[Pod], group: Group | None
+) -> "dict[str, Adapter | None]":
     """The schedulers of `pods` but for the default one, with their adapters."""
+    from ganger.live.foreign.registry import adapter_with_scheduler
+
     system = system_of(cluster, group)
     own = system if system is not None and system.schedules else None
     names = sorted({pod.spec.scheduler for pod in pods} - {DEFAULT_SCHEDULER})

@@ -2,17 +2,18 @@
 
 from collections.abc import Iterator, Mapping
 from heapq import merge
-from typing import Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ganger.domain.log.events import VerdictObserved
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM
-from ganger.live.foreign.adapter import Adapter
-from ganger.live.foreign.registry import adapter_of, is_vague
 from ganger.live.verdicts import ADMITTED, EVENT
 from ganger.worker.cluster import Cluster
+
+if TYPE_CHECKING:
+    from ganger.live.foreign.adapter import Adapter
 
 
 class HasManifests(Protocol):
@@ -44,6 +45,8 @@ class _Statement(NamedTuple):
 
 def names_no_cause(words: VerdictObserved) -> bool:
     """Whether a verdict leaves open why something does not start."""
+    from ganger.live.foreign.registry import is_vague
+
     return not words.message or is_vague(words.message)
 
 
@@ -84,10 +87,12 @@ def is_admitted(cluster: Cluster, state: State, group: Group | None) -> bool | N
     return None if said is None else said.status == "True"
 
 
-def system_of(cluster: HasManifests, group: Group | None) -> Adapter | None:
+def system_of(cluster: HasManifests, group: Group | None) -> "Adapter | None":
     """The adapter for the system of `group`; None if that is Kubernetes, or there is no group."""
     if group is None or not group.foreign:
         return None
+    from ganger.live.foreign.registry import adapter_of
+
     return adapter_of(cluster.manifest_at(group.manifest)["metadata"]["annotations"][SYSTEM])
 
 

@@ -1,13 +1,13 @@
 """Fields of the gangs of other systems that decide where their Pods go, and that ganger does not judge."""
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, TypeAlias
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.foreign.adapter import Adapter
-from ganger.live.foreign.registry import adapter_with_scheduler
-from ganger.live.foreign.volcano import MINIMUM_OF_TASKS
+
+if TYPE_CHECKING:
+    from ganger.live.foreign.adapter import Adapter
 
 ManifestOf: TypeAlias = Callable[[Pod | Group], Mapping[str, Any]]
 
@@ -16,6 +16,9 @@ def unread_fields(
     state: State, manifest_of: ManifestOf, group: Group | None, pods: Sequence[Pod], *, all_fit: bool
 ) -> list[str]:
     """The fields that may refuse `pods` of `group` although there is room for them, or for their minimum."""
+    from ganger.live.foreign.registry import adapter_with_scheduler
+    from ganger.live.foreign.volcano import MINIMUM_OF_TASKS
+
     root = None if group is None else state.forest.chain(group.kind, group.key).root
     found = list(manifest_of(root)["spec"].get("notJudged", ())) if root is not None and root.foreign else []
     for pod in pods:
@@ -26,7 +29,7 @@ def unread_fields(
     return [each for each in dict.fromkeys(found) if not (all_fit and each == MINIMUM_OF_TASKS)]
 
 
-def topology_alias(state: State, system: Adapter | None, group: Group | None) -> str | None:
+def topology_alias(state: State, system: "Adapter | None", group: Group | None) -> str | None:
     """A level of topology in the tree of `group` that no node has as a label, if `system` has aliases."""
     if system is None or group is None or not system.topology_aliases:
         return None

@@ -1,12 +1,16 @@
 """The kinds about volumes and devices that were not read, and how to get them."""
 
 from collections.abc import Iterable, Sequence
+from typing import Final
 
-from ganger.domain.kube.kinds import RESOURCE_CLAIM, RESOURCE_SLICE, Kind
+from ganger.domain.kube.kinds import NODE, RESOURCE_CLAIM, RESOURCE_SLICE, Kind
 from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read, unread_for_devices, unread_for_volumes
+
+MISSING_LIST_RULE: Final = "Missing in a ClusterRole: `list` on "
+"""In `lacks` of an observed cluster, it comes before the resources that were forbidden."""
 
 
 def unread_kinds(state: State, pods: Sequence[Pod]) -> list[Kind]:
@@ -27,9 +31,23 @@ def how_to_read(kinds: Iterable[Kind]) -> str:
     return f"Save what was not read {_with_kubectl(kinds)}"
 
 
-def save_them(kinds: Iterable[Kind]) -> str:
-    """The same as a clause, which follows the names of `kinds`."""
-    return f"save them {_with_kubectl(kinds)}"
+def how_to_get(state: State, kinds: Sequence[Kind]) -> str:
+    """A clause that follows the names of the unread `kinds`: the rule to add, or else how to save them."""
+    return rule_for(state, kinds) or f"save them {_with_kubectl(kinds)}"
+
+
+def rule_for(state: State, kinds: Sequence[Kind]) -> str | None:
+    """The rule of RBAC that lets ganger read the unread `kinds`; None if it did not ask an API server."""
+    if (observed := state.observed) is None:
+        return None
+    if observed.source == "watch" and (NODE.name, "") in state.listed:  # only a recorder lists and watches
+        resources = ", ".join(kind.resource for kind in kinds)
+        return f"the ClusterRole of the recorder needs `list` and `watch` on {resources}"
+    named_in_rules = {
+        resource for lack in observed.lacks for resource in lack.partition(MISSING_LIST_RULE)[2].split(", ")
+    }
+    resources = ", ".join(kind.resource for kind in kinds if kind.resource in named_in_rules)
+    return f"your ClusterRole needs `list` on {resources}" if resources else None
 
 
 def _with_kubectl(kinds: Iterable[Kind]) -> str:

@@ -10,8 +10,10 @@ from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log.events import NodeAdded, NotUnderstood
 from ganger.domain.state.state import State
-from ganger.live.later_list import LISTS
 from ganger.worker.cluster import Cluster
+
+LISTS: Final = ("objects", "api")
+"""The kinds of sources that are one moment of a cluster."""
 
 SOME_NAMESPACES: Final = (
     "only some namespaces are recorded: Pods of others use the Nodes too, and are not known"

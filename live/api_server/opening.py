@@ -9,6 +9,7 @@ from typing import Final
 
 from ganger.domain.kube.kinds import NODE, Kind
 from ganger.domain.log.events import KindListed
+from ganger.live.advising.unread_kinds import MISSING_LIST_RULE
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.discovery import served_kinds
 from ganger.live.api_server.errors import RequestRefused
@@ -149,7 +150,7 @@ def _lacks(read_in: Mapping[Kind, str | None], optional: Container[str]) -> Iter
             yield _lack(kind, place)
     for what, among in (("volumes and devices", CLAIM_RESOURCES), ("jobs, policies and Events", optional)):
         if resources := ", ".join(kind.resource for kind in read_in if kind.resource in among):
-            yield f"not all {what} could be read. Missing in a ClusterRole: `list` on {resources}"
+            yield f"not all {what} could be read. {MISSING_LIST_RULE}{resources}"
 
 
 def _lack(kind: Kind, namespace: str | None) -> str:

@@ -13,10 +13,12 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.live.advising.unread_kinds import rule_for
 from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.owners import kind_word
 from ganger.live.jobs.ownership import JobNode, namespaces_in, ownership_in, records_in
 from ganger.live.jobs.registry import READER_OF
+from ganger.live.read_kinds.objects import is_kind_read
 from ganger.queries.lookup.deleted import NEWEST
 from ganger.queries.lookup.find import MOST_LISTED, FoundObject, found_in
 from ganger.queries.lookup.jobs import job_of
@@ -53,7 +55,7 @@ class JobFinder:
         except NotFound as error:
             if not self._only and len(found := self._deleted(name, word, None)) == 1:
                 return found[0]
-            raise self._not_found(kind, name) or error from None
+            raise self._not_allowed(kind, name) or self._not_found(kind, name) or error from None
 
     def here(self, kind: str, name: str) -> Meant:
         """As `of_kind`, but nothing is told of other namespaces."""
@@ -163,6 +165,17 @@ class JobFinder:
     def _is_gone(self, ref: Ref) -> bool:
         events = self._cluster.log.history(ref.subject, until=self._state.position, newest_first=True)
         return ref not in self._jobs(ref.namespace) and any(each.type == "ObjectGone" for each in events)
+
+    def _not_allowed(self, kind: str, name: str) -> NotFound | None:
+        """An error which names the rule that ganger lacks to read jobs of `kind`; None if it lacks none."""
+        word = kind_word(kind)
+        declared = next((each.declared for key, each in READER_OF.items() if kind_word(key) == word), None)
+        if declared is None or is_kind_read(self._state, declared, self._namespace):
+            return None
+        if (rule := rule_for(self._state, [declared.kind])) is None:
+            return None
+        text = f"no Pod and no PodGroup in namespace {self._namespace} belongs to {word}/{name}"
+        return NotFound(f"{text}, and {declared.kind.plural} were not read: {rule}", name=name, kind=kind)
 
     def _not_found(self, kind: str, name: str) -> NotFound | None:
         """An error which names jobs that may have been meant; None if none of those was read."""

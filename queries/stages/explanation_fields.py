@@ -28,9 +28,6 @@ from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Group, Pod
 from ganger.live.advising.not_judged import QUOTA, in_words
 from ganger.live.advising.unjudged_reasons import kind_of_reason
-from ganger.live.foreign.missing_quota import missing_quota
-from ganger.live.foreign.registry import ADAPTERS
-from ganger.live.memberships import also_called
 from ganger.live.verdicts import GATED
 from ganger.queries.observed_preemptions import preemption_of_group, preemption_of_pod
 from ganger.queries.stages.case import SCHEDULED_KINDS, Case
@@ -213,6 +210,8 @@ def _held(waiter: Waiter, told: Explanation, said: _Findings) -> _Fields:
 
 
 def _cause_of_hold(waiter: Waiter, told: Explanation, said: _Findings) -> Cause | None:
+    from ganger.live.foreign.missing_quota import missing_quota
+
     path = (told.group or told.object.subject,)
     quota, room = said.first("queue.quotaExceeded"), said.first("scheduling.room")
     if quota is not None and (lacking := missing_quota(waiter.message)):
@@ -282,7 +281,12 @@ def _of_its_past(waiter: Waiter, told: Explanation) -> _Fields:
 
 def _namesakes(waiter: Waiter) -> Iterator[str]:
     """The groups of other systems that are called as this group is."""
-    for adapter in ADAPTERS if isinstance(waiter.record, Group) else ():
+    if waiter.state.observed is None or not isinstance(waiter.record, Group):
+        return
+    from ganger.live.foreign.registry import ADAPTERS
+    from ganger.live.memberships import also_called
+
+    for adapter in ADAPTERS:
         key = also_called(waiter.record.key, adapter.system)
         if key in waiter.state.groups or key in waiter.state.composites:
             yield f"{adapter.system} has a group of this name, too: podgroup/{key.rpartition('/')[2]}"

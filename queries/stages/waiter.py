@@ -8,7 +8,7 @@ import enum
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from msgspec.structs import replace
 
@@ -35,12 +35,13 @@ from ganger.live.advising.scheduler_verdicts import (
 from ganger.live.advising.unjudged_reasons import unjudged_reasons_for
 from ganger.live.advising.unread_fields import topology_alias, unread_fields
 from ganger.live.advising.unread_objects import unread_nodes, was_read
-from ganger.live.foreign.adapter import Adapter
-from ganger.live.foreign.registry import ADAPTERS
 from ganger.queries.past.past_cluster import PastCluster, with_details
 from ganger.queries.trials.second_opinion import Opinion, SecondOpinion, SharedCopy, entity_of, group_of
 from ganger.queries.trials.trial import Trial
 from ganger.worker.cluster import Cluster
+
+if TYPE_CHECKING:
+    from ganger.live.foreign.adapter import Adapter
 
 
 class Standing(enum.Enum):
@@ -164,7 +165,7 @@ class Waiter:
         )
 
     @cached_property
-    def system(self) -> Adapter | None:
+    def system(self) -> "Adapter | None":
         """The adapter for the system of the group; None if that is Kubernetes, or there is no group."""
         return system_of(self.trial, self.group)
 
@@ -174,10 +175,12 @@ class Waiter:
         return is_admitted(self.cluster, self.state, self.group)
 
     @cached_property
-    def holder(self) -> Adapter | None:
+    def holder(self) -> "Adapter | None":
         """The system that does not let it have Pods yet, or does not let these be scheduled."""
         if self.state.observed is None:
             return None
+        from ganger.live.foreign.registry import ADAPTERS
+
         gates = {gate for pod in self.pods for gate in pod.spec.gates}
         if gates:
             return next((each for each in ADAPTERS if all(map(each.owns_gate, gates))), None)
@@ -289,11 +292,15 @@ class Waiter:
     @property
     def has_own_rules(self) -> bool:
         """Whether its scheduler follows fields that the search for remedies does not."""
+        if self.state.observed is None:
+            return False
         return bool(unread_fields(self.state, self.manifest_of, self.group, self.pods, all_fit=False))
 
     @property
     def unread_fields(self) -> Doubt | None:
         """The fields that may refuse it although `opinion` has found room."""
+        if self.state.observed is None:
+            return None
         all_fit = self.opinion is not None and self.opinion.decision.binds_all
         names = unread_fields(self.state, self.manifest_of, self.group, self.pods, all_fit=all_fit)
         names = [each for each in names if self.opinion is None or each not in self.opinion.judged]

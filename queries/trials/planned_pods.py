@@ -18,14 +18,12 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.stored_manifests import SYSTEM
 from ganger.live.creation.as_created import as_created
-from ganger.live.foreign.registry import ADAPTERS
 from ganger.live.jobs.pods_of_jobs import owner_reference
 from ganger.live.jobs.reader import PodRole
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.queue.kueue.lookup import ticket_of
 from ganger.queries.stages.queue.kueue.stored import needs_no_room
 from ganger.queries.trials.admitted_gangs import pod_with_defaults, priority_of, why_not_made
-from ganger.queries.trials.own_rules import resolve_aliases
 from ganger.queries.trials.planned_claims import PlannedClaims
 from ganger.queries.trials.queue_placing import ALL_ROLES, QueuePlacing
 from ganger.queries.trials.trial import Trial
@@ -112,6 +110,8 @@ class _Planner:
         self._trial.assume(self._made(sets, group, self._free_names(self._state.pods), {}))
         for root in self._job.groups:
             if root.foreign:
+                from ganger.queries.trials.own_rules import resolve_aliases
+
                 resolve_aliases(self._trial, self._trial.state.group_of(root.subject) or root)
         state = self._trial.state
         first = state.pods[self._waiting[0].key if self._waiting else next(iter(self._roles))]
@@ -268,6 +268,8 @@ class _Planner:
 
 
 def _is_of_queue(gate: str) -> bool:
+    from ganger.live.foreign.registry import ADAPTERS
+
     return any(system.owns_gate(gate) for system in ADAPTERS)
 
 

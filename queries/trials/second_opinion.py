@@ -21,7 +21,6 @@ from ganger.domain.state.state import State
 from ganger.live.advising.logged_advice import last_advice
 from ganger.live.advising.scheduler_verdicts import Refusal
 from ganger.live.advising.second_scheduler import first_verdict_of_attempt
-from ganger.queries.trials.admitted_gangs import if_admitted, one_by_one
 from ganger.queries.trials.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
@@ -130,6 +129,8 @@ class SecondOpinion:
     def _decide(self, state: State) -> Opinion | None:
         entity = self._entity(state)
         group = self._group(state)
+        from ganger.queries.trials.admitted_gangs import if_admitted, one_by_one
+
         trial = Trial(self.cluster, state, 0, self.made)
         if self.admitted and group is not None:
             trial = if_admitted(trial, group)

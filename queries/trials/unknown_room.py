@@ -11,7 +11,6 @@ from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_kinds import about_unread, unread_kinds
 from ganger.live.advising.unread_objects import unread_nodes
-from ganger.queries.trials.admitted_gangs import volumes_left_out, why_not_planned
 from ganger.queries.trials.second_opinion import Opinion
 from ganger.worker.cluster import Cluster
 
@@ -28,6 +27,8 @@ def why_unknown(cluster: Cluster, state: State, group: Group, opinion: Opinion |
     if (unread := unread_nodes(cluster, state)) is not None:
         return unread.text
     if opinion is None:
+        from ganger.queries.trials.admitted_gangs import why_not_planned
+
         return "" if shortage_in_all(cluster, state, group) else why_not_planned(cluster, state, group)
     if _fits_without_taints(opinion):
         return "it fits only with tainted nodes, and it is not known which tolerations its Pods get"
@@ -56,6 +57,8 @@ def shortage_in_all(cluster: Cluster, state: State, group: Group) -> str:
 
 def _unjudged_claims(cluster: Cluster, state: State, group: Group, opinion: Opinion) -> str:
     """Why the room that `opinion` has found proves nothing; empty if all volumes and devices were judged."""
+    from ganger.queries.trials.admitted_gangs import volumes_left_out
+
     fits = f"{opinion.room} by what ganger judges"
     if volume := next(volumes_left_out(cluster, state, group), None):
         return f"{fits}, but {volume}"

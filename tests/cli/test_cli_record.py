@@ -14,11 +14,13 @@ from changing_api_server import ChangingApiServer
 from cli_world import Ganger
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, POD_GROUP
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.live.jobs.registry import READER_OF
 from ganger.store.engine import upgrade_store
 from ganger.worker.clocks import wall_us
 from growing import wait_for
 from postgres import Postgres
 from record_process import RecordProcess
+from scripted_api_server import write_kubeconfig
 
 
 @pytest.fixture
@@ -121,3 +123,30 @@ def test_a_quiet_cluster_does_not_count_as_a_recorder_that_hangs(recorder: Recor
 
 def test_an_address_for_metrics_needs_a_port(ganger: Ganger) -> None:
     assert "--metrics-host needs --metrics-port" in ganger.error("record", "--metrics-host", "::")
+
+
+@pytest.mark.parametrize("has_pods", [True, False], ids=["with a Pod", "without Pods"])
+def test_why_names_the_rule_that_an_earlier_role_lacks(
+    server: ChangingApiServer, recorder: RecordProcess, ganger: Ganger, folder: Path, has_pods: bool
+) -> None:
+    apps = [READER_OF[name].declared.kind for name in ("Deployment.apps", "ReplicaSet.apps")]
+    server.kinds += apps
+    server.forbidden.update(apps)
+    if has_pods:
+        web = pod("web-5d8f7c9b6d-x2x4z", cpu=100)
+        owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web-5d8f7c9b6d", "uid": "r"}
+        web["metadata"]["ownerReferences"] = [owner | {"controller": True}]
+        web["metadata"]["labels"] = {"pod-template-hash": "5d8f7c9b6d"}
+        server.put(POD, web)
+    recorder.start()
+    recorder.wait_for_note("missing in the role")
+    wait_for(lambda: "out of date" not in ganger("why", "podgroup/llama").out.lower())
+
+    def told(*options: str) -> str:
+        result = ganger("why", "deployment/web", *options)
+        assert result.code == (1 if has_pods else 2)
+        return " ".join((result.out if has_pods else result.err).split())
+
+    wait_for(lambda: "the ClusterRole of the recorder needs `list` and `watch` on deployments.apps" in told())
+    asked = told("--kubeconfig", str(write_kubeconfig(folder, server.url)))
+    assert "your ClusterRole needs `list` on deployments.apps" in asked

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase
-from ganger.live.advising.unread_kinds import save_them
+from ganger.live.advising.unread_kinds import how_to_get
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
 from ganger.queries.stages.controller.deleted import deletion_of
@@ -31,7 +31,7 @@ class NotUnderstoodCheck(Check):
         if is_asked and top.manifest is None and case.once(deletion_of) is None:
             clauses: list[Phrase] = [(top.ref, f": {top.problem}")]
             if top.declared is not None and not case.has_read(top.declared):
-                clauses.append((save_them([top.declared.kind]),))
+                clauses.append((how_to_get(case.state, [top.declared.kind]),))
             yield Finding(
                 code="controller.ownerUnknown",
                 status=Effect.UNKNOWN,

@@ -1,8 +1,11 @@
 """Whether the objects show that a Queue of Volcano or KAI holds a job. Guesses at that are left out then."""
 
 from ganger.queries.stages.case import Case
-from ganger.queries.stages.queue import kai, volcano
 
 
 def is_held_by_gang_queue(case: Case) -> bool:
+    if not case.state.read_objects:
+        return False
+    from ganger.queries.stages.queue import kai, volcano
+
     return volcano.CHECK.holds(case) or kai.CHECK.holds(case)

@@ -1,7 +1,7 @@
 """Whether there is room for a job that has not come to the scheduler yet."""
 
 from collections.abc import Iterator
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
@@ -15,7 +15,6 @@ from ganger.domain.state.objects import POD_GROUP
 from ganger.live.advising.not_judged import UNREAD_NODES
 from ganger.live.advising.unread_kinds import about_unread, unread_kinds
 from ganger.live.advising.unread_objects import unread_nodes
-from ganger.live.foreign.adapter import Adapter
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
 from ganger.queries.stages.queue.kueue.lookup import ticket_of
@@ -23,6 +22,9 @@ from ganger.queries.stages.scheduling.placement_words import about_cause, cause_
 from ganger.queries.stages.waiter import Standing, Waiter
 from ganger.queries.trials.second_opinion import Opinion
 from ganger.queries.trials.unknown_room import shortage_in_all, why_unknown
+
+if TYPE_CHECKING:
+    from ganger.live.foreign.adapter import Adapter
 
 _WHY_NO_PODS: Final = ("creation.invalidTemplate", "creation.limitRange")
 
@@ -104,7 +106,7 @@ def _flavors(case: Case) -> Iterator[Phrase]:
             yield (f"only the nodes of its flavor count: {', '.join(names)}",)
 
 
-def _if_admitted(waiter: Waiter, system: Adapter) -> Iterator[Finding]:
+def _if_admitted(waiter: Waiter, system: "Adapter") -> Iterator[Finding]:
     """The room for a gang that `system` holds. The lack of it is the cause if `system` says so, too."""
     cluster, state, group, quorum = waiter.cluster, waiter.state, waiter.group, waiter.logged.quorum
     assert group is not None
@@ -128,7 +130,7 @@ def _if_admitted(waiter: Waiter, system: Adapter) -> Iterator[Finding]:
         yield replace(about_cause(found, waiter.decided), agrees=waiter.agrees or None)
 
 
-def _room_for_held(waiter: Waiter, system: Adapter, opinion: Opinion) -> Finding:
+def _room_for_held(waiter: Waiter, system: "Adapter", opinion: Opinion) -> Finding:
     if fields := waiter.unread_fields:
         return _cannot_tell(f"{opinion.room} by what ganger judges, but {fields.text}", fields.names)
     found = replace(_room(Effect.CLEARED, _room_for(opinion), (opinion.room,)), agrees=waiter.agrees or None)

@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 from typing import Any
 
-from ganger.live.memberships import also_called
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.live.read_kinds.objects import object_of
 from ganger.queries.stages.case import Case
@@ -16,6 +15,8 @@ def stored_workload(case: Case) -> dict[str, Any] | None:
 def _stored(case: Case) -> dict[str, Any] | None:
     if KUEUE_WORKLOAD.name not in case.state.read_objects:
         return None
+    from ganger.live.memberships import also_called
+
     groups = case.job.groups or (case.waiter.group if case.waiter else None,)
     keys = (each.key.removesuffix(also_called("", "Kueue")) for each in groups if each and each.foreign)
     found = [manifest for key in keys if (manifest := object_of(case.state, KUEUE_WORKLOAD, key))]
