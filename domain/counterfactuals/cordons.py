@@ -1,6 +1,6 @@
 """Nodes that accept no Pods: uncordon them, repair them, or tolerate their taints."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
 from ganger.domain.counterfactuals.search_context import SearchContext
@@ -19,17 +19,26 @@ _MOST_TAINTS = 8
 
 def uncordon(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
     """Uncordon as few nodes as are enough."""
-    cordoned = [name for name in sorted(context.state.node_records) if _is_cordoned(context, name)][
-        :_MOST_NODES
-    ]
-    proved = prover.fewest(cordoned, uncordon_some)
+    cordoned = (
+        name
+        for (taints, unschedulable), names in context.nodes_by_taints.items()
+        if unschedulable or any(taint.key == CORDON.key for taint in taints)
+        for name in names
+    )
+    yield from fewest_nodes(context, prover, cordoned, uncordon_some)
+
+
+def fewest_nodes(
+    context: SearchContext,
+    prover: Prover,
+    nodes: Iterable[str],
+    make: Callable[[Sequence[str]], CandidateChange],
+) -> Iterator[TriedChange]:
+    """The change that `make`s as few of `nodes` usable as are enough. Those with more room come first."""
+    ordered, enough = context.shortfall.roomiest(nodes, _MOST_NODES)
+    proved = prover.fewest(ordered, lambda names: make(sorted(names)), guess=enough)
     if proved is not None:
         yield proved
-
-
-def _is_cordoned(context: SearchContext, name: str) -> bool:
-    facts = context.state.nodes.facts(name)
-    return facts.unschedulable or any(taint.key == CORDON.key for taint in facts.taints)
 
 
 def uncordon_some(names: Sequence[str]) -> CandidateChange:
@@ -57,10 +66,14 @@ def remove_cordon(node: Manifest) -> None:
 
 def repair_nodes(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
     """Repair as few nodes as are enough, of those that Kubernetes has tainted because of a problem."""
-    marked = [name for name in sorted(context.state.node_records) if _marks(context, name)][:_MOST_NODES]
-    proved = prover.fewest(marked, lambda names: repair_some(context, names))
-    if proved is not None:
-        yield proved
+    marked = _tainted(context, _is_mark)
+    yield from fewest_nodes(context, prover, marked, lambda names: repair_some(context, names))
+
+
+def _tainted(context: SearchContext, matches: Callable[[Taint], bool]) -> list[str]:
+    """The nodes with a taint that `matches`, sorted."""
+    alike = context.nodes_by_taints.items()
+    return sorted(name for (taints, _), names in alike if any(map(matches, taints)) for name in names)
 
 
 def has_problem_taints_only(context: SearchContext, name: str) -> bool:
@@ -111,8 +124,8 @@ def tolerate(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
 def _untolerated(context: SearchContext) -> list[Taint]:
     """The taints set by users that keep a waiting Pod off a node, each once."""
     taints: dict[Taint, None] = {}
-    for name in sorted(context.state.node_records):
-        for taint in context.state.nodes.facts(name).taints:
+    for of_nodes, _ in context.nodes_by_taints:
+        for taint in of_nodes:
             chosen = taint.effect != PREFER_NO_SCHEDULE and not taint.key.startswith(_MARKS)
             if chosen and _keeps_off(context, taint):
                 taints[taint] = None
@@ -125,9 +138,7 @@ def _keeps_off(context: SearchContext, taint: Taint) -> bool:
 
 def _tolerate(context: SearchContext, taint: Taint) -> CandidateChange:
     pods = [pod for pod in context.waiting if not tolerated(taint, pod.spec.shape.tolerations)]
-    tainted = [
-        name for name in sorted(context.state.node_records) if taint in context.state.nodes.facts(name).taints
-    ]
+    tainted = _tainted(context, lambda each: each == taint)
     return CandidateChange(
         kind="tolerate",
         text=f"let {pods_named(pods)} tolerate the taint {written(taint)} of {named(tainted)}",

@@ -1,6 +1,6 @@
 """Recreate Pods and groups without a rule that keeps them off nodes."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from functools import partial
 from typing import NamedTuple
 
@@ -59,7 +59,7 @@ def _unconstrain(group: Group, manifest: Manifest) -> None:
 
 
 def _without_rules(context: SearchContext) -> Iterator[tuple[CandidateChange, tuple[Edit, ...]]]:
-    for rule in _RULES:
+    for rule in (_own_selector(context.imposed), *_RULES):
         pods = [pod for pod in context.waiting if rule.has(pod.spec.shape)]
         if pods:
             whose = "its" if len(pods) == 1 else "their"
@@ -74,8 +74,15 @@ def _without_rules(context: SearchContext) -> Iterator[tuple[CandidateChange, tu
             yield candidate, (context.recreated_pods(pods, unchanged),)
 
 
-def _drop(name: str) -> Callable[[Manifest], object]:
-    return lambda pod: pod["spec"].pop(name, None)
+def _own_selector(imposed: Collection[tuple[str, str]]) -> _Rule:
+    """The nodeSelector without the entries that are `imposed`: a queue would add these again."""
+
+    def drop(pod: Manifest) -> None:
+        selector = pod["spec"].pop("nodeSelector", None) or {}
+        if kept := {key: value for key, value in selector.items() if (key, value) in imposed}:
+            pod["spec"]["nodeSelector"] = kept
+
+    return _Rule("nodeSelector", lambda shape: any(each not in imposed for each in shape.node_selector), drop)
 
 
 def _drop_required(kind: str) -> Callable[[Manifest], object]:
@@ -105,7 +112,6 @@ def _has_terms(field: str) -> Callable[[PodShape], bool]:
 
 
 _RULES = (
-    _Rule("nodeSelector", lambda shape: bool(shape.node_selector), _drop("nodeSelector")),
     _Rule("required node affinity", lambda shape: shape.required is not None, _drop_required("nodeAffinity")),
     _Rule(
         "topology spread constraints that say DoNotSchedule",

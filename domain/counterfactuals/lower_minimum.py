@@ -21,7 +21,8 @@ def lower_minimum(context: SearchContext, prover: Prover) -> Iterator[TriedChang
     for group in gangs[:_MOST_GROUPS]:
         if _edit(context, group, 1) is None:
             continue
-        found = prover.least(group.min_count - 1, partial(_lower, context, group))
+        guess = context.shortfall.missing if len(context.groups) == 1 else 0
+        found = prover.least(group.min_count - 1, partial(_lower, context, group), guess=guess)
         if found is not None:
             yield found[1]
             return

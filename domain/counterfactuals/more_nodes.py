@@ -32,9 +32,14 @@ def add_nodes(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
     If no kind is enough, and a Pod does not fit any kind, add one node with capacity for all waiting Pods.
     """
     best: tuple[int, TriedChange] | None = None
+    queued = (context.state.waiting_pods(name).pending for name in context.state.queue.entities)
+    for_all = min(sum(map(len, queued)), _MOST)
     for model in islice(_models(context), _KINDS):
-        most = min(len(context.waiting), _MOST) if best is None else best[0] - 1
-        best = prover.least(most, partial(_add, context, model)) or best
+        guess, add = context.shortfall.nodes_like(model), partial(_add, context, model)
+        if best is None:
+            best = prover.least(min(len(context.waiting), _MOST), add, guess=guess, beyond=for_all)
+        elif guess < best[0] or len(context.shapes) > 1 or best[1].evicted:
+            best = prover.least(best[0] - 1, add, guess=guess) or best
     made = None if best is None else best[1]
     if made is None and _lacks_a_kind(context):
         made = prover.prove(_fitting_node(context))

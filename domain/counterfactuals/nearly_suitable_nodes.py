@@ -18,7 +18,7 @@ _MOST_NODES = 16
 
 def clear_nodes(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
     """Make as few nearly suitable nodes suitable as are enough, those with the smallest change first."""
-    clearable = (near for near in _nodes(context) if not any(map(context.is_sibling, near.pods)))
+    clearable = (near for near in _nodes(context) if all(map(context.may_delete, near.pods)))
     proved = prover.fewest(list(islice(clearable, _MOST_NODES)), lambda nodes: _clear(context, nodes))
     if proved is not None:
         yield proved
@@ -41,7 +41,7 @@ def _nodes(context: SearchContext) -> list[NearNode]:
 def _can_clear(context: SearchContext, near: NearNode) -> bool:
     if near.kind is CauseKind.TAINTS:
         return has_problem_taints_only(context, near.node)
-    return near.kind is CauseKind.CORDONS or (bool(near.pods) and not any(map(context.is_own, near.pods)))
+    return near.kind is CauseKind.CORDONS or bool(near.pods)
 
 
 def _clear(context: SearchContext, nodes: Sequence[NearNode]) -> CandidateChange:

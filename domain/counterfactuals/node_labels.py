@@ -4,13 +4,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
 from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
+from ganger.domain.counterfactuals.cordons import fewest_nodes
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import named, number_of
 
-_MOST_NODES = 64
 _MOST_VALUES = 4
 _ONLY_VALUE = "a"
 """The value for a label that no node has yet. Any value is possible."""
@@ -19,9 +19,8 @@ _ONLY_VALUE = "a"
 def label_nodes(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
     """Add the missing labels to as few nodes as are enough."""
     for labels in _wanted(context):
-        nodes = [name for name in sorted(context.state.node_records) if _lacks(context, name, labels)]
-        proved = prover.fewest(nodes[:_MOST_NODES], partial(with_labels, labels))
-        if proved is not None:
+        nodes = (name for name in context.state.node_records if _lacks(context, name, labels))
+        for proved in fewest_nodes(context, prover, nodes, partial(with_labels, labels)):
             yield proved
             return
 

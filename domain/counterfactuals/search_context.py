@@ -1,16 +1,21 @@
 """The input of a search for helpful changes, and edits that recreate the waiting objects."""
 
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass, field
 from functools import cached_property
 
 from ganger.domain.counterfactuals.changes import as_asked
 from ganger.domain.counterfactuals.claims.waiting_claims import WaitingClaims
+from ganger.domain.counterfactuals.shortfall import RoomShortfall
 from ganger.domain.findings.edits import Manifest, RecreateObjects, Rewrite
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.kube.taints import Taint
+from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+
+_OF_NODES = ("DaemonSet", "Node")
+"""The owners of Pods that come back on the same node. A static Pod is owned by its Node."""
 
 
 @dataclass(frozen=True)
@@ -18,18 +23,45 @@ class SearchContext:
     """A State, the entity in it that waits, and the manifests of its objects.
 
     `stored` returns the object of a kind and key as admission sees it, and `workload_of` what has made a Pod:
-    `Job/default/llama`.
+    `Job/default/llama`. `imposed` are the entries that a queue puts into the nodeSelector of the Pods.
     """
 
     state: State
     entity: Entity
     stored: Callable[[str, str], Manifest]
     workload_of: Callable[[Pod], str | None]
+    imposed: Collection[tuple[str, str]] = ()
+    _daemons: set[object] = field(default_factory=set, init=False)
 
     @cached_property
     def waiting(self) -> list[Pod]:
         """The waiting Pods of the entity, oldest first, without those that are being deleted."""
         return [pod for pod in self.state.pending_of(self.entity) if pod.deletion is None]
+
+    @cached_property
+    def shortfall(self) -> RoomShortfall:
+        root = self.groups[0] if self.groups else None
+        needed = len(self.waiting)
+        if root is not None and root.kind == POD_GROUP:
+            needed = root.min_count - len(self.state.members_of(root.key).bound)
+        return RoomShortfall(self.state, self.waiting, needed, None if root is None else root.topology_key)
+
+    @cached_property
+    def nodes_by_taints(self) -> dict[tuple[tuple[Taint, ...], bool], list[str]]:
+        """The names of all nodes, sorted, by their taints and whether they are unschedulable."""
+        found: dict[tuple[tuple[Taint, ...], bool], list[str]] = {}
+        for facts in map(self.state.nodes.facts, self.state.nodes.names()):
+            found.setdefault((facts.taints, facts.unschedulable), []).append(facts.name)
+        return found
+
+    @cached_property
+    def pods_by_node(self) -> dict[str, list[Pod]]:
+        """The Pods that are on nodes and have not ended."""
+        found: dict[str, list[Pod]] = {}
+        for pod in self.state.pods.values():
+            if pod.node is not None and not pod.terminal:
+                found.setdefault(pod.node, []).append(pod)
+        return found
 
     @cached_property
     def claims(self) -> WaitingClaims:
@@ -50,7 +82,7 @@ class SearchContext:
         root = None if subject.startswith("Pod/") else self.state.group_of(subject)
         return [] if root is None else list(self.state.forest.tree(root).groups())
 
-    @property
+    @cached_property
     def shapes(self) -> list[PodShape]:
         """The distinct shapes of the waiting Pods, in order."""
         return list(dict.fromkeys(pod.spec.shape for pod in self.waiting))
@@ -65,12 +97,18 @@ class SearchContext:
         first_of_group = {pod.group: pod for pod in reversed(self.waiting)}
         return {made for pod in first_of_group.values() if (made := self.workload_of(pod)) is not None}
 
-    def is_sibling(self, pod: Pod) -> bool:
-        """Whether the workload that has made `pod` has also made the waiting entity: it would make it again.
+    def may_delete(self, pod: Pod) -> bool:
+        """Whether `pod` is of another job, and would not be made again on its node.
 
-        This reads the manifest of `pod`.
+        This reads the manifest of `pod`, but only of one Pod of a DaemonSet: that owns all with its labels.
         """
-        return bool(self._workloads) and self.workload_of(pod) in self._workloads
+        if (pod.namespace, pod.labels) in self._daemons or self.is_own(pod):
+            return False
+        made_by = self.workload_of(pod)
+        is_daemon = made_by is not None and made_by.partition("/")[0].partition(".")[0] in _OF_NODES
+        if is_daemon and pod.labels:
+            self._daemons.add((pod.namespace, pod.labels))
+        return not is_daemon and made_by not in self._workloads
 
     def recreated_pods(self, pods: Iterable[Pod], rewrite: Rewrite) -> RecreateObjects:
         """The edit that deletes `pods` and creates them again, changed by `rewrite`."""

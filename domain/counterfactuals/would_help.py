@@ -1,7 +1,7 @@
 """Searches changes that would help, cheapest first. Each result was tested on a fork."""
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from itertools import combinations
 from typing import Any, NamedTuple
 
@@ -42,19 +42,21 @@ Finder = Callable[[SearchContext, Prover], Iterator[TriedChange]]
 _SMALL: tuple[Finder, ...] = (agree, fill_up, uncordon, repair_nodes, untaint_devices, tolerate, label_nodes)
 """Changes that are one command each, in the order of their cost for the user."""
 
-_LARGE: tuple[Finder, ...] = (
-    add_nodes,
-    lower_minimum,
-    divide_lean,
+_LARGE: tuple[Finder, ...] = (add_nodes, lower_minimum, divide_lean, remove_others)
+"""Changes that cost more, in the same order."""
+
+_RECREATING: tuple[Finder, ...] = (
     reorder,
-    remove_others,
     lower_requests,
     fewer_devices,
     loosen,
     loosen_claims,
     raise_priority,
 )
-"""Changes that cost more, in the same order: first new nodes, last those that recreate the object."""
+"""Changes for which the object is created again."""
+
+_ENOUGH = 4
+"""With so many other changes, none is searched that recreates the object."""
 
 _AFTER_RELEASE: tuple[Finder, ...] = (uncordon, repair_nodes, untaint_devices, add_nodes, remove_others)
 """Tried together with a change that makes a gated entity ready. None of them changes the waiting object."""
@@ -78,16 +80,18 @@ def what_helps(
     stored: Callable[[str, str], Mapping[str, Any]],
     workload_of: Callable[[Pod], str | None],
     fork: TrialFork,
+    imposed: Collection[tuple[str, str]] = (),
 ) -> HelpfulChanges:
     """Changes that would start the object of `kind` and `key`, which waits in `state`.
 
     None for an object that does not wait, or that will start anyway. `stored` returns manifests as admission
-    sees them, and `workload_of` what has made a Pod; `fork` tests edits.
+    sees them, and `workload_of` what has made a Pod; `fork` tests edits, and is first called without any.
+    `imposed` are the entries that a queue puts into the nodeSelector of the Pods.
     """
     entity = waiting_entity(state, kind, key)
     if entity is None:
         return HelpfulChanges()
-    context = SearchContext(state, entity, lambda of, name: dict(stored(of, name)), workload_of)
+    context = SearchContext(state, entity, lambda of, name: dict(stored(of, name)), workload_of, imposed)
     found: list[TriedChange] = []
     try:
         for proved in _search(context, fork):
@@ -119,7 +123,7 @@ def waiting_entity(state: State, kind: str, key: str) -> Entity | None:
 
 
 def _search(context: SearchContext, fork: TrialFork) -> Iterator[TriedChange]:
-    if not context.waiting or fork(()) is not None:
+    if not context.waiting or fork(()).started:
         return
     if context.entity.hold is None:
         yield from _changes(context, fork)
@@ -135,7 +139,9 @@ def _changes(context: SearchContext, fork: TrialFork) -> Iterator[TriedChange]:
     """
     not_helpful: list[tuple[Finder, CandidateChange]] = []
     kinds: set[str] = set()
-    for find in (*_SMALL, clear_nodes, *_LARGE):
+    for find in (*_SMALL, clear_nodes, *_LARGE, *_RECREATING):
+        if find is _RECREATING[0] and len(kinds) >= _ENOUGH:
+            return
         if (find is clear_nodes and kinds) or (find is remove_others and _DELETE in kinds):
             continue  # a smaller change of this kind was found
         prover = Prover(fork)

@@ -5,9 +5,11 @@ from typing import Any
 
 from ganger.domain.counterfactuals.goal import goal_for
 from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.counterfactuals.would_help import HelpfulChanges, what_helps
+from ganger.domain.counterfactuals.trials import TrialResult
+from ganger.domain.counterfactuals.would_help import HelpfulChanges, waiting_entity, what_helps
 from ganger.domain.errors import Refused
 from ganger.domain.findings.edits import Edit
+from ganger.domain.log.events import PodBound
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.owners import owner_of
@@ -24,12 +26,19 @@ def help_for(
 
 
 def help_on(
-    trial: Trial, kind: str, key: str, budget: SearchBudget, *, job: Collection[str] = ()
+    trial: Trial,
+    kind: str,
+    key: str,
+    budget: SearchBudget,
+    *,
+    job: Collection[str] = (),
+    imposed: Collection[tuple[str, str]] = (),
 ) -> HelpfulChanges:
     """Changes that would start the object, which waits on `trial`. That stays as it is.
 
     `job` has the keys of all Pods of its job, if that was asked about. No change takes them away, and their
-    controller lets them go when they are made anew.
+    controller lets them go when they are made anew. `imposed` are the entries that its queue puts into their
+    nodeSelector.
     """
     state = trial.state
 
@@ -43,18 +52,25 @@ def help_on(
 
     if not state.queue.entities:
         return HelpfulChanges()
-    goal = goal_for(state, kind, key)
+    goal, own = goal_for(state, kind, key), waiting_entity(state, kind, key)
+    start_anyway: set[str] = set()
 
-    def fork(edits: Sequence[Edit]) -> tuple[str, ...] | None:
+    def fork(edits: Sequence[Edit]) -> TrialResult:
         budget.spend()
         changed = trial.fork()
         try:
             changed.edit(edits, at_once=bool(job))
         except Refused:
-            return None
-        return changed.run(goal, budget)
+            return TrialResult(started=False)
+        evicted = changed.run(goal, budget)
+        bound = {each.pod for each in changed.payloads[len(trial.payloads) :] if isinstance(each, PodBound)}
+        if not edits:
+            start_anyway.update(bound)
+        others = (pod for pod in bound - start_anyway if pod in state.pods)
+        contested = any(state.entity_of(state.pods[pod]) is not own for pod in others)
+        return TrialResult(evicted is not None, evicted or (), contested)
 
     def workload_of(pod: Pod) -> str | None:
         return f"{kind}/{key}" if pod.key in job else owner_of(trial.manifest_at(pod.manifest)["metadata"])
 
-    return what_helps(state, kind, key, stored=stored, workload_of=workload_of, fork=fork)
+    return what_helps(state, kind, key, stored=stored, workload_of=workload_of, fork=fork, imposed=imposed)
