@@ -3,6 +3,7 @@
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 import ganger.queries.past.past_cluster
 from build import Manifest, composite, group, node, pod
@@ -103,9 +104,7 @@ def test_a_level_adds_and_changes_nothing_else(live: Live) -> None:
     live.apply(node("n", cpu="4"), *GREEDY).settle()
     usual, alike, full = (live.why(TREE, level=level) for level in (1, 2, 3))
     empty: dict[str, Any] = {"looks": (), "preemption": None}
-    assert [ganger.queries.past.past_cluster.replace(each, **empty) for each in (alike, full)] == [
-        ganger.queries.past.past_cluster.replace(usual, **empty)
-    ] * 2
+    assert [replace(each, **empty) for each in (alike, full)] == [replace(usual, **empty)] * 2
     assert [look.pod for look in alike.looks] == ["b-0"]
     assert [len(look.nodes) for look in full.looks] == [1]
 
