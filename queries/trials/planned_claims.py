@@ -1,7 +1,7 @@
 """The claims that controllers will make for a Pod which does not exist yet."""
 
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from msgspec import Raw
 
@@ -18,7 +18,9 @@ from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Payload, PersistentVolumeClaimAdded, PodAdded, ResourceClaimAdded
 from ganger.domain.state.state import State
 from ganger.queries.trials.trial import Trial
-from ganger.worker.batch import Batch
+
+if TYPE_CHECKING:
+    from ganger.worker.batch import Batch
 
 
 def number_of_claims(spec: Mapping[str, Any]) -> int:
@@ -47,7 +49,7 @@ class PlannedClaims:
             if entry.template and (found := objects.get(RESOURCE_CLAIM_TEMPLATE.name, key)):
                 self._devices[entry.name] = (found.get("spec") or {}).get("spec") or {}
 
-    def _plan_volume(self, state: State, objects: Batch, name: str, spec: Mapping[str, Any]) -> None:
+    def _plan_volume(self, state: State, objects: "Batch", name: str, spec: Mapping[str, Any]) -> None:
         """Only the volume of a delayed claim follows its Pod. Any other can be in any zone."""
         if spec.get("storageClassName") is None:
             spec = {**spec, "storageClassName": default_class(objects) or ""}

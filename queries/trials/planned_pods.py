@@ -16,6 +16,7 @@ from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Payload, PodAdded, PodDeleted, PodGroupAdded, PodGroupUpdated, PodUpdated
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM
 from ganger.live.creation.as_created import as_created
 from ganger.live.jobs.pods_of_jobs import owner_reference
@@ -221,7 +222,11 @@ class _Planner:
         """The waiting Pods without the gates of queues, and in `gang`."""
         is_foreign = self._is_job and any(leaf.foreign for leaf in self._leaves)  # no Pod names such a group
         changes_all = gang or self._placings or is_foreign
-        pods = [pod for pod in self._waiting if changes_all or any(map(_is_of_queue, pod.spec.gates))]
+        pods = [
+            pod
+            for pod in self._waiting
+            if changes_all or any(_is_of_queue(self._state, gate) for gate in pod.spec.gates)
+        ]
         manifests = self._trial.manifests_at(pod.manifest for pod in pods)
         for pod in pods:
             spec, group = dict(manifests[pod.manifest]["spec"]), gang or pod.group
@@ -236,7 +241,9 @@ class _Planner:
     def _release(self, spec: Manifest, role: str) -> None:
         """Change `spec` as a queue does that admits the Pod."""
         if gates := [
-            each for each in spec.pop("schedulingGates", None) or () if not _is_of_queue(each["name"])
+            each
+            for each in spec.pop("schedulingGates", None) or ()
+            if not _is_of_queue(self._state, each["name"])
         ]:
             spec["schedulingGates"] = gates
         if placing := self._placings.get(role.lower()) or self._placings.get(ALL_ROLES):
@@ -267,7 +274,9 @@ class _Planner:
         return (name for name in names if f"{self._namespace}/{name}" not in taken)
 
 
-def _is_of_queue(gate: str) -> bool:
+def _is_of_queue(state: State, gate: str) -> bool:
+    if state.observed is None and not state.read_objects:
+        return False  # no queue runs here that would remove it
     from ganger.live.foreign.registry import ADAPTERS
 
     return any(system.owns_gate(gate) for system in ADAPTERS)
