@@ -33,7 +33,7 @@ def overview_at(
     if moment is None:
         with cluster.lock:
             cluster.refresh()
-            state, now = cluster.state.copy(), cluster.clock.now()
+            state, now = cluster.state.fork(share_pods=False), cluster.clock.now()
     else:
         state, now = cluster.state_at(moment.position), moment.now
     return UnstartedJobs(

@@ -104,9 +104,13 @@ def decided_now(
     return replace(told, findings=fresh.findings, cause=fresh.cause, placements=fresh.placements)
 
 
-def until(deadline: float, unwanted: Callable[[], bool] = lambda: False) -> SearchBudget | None:
-    """A budget with a `deadline` in seconds, which also ends when `unwanted` returns True; None for 0
-    seconds."""
+def until(deadline: float | None, unwanted: Callable[[], bool] = lambda: False) -> SearchBudget | None:
+    """A budget with a `deadline` in seconds, which also ends when it is `unwanted`; None for 0 seconds.
+
+    Without a deadline it is a number of tries, so that the answer is the same on every machine.
+    """
+    if deadline is None:
+        return SearchBudget(None, unwanted)
     if deadline <= 0:
         return None
     end = time.monotonic() + deadline
@@ -129,7 +133,7 @@ def _moment(
             if cluster.state.observed is None and not takes_long(cluster.state):
                 yield cluster.state, at
                 return
-            state = cluster.state.copy()
+            state = cluster.state.fork(share_pods=False)
     if state.observed is None and cluster.state.observed is None:
         yield state, at
         return
@@ -187,6 +191,8 @@ class _Asker:
 
     def _answer(self, case: Case, budget: SearchBudget | HelpKeeper | None) -> Explanation:
         findings, failure = findings_of(case), ""
+        if isinstance(budget, SearchBudget):
+            budget.fit_to(case.state)
         try:
             found = with_remedies(case, findings, budget if self.level else None)
         except PluginError as error:

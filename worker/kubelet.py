@@ -39,13 +39,16 @@ _POD_OF: Mapping[type[Fact], Callable[[Any], str]] = {
 
 
 class Kubelet:
-    """Knows when each Pod starts or ends next. Must see all events of a State."""
+    """Knows when each Pod starts or ends next. Must see all events of a State.
 
-    def __init__(self, state: State) -> None:
+    `pods` are the keys of all Pods that may start or end by themselves, if the caller knows them.
+    """
+
+    def __init__(self, state: State, pods: Iterable[str] | None = None) -> None:
         self._work_queue: list[tuple[int, str]] = []
         self._waiting_for_node: dict[str, list[str]] = {}
         """Pods by their missing node."""
-        for key in state.pods:
+        for key in state.pods if pods is None else pods:
             self._note(state, key)
 
     def observe(self, state: State, events: Iterable[Event]) -> None:

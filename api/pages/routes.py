@@ -35,7 +35,6 @@ from ganger.api.pages.would_help import help_part
 from ganger.api.queries import state_for, state_in
 from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
-from ganger.domain.counterfactuals.search_budget import DEADLINE_S
 from ganger.domain.errors import NotFound
 from ganger.domain.explaining.explanation import LEVELS, Explanation, VerdictKind, title
 from ganger.domain.findings.phrase import Ref
@@ -48,9 +47,9 @@ from ganger.queries.past.history import Entry, decision_of, entries, events_of
 from ganger.queries.past.job_progress import JobProgress, last_phases, progress_of
 from ganger.queries.quota.listing import FEW_JOBS, with_depths
 from ganger.queries.quota.tree import part_of, quota_of
-from ganger.queries.trials.kept_help import HelpQuestion
+from ganger.queries.trials.kept_help import HelpQuestion, served_budget
 from ganger.queries.waiting.queue import queue_of
-from ganger.queries.why import decided_now, until, why, why_job
+from ganger.queries.why import decided_now, why, why_job
 from ganger.store.log import stream_names
 from ganger.worker.cluster import Cluster
 
@@ -212,7 +211,7 @@ def _job(request: Request, served: Served, named: Ref, query: _ObjectQuery) -> R
     )
 
     def search() -> dict[str, object]:
-        return {"answer": ask(budget=until(DEADLINE_S, partial(has_left, request))), "path": ""}
+        return {"answer": ask(budget=served_budget(None, partial(has_left, request))), "path": ""}
 
     nodes = [partial(map_part, cluster, page, told)] if told.entity is not None else []
     tips = partial(page.later_part, "help.html", search)

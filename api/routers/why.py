@@ -1,6 +1,5 @@
 """`why`: the explanation of an object."""
 
-import time
 from functools import partial
 from typing import Annotated, Any
 
@@ -15,14 +14,13 @@ from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
 from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
-from ganger.domain.counterfactuals.search_budget import DEADLINE_S, SearchBudget, decisions_for
 from ganger.domain.explaining.explanation import LEVELS, Brief, Explanation, at_level
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind, known_kind
 from ganger.queries.lookup.named_jobs import JobFinder
 from ganger.queries.times.moments import Moment
-from ganger.queries.trials.kept_help import LONGEST_S, HelpQuestion
-from ganger.queries.why import until, why, why_job
+from ganger.queries.trials.kept_help import HelpQuestion, served_budget
+from ganger.queries.why import why, why_job
 from ganger.replay.comparing.tried_help import TriedHelp
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
@@ -40,7 +38,7 @@ Deadline = Annotated[
         ge=0,
         le=50,
         description="seconds to search for changes that would help; 0: no search; "
-        f"if left out: {DEADLINE_S:g}, but with `at` a number of tries with a repeatable result",
+        "if left out: a number of tries with a repeatable result",
     ),
 ]
 ChangeName = Annotated[
@@ -128,11 +126,7 @@ def _why_job(
     if not isinstance(found, Ref):
         return _why(request, served, HelpQuestion(found[0].kind, found[0].key, at), level, deadline)
     unwanted = partial(has_left, request)
-    budget = until(DEADLINE_S if deadline is None else deadline, unwanted)
-    if deadline is None and at is not None:
-        end = time.monotonic() + LONGEST_S
-        tries = decisions_for(len(state.node_records) + len(state.pods))
-        budget = SearchBudget(tries, lambda: time.monotonic() >= end or unwanted())
+    budget = served_budget(deadline, unwanted)
     sees = sight_of(request.scope)
     told = why_job(cluster, found, position=position, now=now, level=level, budget=budget, sees=sees)
     return json_reply(at_level(told, level))
@@ -149,7 +143,7 @@ def _why(
         )
     kind, key, at = question
     position, now = at or (None, None)
-    budget = until(DEADLINE_S if deadline is None else deadline, unwanted)
+    budget = served_budget(deadline, unwanted)
     explanation = why(
         served.cluster,
         kind,

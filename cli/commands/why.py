@@ -8,7 +8,6 @@ from ganger.cli.moments import moment_of
 from ganger.cli.named_objects import find_asked, job_in
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.targets import parse_target
-from ganger.domain.counterfactuals.search_budget import DEADLINE_S
 from ganger.domain.explaining.explanation import LEVELS, Explanation, at_level
 from ganger.domain.findings.phrase import Ref
 
@@ -36,9 +35,8 @@ def _check_level(context: click.Context, parameter: click.Parameter, level: int)
 @click.option(
     "--deadline",
     type=options.SecondsText(),
-    default=DEADLINE_S,
-    show_default=True,
-    help="Time to search for changes that would help; 0: no search.",
+    help="Time to search for changes that would help; 0: no search. Default: a number of tries, with "
+    "the same answer on every machine.",
 )
 @options.output_option("json")
 @options.at_option
@@ -51,7 +49,7 @@ def command(
     namespace: str,
     all_namespaces: bool,
     level: int,
-    deadline: float,
+    deadline: float | None,
     output: str | None,
     at: str | None,
     server: str | None,
@@ -82,7 +80,7 @@ def command(
     if output == "json":
         print_json(at_level(explanation, level))
     else:
-        print_text(render_why(explanation, level=level, searched=deadline > 0))
+        print_text(render_why(explanation, level=level, searched=deadline != 0))
     return 0 if (explanation.started if is_job else explanation.placed) else 1
 
 
@@ -93,7 +91,7 @@ def _explanation(
     *,
     at: str | None,
     level: int,
-    deadline: float,
+    deadline: float | None,
     server: str | None,
 ) -> tuple[Explanation, bool]:
     """The answer, and whether it is about a job."""

@@ -140,14 +140,16 @@ class Client:
         *,
         at: str | None,
         level: int = 1,
-        deadline: float = 0.0,
+        deadline: float | None = 0.0,
     ) -> Explanation:
         """The explanation of an object, now or as of `at`. The kind of a job is given as a word.
 
-        The search for changes that would help takes at most `deadline` seconds. Raises FromServer.
+        The search for changes that would help takes at most `deadline` seconds; with None, a number of tries.
+        Raises FromServer.
         """
         path = f"{_own_path(kind, namespace, name)}/why"
-        return self.read(path, Explanation, at=at, level=str(level), deadline=f"{deadline:g}")
+        seconds = None if deadline is None else f"{deadline:g}"
+        return self.read(path, Explanation, at=at, level=str(level), deadline=seconds)
 
     def overview(self, namespace: str | None, *, at: str | None) -> UnstartedJobs:
         """The jobs that have not started, in `namespace` or in all. Raises FromServer."""

@@ -192,7 +192,7 @@ def _help(answer: Explanation, *, searched: bool) -> Iterator[_Fact]:
     if not answer.would_help:
         yield _Fact(why_no_help(answer) if searched else "not searched for, since --deadline is 0")
     if answer.would_help_cut_off:
-        yield _Fact("the search for more reached its time limit; --deadline extends it")
+        yield _Fact("the search for more reached its limit; --deadline extends it")
 
 
 def _shares(passages: Sequence[_Passage], lines: int) -> Counter[int]:

@@ -1,13 +1,17 @@
 """The limits of a search for helpful changes."""
 
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from typing import Final
 
-DECISIONS: Final = 4_000
-"""The most attempts on forks for one search. Creating a fork counts as one."""
+from ganger.domain.interruption import checked_by
+from ganger.domain.state.state import State
 
-DEADLINE_S: Final = 2.0
-"""The default limit in seconds. The caller, which has a clock, enforces it."""
+DECISIONS: Final = 4_000
+"""The most attempts on forks for a search with a deadline. Creating a fork counts as one."""
+
+_FEWEST: Final = 300
+"""Enough to try each kind of change."""
 
 _OBJECTS_IN_ALL_DECISIONS: Final = 10_000_000
 _OVERHEAD: Final = 5_000
@@ -16,7 +20,7 @@ _OVERHEAD: Final = 5_000
 
 def decisions_for(objects: int) -> int:
     """The decisions for a search without a deadline. Each takes longer with more Pods and nodes."""
-    return _OBJECTS_IN_ALL_DECISIONS // (objects + _OVERHEAD)
+    return max(_OBJECTS_IN_ALL_DECISIONS // (objects + _OVERHEAD), _FEWEST)
 
 
 class CutOff(Exception):
@@ -24,14 +28,31 @@ class CutOff(Exception):
 
 
 class SearchBudget:
-    """A number of `decisions`. Before each one `stop` is called, and ends the search if it returns True."""
+    """A number of `decisions`. Before each one `stop` is called, and ends the search if it returns True.
 
-    def __init__(self, decisions: int = DECISIONS, stop: Callable[[], bool] = lambda: False) -> None:
+    With None, the number follows from the size of the cluster, which `fit_to` tells it.
+    """
+
+    def __init__(self, decisions: int | None = DECISIONS, stop: Callable[[], bool] = lambda: False) -> None:
         self._left = decisions
         self._stop = stop
 
+    def fit_to(self, state: State) -> None:
+        """Take the number of decisions for a cluster of this size, unless one was given."""
+        if self._left is None:
+            self._left = decisions_for(len(state.node_records) + len(state.pods))
+
+    def interrupting(self) -> AbstractContextManager[None]:
+        """A context in which `stop` also ends a decision, by CutOff before the next run of a CEL selector."""
+        return checked_by(self._check_stop)
+
+    def _check_stop(self) -> None:
+        if self._stop():
+            raise CutOff
+
     def spend(self) -> None:
         """Use one decision. Raises CutOff if none is left."""
+        assert self._left is not None, "it does not know the size of the cluster"
         if self._left <= 0 or self._stop():
             raise CutOff
         self._left -= 1

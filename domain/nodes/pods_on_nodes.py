@@ -81,7 +81,8 @@ class PodsOnNodes:
     def copy(self) -> "PodsOnNodes":
         copy = PodsOnNodes()
         copy.namespaces = self.namespaces.copy()
-        copy._nodes = {peer: self._counts(peer).copy() for peer in self._nodes}
+        copy._nodes = self._nodes.copy()
+        copy._nodes.update((peer, on.copy()) for peer, on in self._nodes.items() if not isinstance(on, str))
         copy._with_terms = self._with_terms.copy()
         return copy
 

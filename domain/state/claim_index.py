@@ -23,6 +23,14 @@ class ClaimIndex:
         self._named_by: dict[str, tuple[str, ...]] = {}
         self._pending: dict[str, dict[str, None]] = {}
 
+    def copy(self) -> "ClaimIndex":
+        other = ClaimIndex(self.cluster.volumes.copy(), self.cluster.devices.copy())
+        other._pods_on.update((node, pods.copy()) for node, pods in self._pods_on.items())
+        other._users.update((claim, pods.copy()) for claim, pods in self._users.items())
+        other._pending = {claim: pods.copy() for claim, pods in self._pending.items()}
+        other.held, other._named_by = self.held.copy(), self._named_by.copy()
+        return other
+
     @property
     def any_in_use(self) -> bool:
         """Whether a pending Pod names a claim, or a Pod on a node has volumes."""

@@ -51,6 +51,7 @@ def write_conditions(state: State, attempt: GroupAttempted, position: int) -> No
                     after = _condition(was, reason, message, at, pod.generation)
                     made[was, pod.generation] = after
                 if after != was:
+                    pod = state.pod_to_change(key)
                     pod.condition, pod.revision = after, position
 
 

@@ -90,6 +90,21 @@ class Forest:
         self._ready: set[str] = set()
         """The subjects of the groups that are ready."""
 
+    def copy_for(
+        self, groups: Mapping[str, Group], composites: Mapping[str, Group], members: Mapping[str, Members]
+    ) -> "Forest":
+        """The same forest of copies of its groups and members."""
+        other = Forest(groups, composites, members)
+        other._below = {
+            key: {
+                subject: (groups if child.kind == POD_GROUP else composites)[child.key]
+                for subject, child in children.items()
+            }
+            for key, children in self._below.items()
+        }
+        other._ready_below, other._ready = self._ready_below.copy(), self._ready.copy()
+        return other
+
     # Looking up
 
     def chain(self, kind: str, key: str) -> Chain:

@@ -2,13 +2,15 @@
 
 In all of them, `arrival` is the position of the event that created the object, `manifest` that of the last
 one with the whole object, and `revision` that of the last one that changed anything a user can see (its
-resourceVersion). Records are mutable and belong to one State. The values in them (shapes, specs, conditions)
-are frozen, and shared by many records: with hundreds of thousands of Pods, each field of a Pod counts.
+resourceVersion). Most records are mutable and belong to one State; forks share those of unchanged Pods.
+The values in them (shapes, specs, conditions) are frozen, and shared by many records: with hundreds of
+thousands of Pods, each field of a Pod counts.
 """
 
 import enum
+from collections.abc import Iterable
 from functools import lru_cache
-from operator import attrgetter
+from operator import attrgetter, methodcaller
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeAlias, TypeVar
 
@@ -216,6 +218,16 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
             self.exceptions = replace(self.exceptions, held_back=held_back)
 
 
+def starting_or_ending(pods: Iterable[Pod]) -> list[str]:
+    """The keys of those that have a node but do not run yet, that are being deleted, or have a run time."""
+    return [
+        pod.key
+        for pod in pods
+        if (pod.phase == "Pending" and pod.node is not None)
+        or (pod.exceptions is not _NO_EXCEPTIONS and (pod.deletion is not None or pod.run_us is not None))
+    ]
+
+
 class GroupClaims(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """The `resourceClaims` of a PodGroup, and the claims that were made for it from templates."""
 
@@ -298,6 +310,10 @@ class Waiting(msgspec.Struct, gc=False):
     gated: Keys = NO_PODS
     terminating: int = 0
 
+    def own_keys(self) -> None:
+        """Copy the keys, which until now are those of the record that this one is a copy of."""
+        self.pending, self.gated = self.pending and self.pending.copy(), self.gated and self.gated.copy()
+
 
 class Members(Waiting, gc=False):
     """The Pods that name one group, whether the group exists or not.
@@ -307,6 +323,10 @@ class Members(Waiting, gc=False):
 
     bound: Keys = NO_PODS
     foreign: Keys = NO_PODS
+
+    def own_keys(self) -> None:
+        super().own_keys()
+        self.bound, self.foreign = self.bound and self.bound.copy(), self.foreign and self.foreign.copy()
 
     @property
     def created(self) -> int:
@@ -333,6 +353,11 @@ class Members(Waiting, gc=False):
             self.foreign = without(self.foreign, key)
 
 
+def copies(records: dict[str, _T]) -> dict[str, _T]:
+    """`records`, which are Structs, with a shallow copy of each."""
+    return dict(zip(records, map(methodcaller("__copy__"), records.values()), strict=True))
+
+
 def with_one(keys: Keys, key: str) -> Keys:
     """`keys` with `key` as the last. `keys` itself is changed, but for NO_PODS."""
     if isinstance(keys, dict):
@@ -348,7 +373,7 @@ def without(keys: Keys, key: str) -> Keys:
     return keys or NO_PODS
 
 
-class NodeRecord(msgspec.Struct, gc=False, array_like=True):
+class NodeRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """A Node. What scheduling reads of it is in the node table."""
 
     key: str

@@ -21,6 +21,7 @@ import msgspec
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
+from ganger.domain.state.objects import copies
 
 INCOMPLETE_REPORT_US = 300 * SECOND
 """How long Pods of an incomplete tree are held before their condition says so: as long as kube-scheduler
@@ -216,6 +217,23 @@ class Queue:
         """The wake condition and the number of Pods of each entity in `_waiting_for_change`."""
         self.by_clock = False
 
+    def copy(self) -> "Queue":
+        other = Queue()
+        other.entities, other.last_changes = copies(self.entities), self.last_changes.copy()
+        other._versions, other._newest_version = self._versions.copy(), self._newest_version
+        other._untried, other._ready = self._untried.copy(), self._ready.copy()
+        other._by_due_time, other._backoff_pods = self._by_due_time.copy(), self._backoff_pods.copy()
+        other._incomplete, other._asks = self._incomplete.copy(), self._asks.copy()
+        other._waiting_for_change = [
+            {
+                wake_condition: {pods: names.copy() for pods, names in by_size.items()}
+                for wake_condition, by_size in of_kind.items()
+            }
+            for of_kind in self._waiting_for_change
+        ]
+        other._wake_condition_of, other.by_clock = self._wake_condition_of.copy(), self.by_clock
+        return other
+
     def lane(self, entity: Entity, now: int) -> Lane:
         if entity.hold is not None:
             return entity.hold.lane
@@ -263,6 +281,12 @@ class Queue:
             by_size = self._waiting_for_change[entity.wakes_on].setdefault(wake_condition, {})
             by_size.setdefault(pods, {})[name] = None
             self._wake_condition_of[name] = wake_condition, pods
+
+    def set_aside(self, name: str) -> None:
+        """Take an entity that is due out of the indexes, so that it is not tried until the next `put`."""
+        self._newest_version += 1
+        self._versions[name] = self._newest_version
+        self._untried.pop(name, None)
 
     def drop(self, name: str) -> None:
         """Remove an entity that has no pending Pod any more."""

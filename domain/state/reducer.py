@@ -279,6 +279,8 @@ def _pod_deleted(state: State, deleted: ev.PodDeleted, position: int, at: int) -
     was_on = _node_used_by(state, pod)
     state.remove_pod(pod)
     del state.pods[pod.key]
+    if state.own_pods is not None:
+        state.own_pods.remove(pod.key)
     _mark_absence(state, pod.node, position, at)
     if was_on is not None:
         hints.pod_removed(state, was_on, pod.spec, position)
@@ -442,7 +444,7 @@ def _the_pod(state: State, key: str, uid: str | None) -> Pod:
         raise CorruptLog(f"there is no Pod {key}")
     if uid is not None and pod.uid != uid:
         raise CorruptLog(f"Pod {key} has uid {pod.uid}, not {uid}")
-    return pod
+    return pod if state.own_pods is None else state.pod_to_change(key)
 
 
 def _deletion_in(metadata: Metadata, at: int) -> ev.Deletion | None:
@@ -600,7 +602,7 @@ def _attempted(state: State, attempt: ev.GroupAttempted, position: int, _: int) 
         )
     entity.attempts += 1
     entity.snapshot, entity.last_attempt = attempt.snapshot, position
-    pending = list(state.pending_of(entity))
+    pending = [state.pod_to_change(pod.key) for pod in state.pending_of(entity)]
     asks = state.asks_of(entity)
     for pod in pending:
         if pod.arrival <= attempt.snapshot and pod.deletion is None:
@@ -667,7 +669,7 @@ def _node_updated(state: State, updated: ev.NodeUpdated, position: int, _: int) 
     if record is None:
         raise CorruptLog(f"there is no Node {updated.key}")
     if updated.object is not UNSET:
-        record.manifest = record.revision = position
+        state.node_records[record.key] = msgspec.structs.replace(record, manifest=position, revision=position)
         before = state.nodes.facts(updated.key)
         state.nodes.put(read_node(updated.object))
         hints.node_changed(state, before, position)
@@ -771,7 +773,7 @@ def _keep_condition(state: State, pod: Pod, at: int) -> bool:
     entity = None if pod.group is None else state.entity_of(pod)
     if entity is None or not reports_incomplete(entity, at):
         return False
-    pod.condition = reported(state, entity, pod)
+    state.pod_to_change(pod.key).condition = reported(state, entity, pod)
     return True
 
 
@@ -811,7 +813,7 @@ def _kind_listed(state: State, listed: ev.KindListed, position: int, _: int) -> 
 
 
 def _configured(state: State, config: ev.SchedulerConfigured, position: int, at: int) -> None:
-    before = [(pod, state.stage_of(pod)) for pod in state.pods.values()]
+    before = [(pod, state.stage_of(pod)) for pod in map(state.pod_to_change, list(state.pods))]
     for pod, _ in before:
         _keep_condition(state, pod, at)
         state.remove_pod(pod)
@@ -907,6 +909,7 @@ def _claim_reserved(state: State, reserved: ev.ClaimReserved, position: int, at:
     if pod and pod.spec.extended and claims[reserved.claim] in made_claims(state.claimant(pod), claims):
         requests = tuple(first.name for first, *_ in claims[reserved.claim].spec.requests)
         made = ExtendedClaim(reserved.claim.partition("/")[2], requests)
+        pod = state.pod_to_change(pod.key)
         pod.exceptions, pod.revision = msgspec.structs.replace(pod.exceptions, extended_claim=made), position
 
 

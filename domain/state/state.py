@@ -1,7 +1,7 @@
 """The State of one cluster at one position: what a fold of its log gives.
 
-It is mutable and has one owner; `copy` gives an independent one. It has nothing that the log does not say, so
-that it can be thrown away and folded again.
+It is mutable and has one owner; `fork` and `copy` give an independent one. It has nothing that the log does
+not say, so that it can be thrown away and folded again.
 
 Some parts are read from events, others are derived from those: group members, what Pods use on nodes, the
 indexes of the queue. The methods here keep the derived parts up to date. `encode_state` leaves them out, and
@@ -10,6 +10,7 @@ indexes of the queue. The methods here keep the derived parts up to date. `encod
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from copy import copy
 
 import msgspec
 import numpy as np
@@ -42,6 +43,7 @@ from ganger.domain.state.objects import (
     SchedulingSpec,
     StoredObject,
     Waiting,
+    copies,
     with_one,
     without,
 )
@@ -100,6 +102,8 @@ class State:
         self.claims = ClaimIndex(VolumeObjects(), DeviceObjects())
         self.assumed: dict[str, None] = {}
         """Pods that have their node, and wait for their volumes or devices before they are bound."""
+        self.own_pods: set[str] | None = None
+        """The Pods whose records no fork shares; None if that is all of them."""
 
     def follow(self, observed: ClusterObserved) -> None:
         """Be the State of an observed cluster, with the rules of its version."""
@@ -520,7 +524,47 @@ class State:
         entity = self.entity_of(pod)
         return None if entity is None else self.queue.lane(entity, now)
 
+    def pod_to_change(self, key: str) -> Pod:
+        """The record of a Pod, which no other State has. Only such a record may be written to."""
+        if self.own_pods is not None and key not in self.own_pods:
+            self.own_pods.add(key)
+            self.pods[key] = copy(self.pods[key])
+        return self.pods[key]
+
+    def fork(self, *, share_pods: bool = True) -> "State":
+        """An equal State with copies of the indexes. Neither sees what happens to the other afterwards.
+
+        With `share_pods`, the two have the same record of a Pod until one of them changes it. Without, this
+        State is only read, and its records stay the same objects.
+        """
+        other = copy(self)
+        if share_pods:
+            other.pods, other.own_pods, self.own_pods = self.pods.copy(), set(), set()
+        else:
+            other.pods, other.own_pods = copies(self.pods), None
+        other.groups, other.composites = copies(self.groups), copies(self.composites)
+        other.members, other._pending_by_entity = copies(self.members), copies(self._pending_by_entity)
+        for waiting in (*other.members.values(), *other._pending_by_entity.values()):
+            waiting.own_keys()
+        other.forest = self.forest.copy_for(other.groups, other.composites, other.members)
+        other.nodes, other.node_records = self.nodes.copy(), self.node_records.copy()
+        other.other_objects = {kind: copies(objects) for kind, objects in self.other_objects.items()}
+        other.read_objects = {kind: objects.copy() for kind, objects in self.read_objects.items()}
+        other.queue, other.claims, other.specs = self.queue.copy(), self.claims.copy(), Specs()
+        other.listed, other.absent, other.budgets = (
+            self.listed.copy(),
+            self.absent.copy(),
+            self.budgets.copy(),
+        )
+        other.priority_classes = self.priority_classes.copy()
+        other.bound_priorities = self.bound_priorities.copy()
+        other.group_priorities = self.group_priorities.copy()
+        other.deleting_groups, other.assumed = self.deleting_groups.copy(), self.assumed.copy()
+        other.nominated, other.evicted = self.nominated.copy(), self.evicted.copy()
+        return other
+
     def copy(self) -> "State":
+        """An equal State whose indexes are derived anew. That takes much longer than `fork`."""
         from ganger.domain.state.snapshots.codec import copy_state  # which needs this module
 
         return copy_state(self)

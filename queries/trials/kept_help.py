@@ -6,7 +6,7 @@ from typing import Final, Generic, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget, decisions_for
+from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import Refused
 from ganger.domain.explaining.explanation import Explanation, HelpfulChange
 from ganger.domain.findings.edits import Edit
@@ -17,7 +17,7 @@ from ganger.queries.bounded_store import BoundedStore
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.remedies import Remedied
 from ganger.queries.times.moments import Moment
-from ganger.queries.why import why
+from ganger.queries.why import until, why
 from ganger.worker.cluster import Cluster
 
 MOST_KEPT: Final = 32
@@ -26,6 +26,12 @@ LONGEST_S: Final = 50.0
 """Protects a server from tries that are very slow. What ends for this reason is not kept."""
 
 T = TypeVar("T")
+
+
+def served_budget(deadline: float | None, unwanted: Callable[[], bool]) -> SearchBudget | None:
+    """As `until`, but a number of tries also ends after LONGEST_S."""
+    end = time.monotonic() + LONGEST_S
+    return until(deadline, lambda: time.monotonic() >= end or unwanted())
 
 
 class KeptAnswers(Generic[T]):
@@ -106,8 +112,9 @@ class _OneSearch:
 
     def kept(self, case: Case, find: Callable[[SearchBudget], Remedied]) -> Remedied:
         def search(stop: Callable[[], bool]) -> Remedied:
-            state = case.state
-            found = find(SearchBudget(decisions_for(len(state.node_records) + len(state.pods)), stop))
+            budget = SearchBudget(None, stop)
+            budget.fit_to(case.state)
+            found = find(budget)
             return found._replace(findings=[_written_out(case, each) for each in found.findings])
 
         answer = self._answers.get(self._at and (case.ref, self._at), search, self._unwanted)

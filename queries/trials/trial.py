@@ -16,10 +16,12 @@ from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.edits import ChangeObject, Edit, PutObject
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Added, Event, Payload, PodAdded, PodEvicted, PodUpdated, Updated
-from ganger.domain.scheduling.cycle import Decision, decide, decide_for
+from ganger.domain.scheduling.cycle import Decision, decide_for
+from ganger.domain.state.objects import starting_or_ending
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.queries.trials.hopeless import Demands, HopelessEntities
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
@@ -30,7 +32,7 @@ LONGEST = 3_600 * SECOND
 
 
 class Trial:
-    """`state` of `cluster` at `now`, in microseconds. The given State is copied before the first change.
+    """`state` of `cluster` at `now`, in microseconds. The given State is forked before the first change.
 
     If `state` is that of another Trial, `made` are the manifests which the log does not have. `payloads` are
     all that has happened on it.
@@ -47,6 +49,7 @@ class Trial:
         self._logged: dict[int, Mapping[str, Any]] = {}
         self._owns_state = False
         self._uids = 0
+        self._demands = Demands(state.position)
 
     def fork(self) -> "Trial":
         """Another Trial that goes on from here."""
@@ -108,16 +111,28 @@ class Trial:
         """Run in virtual time until `goal` is reached; return the evicted Pods, None if it never is.
 
         Without `run_times`, no Pod ends by itself. So nothing starts only because another Pod has finished.
-        Nodes and controllers act before the scheduler, as in the worker. Raises CutOff.
+        Nodes and controllers act before the scheduler, as in the worker. What plainly has no room is not
+        tried, so the State has no findings about it afterwards. Raises CutOff.
         """
+        hopeless = HopelessEntities(self._own_state(), self._demands)
+        try:
+            with budget.interrupting():
+                return self._run(goal, budget, hopeless, run_times=run_times)
+        finally:
+            hopeless.put_back()
+
+    def _run(
+        self, goal: Goal, budget: SearchBudget, hopeless: HopelessEntities, *, run_times: bool
+    ) -> tuple[str, ...] | None:
         from ganger.worker.controllers.manager import ControllerManager
         from ganger.worker.kubelet import Kubelet
         from ganger.worker.loop import earliest
 
-        state, end = self._own_state(), self.now + LONGEST
-        for pod in () if run_times else state.pods.values():
-            pod.run_us = None
-        kubelet, controllers = Kubelet(state), ControllerManager(state)
+        state, end = self.state, self.now + LONGEST
+        changing = starting_or_ending(state.pods.values())
+        for key in () if run_times else changing:
+            state.pod_to_change(key).run_us = None
+        kubelet, controllers = Kubelet(state, changing), ControllerManager(state)
         evicted: list[str] = []
         while not goal.reached(state):
             batch, due = self.new_batch(), kubelet.next_due(state)
@@ -127,19 +142,21 @@ class Trial:
                 controllers.act(state, batch)
             else:
                 budget.spend()
-                if (decision := decide(state, self.now)) is None:
+                if (entity := hopeless.first_other(self.now)) is None:
                     due = earliest(due, state.queue.next_due())
                     if due is None or due > end:
                         return None
                     self.now = max(self.now, due)
                     continue
-                batch.payloads += decision.payloads
+                refusal = hopeless.refusal(entity, self.now)
+                batch.payloads += [refusal] if refusal else decide_for(state, entity, self.now).payloads
+            self._append(hopeless.before(batch.payloads))
             events = self._append(batch.payloads)
             for each in batch.payloads:
                 if isinstance(each, PodEvicted):
                     evicted.append(each.pod)
                 elif not run_times and isinstance(each, PodAdded | PodUpdated) and each.key in state.pods:
-                    state.pods[each.key].run_us = None
+                    state.pod_to_change(each.key).run_us = None
             kubelet.observe(state, events)
             controllers.observe(state, events)
         return tuple(evicted)
@@ -156,7 +173,8 @@ class Trial:
 
     def _own_state(self) -> State:
         if not self._owns_state:
-            self.state, self._owns_state = self.state.copy(), True
+            self.state.nodes.arrange()  # once for all its forks
+            self.state, self._owns_state = self.state.fork(), True
         return self.state
 
     def _append(self, payloads: Iterable[Payload]) -> Sequence[Event]:

@@ -28,7 +28,9 @@ class EphemeralVolumeController(Controller):
         return bool(state.volumes.claims) or state.claims.any_in_use or state.observed is not None
 
     def start(self, state: State) -> Iterable[str]:
-        wanted = [key for pod in state.pods.values() for key in self._note(pod)]
+        wanted = [
+            key for pod in state.pods.values() if pod.spec.volumes is not None for key in self._note(pod)
+        ]
         if state.observed is not None:  # a claim or an owner that is missing may only be unread
             return ()
         return sorted({*wanted, *(key for key, claim in state.volumes.claims.items() if claim.owner_uid)})

@@ -11,6 +11,7 @@ from ganger.domain.devices.cel.mismatch import SelectorMismatch, conjuncts, read
 from ganger.domain.devices.cel.syntax import Expr
 from ganger.domain.devices.cel.values import type_name
 from ganger.domain.devices.cel.view import DeviceView
+from ganger.domain.interruption import may_interrupt
 
 MAX_BYTES = 10 * 1024
 """Source: resource.k8s.io/v1, CELSelectorExpressionMaxLength."""
@@ -93,6 +94,7 @@ class DeviceSelector:
         named = self._named(view)
         key = f"{named.driver!r}{named.shared}{named.attributes}{named.capacity}"
         if (outcome := self._outcomes.get(key)) is None:
+            may_interrupt()
             if len(self._outcomes) >= _KEPT:
                 self._outcomes.clear()
             run = CelRun(None)

@@ -93,7 +93,7 @@ def why_no_help(answer: Explanation) -> str:
     if isinstance(answer.plugin_error, str):
         return f"not known: {answer.plugin_error}"
     if answer.would_help_cut_off:
-        return "nothing was found in the time of the search"
+        return "nothing was found within the limit of the search"
     if answer.findings and answer.findings[0].status is Effect.WAITS:
         return "nothing was found; time alone may be enough"
     return "nothing was found"

@@ -1,0 +1,116 @@
+"""A Trial, with its shared Pods and spared attempts, comes to what a plain run on a full copy comes to."""
+
+from itertools import count
+from unittest.mock import patch
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from build import group, node, pod
+from ganger.domain.counterfactuals.goal import goal_for
+from ganger.domain.counterfactuals.search_budget import CutOff, SearchBudget
+from ganger.domain.devices.cel.selector import compile_selector
+from ganger.domain.devices.cel.view import device_view
+from ganger.domain.findings.edits import DeleteObject, PutObject
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.snapshots.codec import encode_state
+from ganger.domain.state.state import State
+from ganger.queries.trials.hopeless import HopelessEntities
+from ganger.queries.trials.trial import Trial
+from ganger.store.engine import open_store
+from live_cluster import Live
+from rounds import rounds
+from strategies import priority_class
+
+_streams = count()
+_RACK = {"schedulingConstraints": {"topology": [{"key": "rack"}]}}
+_CLASSES = st.sampled_from(["low", "low", "high"])
+
+
+@pytest.fixture(scope="module")
+def store(tmp_path_factory):
+    opened = open_store(str(tmp_path_factory.mktemp("trials") / "ganger.db"), create=True, durable=False)
+    yield opened
+    opened.close()
+
+
+def a_node(number, **fields):
+    return node(f"n{number}", gpu=4, labels={"rack": f"r{number % 2}"}, **fields)
+
+
+@st.composite
+def gangs(draw, name):
+    sizes = draw(st.lists(st.sampled_from([2, 4, 4]), min_size=1, max_size=4))
+    rank = {"priorityClassName": draw(_CLASSES)}
+    minimum = draw(st.integers(max(len(sizes) - 1, 1), len(sizes)))
+    members = [pod(f"{name}-{at}", gpu=size, group=name, **rank) for at, size in enumerate(sizes)]
+    return [group(name, minimum, **rank, **draw(st.sampled_from([{}, {}, _RACK]))), *members]
+
+
+def busy_cluster(store, draw):
+    """Pods run, some were refused, and others were not tried yet. The gang `wanted` came last."""
+    live = Live(store, f"c{next(_streams)}").apply(priority_class("low", 1), priority_class("high", 9))
+    live.apply(*(a_node(number, unschedulable=number > 2) for number in range(5)))
+    for number in range(4):
+        live.apply(pod(f"p{number}", gpu=draw(st.integers(1, 4)), priorityClassName=draw(_CLASSES)))
+    for number in range(draw(st.integers(1, 4))):
+        if draw(st.booleans()):
+            live.wait(1)
+        live.apply(*draw(gangs(f"g{number}")))
+    return live.apply(*draw(gangs("wanted")))
+
+
+def outcome(live, edits):
+    trial = Trial(live.cluster, live.cluster.state, live.clock.now()).fork()
+    goal = goal_for(trial.state, "PodGroup", "default/wanted")
+    trial.edit(edits)
+    evicted = trial.run(goal, SearchBudget())
+    return evicted, trial.now, {key: (each.node, each.nominated) for key, each in trial.state.pods.items()}
+
+
+@settings(max_examples=rounds(60), deadline=None)
+@given(st.data())
+def test_a_trial_ends_as_a_plain_run_does(store, data):
+    live = busy_cluster(store, data.draw)
+    singles = [key for key, each in live.cluster.state.pods.items() if each.group is None]
+    possible = [
+        *(PutObject(a_node(number)) for number in range(3, 8)),
+        *(DeleteObject("Pod", key) for key in singles),
+    ]
+    edits = data.draw(st.lists(st.sampled_from(possible), unique_by=id, max_size=4))
+    before = encode_state(live.cluster.state)
+    cheap = outcome(live, edits)
+    assert encode_state(live.cluster.state) == before
+    with patch.object(State, "fork", State.copy), patch.object(HopelessEntities, "_unmet", return_value=None):
+        assert outcome(live, edits) == cheap
+
+
+@settings(max_examples=rounds(15), deadline=None)
+@given(st.data(), st.booleans())
+def test_a_fork_and_its_origin_go_on_without_each_other(store, data, share_pods):
+    live = busy_cluster(store, data.draw).apply(a_node(3)).delete("Node/n0").settle()
+    events = [live.cluster.event(position) for position in range(1, live.position + 1)]
+    half = data.draw(st.integers(0, len(events)))
+    origin = fold(State(), events[:half])
+    then = encode_state(origin)
+    early, late = origin.fork(share_pods=share_pods), origin.fork(share_pods=share_pods)
+    for state in (early, origin, late):
+        assert encode_state(state) == then
+        assert encode_state(fold(state, events[half:])) == encode_state(live.cluster.state)
+
+
+def test_gangs_without_room_cost_no_decision(store):
+    live = Live(store, "queued").apply(a_node(0))
+    for name, size in [*((f"g{number}", 2) for number in range(20)), ("wanted", 1)]:
+        live.apply(group(name, size), *(pod(f"{name}-{at}", gpu=4, group=name) for at in range(size)))
+    trial = Trial(live.cluster, live.cluster.state, live.clock.now())
+    assert trial.run(goal_for(trial.state, "PodGroup", "default/wanted"), SearchBudget(1)) == ()
+    assert trial.state.queue.first_due(trial.now).name == "PodGroup/default/g0"
+
+
+def test_a_deadline_ends_a_decision_before_its_next_selector():
+    selector, device = compile_selector('device.driver == "late.example"'), device_view("late.example", {})
+    with pytest.raises(CutOff), SearchBudget(stop=lambda: True).interrupting():
+        selector.matches(device)
+    assert selector.matches(device)
