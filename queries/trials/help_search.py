@@ -73,4 +73,7 @@ def help_on(
     def workload_of(pod: Pod) -> str | None:
         return f"{kind}/{key}" if pod.key in job else owner_of(trial.manifest_at(pod.manifest)["metadata"])
 
-    return what_helps(state, kind, key, stored=stored, workload_of=workload_of, fork=fork, imposed=imposed)
+    with budget.interrupting():
+        return what_helps(
+            state, kind, key, stored=stored, workload_of=workload_of, fork=fork, imposed=imposed
+        )

@@ -59,5 +59,5 @@ def test_what_would_help(store: Store, golden: Golden, make: Callable[[Live], No
 def test_a_search_that_was_cut_off_says_so(store: Store, golden: Golden) -> None:
     live = Live(store, "cut off")
     crowded(live)
-    told = why(live.cluster, kind_named("podgroup"), "default/trainer", budget=SearchBudget(8))
+    told = why(live.cluster, kind_named("podgroup"), "default/trainer", budget=SearchBudget(6))
     golden("why-help-cut-off", f"{render_why(told).plain}\n")

@@ -35,8 +35,8 @@ def test_each_job_has_the_findings_of_why(cluster):
 
 
 def test_equal_jobs_are_checked_once_and_all_on_one_copy(cluster, monkeypatch):
-    calls, copy, findings_of = [], State.copy, equal_jobs.findings_of
-    monkeypatch.setattr(State, "copy", lambda state: calls.append("copy") or copy(state))
+    calls, copy, findings_of = [], State.fork, equal_jobs.findings_of
+    monkeypatch.setattr(State, "fork", lambda state: calls.append("copy") or copy(state))
     monkeypatch.setattr(equal_jobs, "findings_of", lambda case: calls.append("check") or findings_of(case))
     unstarted_jobs(cluster, cluster.state, cluster.state.at, None)
     assert (calls.count("copy"), calls.count("check")) == (1, 2 + 3)  # the findings of `wide` name its Pod
