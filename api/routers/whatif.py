@@ -18,6 +18,7 @@ from ganger.api.replies import json_reply
 from ganger.api.schemas import RequestBody, answers, body_of
 from ganger.domain.kube.kinds import kind_named
 from ganger.queries.times.moments import span_of
+from ganger.replay.comparing.node_changes import NodeChanges, NodesLike
 from ganger.replay.comparing.submitted_jobs import apply_any
 from ganger.replay.comparing.whatif import DEADLINE_S, WhatIf, as_wanted, whatif
 from ganger.worker.batch import RequestOutcome
@@ -34,13 +35,24 @@ class ObjectToDelete(RequestBody, extra="forbid"):
     name: str
 
 
+class NodesToAdd(RequestBody, extra="forbid"):
+    """New nodes like an existing one."""
+
+    count: int
+    like: str
+
+
 class WhatIfRequest(RequestBody, extra="forbid"):
-    """The changes to try: first `configuration`, then `delete`, then `apply`."""
+    """The changes to try, in the order `configuration`, `delete`, `apply`, `addNodes`, `cordon`, `drain`."""
 
     at: str | None = Field(None, description=AT)
     apply: list[dict[str, Any]] = Field([], description="manifests, also of jobs and quotas")
     delete: list[ObjectToDelete] = Field([])
     configuration: dict[str, Any] | None = Field(None, description="a KubeSchedulerConfiguration")
+    add_nodes: list[NodesToAdd] = Field([])
+    cordon: list[str] = Field([], description="names of nodes")
+    drain: list[str] = Field([], description="names of nodes")
+    all_waiting: bool = Field(False, description="look up the cause for all jobs that still wait")
     span: str | None = Field(
         None, alias="for", description="simulate this long (15m); default: until nothing more happens"
     )
@@ -95,6 +107,10 @@ def _answer(cluster: Cluster, question: WhatIfRequest, request: Request) -> Any:
         deadline_s=question.deadline_seconds,
         save=question.save,
         unwanted=lambda: question.save is None and has_left(request),
+        nodes=NodeChanges(
+            [NodesLike(each.count, each.like) for each in question.add_nodes], question.cordon, question.drain
+        ),
+        all_waiting=question.all_waiting,
     )
 
 

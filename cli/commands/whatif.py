@@ -9,6 +9,7 @@ import click
 from ganger.cli import options
 from ganger.cli.commands.delete import target_in
 from ganger.cli.console import note, print_json, print_text
+from ganger.cli.errors import CannotDo
 from ganger.cli.files import Manifests, naming_the_place, read_configuration, read_manifests
 from ganger.cli.moments import moment_of
 from ganger.cli.named_objects import existing
@@ -16,6 +17,7 @@ from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.targets import NamedObject, parse_named
 from ganger.queries.times.moments import span_of
 from ganger.queries.trials.read_edits import declared_for
+from ganger.replay.comparing.node_changes import NodeChanges, NodesLike
 from ganger.replay.comparing.submitted_jobs import apply_any
 from ganger.replay.comparing.whatif import DEADLINE_S, WhatIf, as_wanted, whatif
 from ganger.worker.batch import RequestOutcome
@@ -46,6 +48,11 @@ def _read_span(context: click.Context, parameter: click.Parameter, text: str | N
     help="Delete the objects of manifests; can be repeated.",
 )
 @click.option("--config", "config", metavar="PATH", help="Apply a scheduler configuration file.")
+@click.option("--cordon", metavar="NODE", multiple=True, help="Cordon a node; can be repeated.")
+@click.option("--drain", metavar="NODE", multiple=True, help="Drain a node; can be repeated.")
+@click.option("--add-nodes", metavar="N", type=int, multiple=True, help="Add N nodes; can be repeated.")
+@click.option("--like", metavar="NODE", multiple=True, help="The node to copy, once for each --add-nodes.")
+@click.option("--all-waiting", is_flag=True, help="List all jobs that still wait, not five causes.")
 @options.namespace_option
 @click.option(
     "--for",
@@ -74,6 +81,11 @@ def command(
     deleted: tuple[str, ...],
     deleted_files: tuple[str, ...],
     config: str | None,
+    cordon: tuple[str, ...],
+    drain: tuple[str, ...],
+    add_nodes: tuple[int, ...],
+    like: tuple[str, ...],
+    all_waiting: bool,
     namespace: str,
     span: str | None,
     deadline: float,
@@ -92,16 +104,26 @@ def command(
     if save is not None and server is None and settings.observed is not None:
         raise click.UsageError("--save needs a cluster of the store: use `ganger log import` first")
     changes = _Changes(
+        nodes=_node_changes(add_nodes, like, cordon, drain),
         namespace=namespace,
         config=None if config is None else read_configuration(config),
         delete=_targets(deleted, deleted_files, namespace, recursive=recursive),
         apply=read_manifests(files, recursive=recursive, also=declared_for) if files else None,
     )
-    found = _found(settings, changes, at=at, span=span, deadline=deadline, save=save, server=server)
+    found = _found(
+        settings,
+        changes,
+        at=at,
+        span=span,
+        deadline=deadline,
+        save=save,
+        server=server,
+        all_waiting=all_waiting,
+    )
     if output == "json":
         print_json(found)
     else:
-        print_text(render_whatif(found))
+        print_text(render_whatif(found, all_waiting=all_waiting))
     if save is not None:
         commands = (
             "queue, why, history, replay" if server is None else f"queue, why, history --server {server}"
@@ -118,6 +140,7 @@ class _Changes:
     config: Manifests | None
     delete: Sequence[NamedObject]
     apply: Manifests | None
+    nodes: NodeChanges
 
     @property
     def manifests(self) -> list[dict[str, Any]]:
@@ -152,6 +175,7 @@ def _found(
     deadline: float,
     save: str | None,
     server: str | None,
+    all_waiting: bool,
 ) -> WhatIf:
     if server is not None:
         from ganger.cli.source.client import Client
@@ -168,7 +192,15 @@ def _found(
             "deadlineSeconds": deadline,
             "save": save,
         }
-        return Client(server, settings.cluster).whatif(question)
+        # A server of an earlier release refuses these fields, so they are sent only if they are used.
+        newer = {
+            "addNodes": [{"count": each.number, "like": each.like} for each in changes.nodes.add],
+            "cordon": changes.nodes.cordon,
+            "drain": changes.nodes.drain,
+            "allWaiting": all_waiting,
+        }
+        used = {field: value for field, value in newer.items() if value}
+        return Client(server, settings.cluster).whatif({**question, **used})
     from ganger.cli.open_cluster import open_for_reading
 
     with open_for_reading(settings, writable=save is not None) as cluster:
@@ -179,7 +211,21 @@ def _found(
             span_us=None if span is None else span_of(span),
             deadline_s=deadline,
             save=save,
+            nodes=changes.nodes,
+            all_waiting=all_waiting,
         )
+
+
+def _node_changes(
+    numbers: Sequence[int], like: Sequence[str], cordon: Sequence[str], drain: Sequence[str]
+) -> NodeChanges:
+    """A node can also be named as kubectl prints it: `node/n1`."""
+    if len(numbers) != len(like):
+        raise CannotDo("give --add-nodes N and --like NODE together, once for each kind of node")
+    like, cordon, drain = ([name.removeprefix("node/") for name in names] for names in (like, cordon, drain))
+    changes = NodeChanges(list(map(NodesLike, numbers, like)), cordon, drain)
+    changes.check()
+    return changes
 
 
 def _targets(

@@ -1,9 +1,11 @@
 """The effects of a change as text: the affected jobs, without and with the change."""
 
-from collections.abc import Iterator, Mapping
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
 from operator import itemgetter
 
+from msgspec.structs import replace
 from rich.text import Text
 
 from ganger.cli.console import STYLES
@@ -17,17 +19,30 @@ from ganger.domain.kube.wording import number_of
 from ganger.domain.state.objects import COMPOSITE
 from ganger.live.advising.unread_kinds import how_to_read
 from ganger.replay.comparing.admissions import WorkloadOutcome
+from ganger.replay.comparing.affected_jobs import JobDifference, OutcomeDifference
+from ganger.replay.comparing.drain import DrainOutcome
 from ganger.replay.comparing.gangs_below_minimum import BelowMinimum
 from ganger.replay.comparing.held_gangs import HeldOutcome
 from ganger.replay.comparing.submitted_jobs import SubmittedJob
 from ganger.replay.comparing.taint_evictions import TaintEviction
-from ganger.replay.comparing.whatif import ComparedWithLog, OutcomeDifference, WhatIf
+from ganger.replay.comparing.whatif import ComparedWithLog, WhatIf
 from ganger.replay.forking.outcomes import CANNOT_TELL, EntityOutcome
 
+_MOST_WAITING_LINES = 5
+_EFFECTS = {
+    "starts": ("starts", "start"),
+    "moves": ("runs on other nodes", "run on other nodes"),
+    "waits": ("then waits", "then wait"),
+    "stops": ("loses Pods", "lose Pods"),
+    "unknown": ("cannot be judged", "cannot be judged"),
+}
 
-def render_whatif(found: WhatIf) -> Text:
-    """`found` as text."""
+
+def render_whatif(found: WhatIf, *, all_waiting: bool = False) -> Text:
+    """`found` as text. With `all_waiting`, each job that still waits is named."""
     page = TextLines()
+    page.line(_summary(found))
+    page.gap()
     page.line(("What if  ", LABEL), listed(found.changes, what="changes") or "no change")
     page.line(("Fork     ", LABEL), _fork(found))
     for line in _log(found.recorded):
@@ -41,12 +56,17 @@ def render_whatif(found: WhatIf) -> Text:
             page.line(line)
     if found.admissions:
         page.gap()
-    if found.differences:
+    if drained := [_drained_row(each) for each in found.jobs if each.evicted]:
+        page.columns([[("JOB", LABEL), ("EVICTED", LABEL), ("THEN", LABEL)], *drained], align="<<<", indent=0)
+        page.gap()
+    if others := list(_rows(found)):
         rows: list[list[Cell]] = [[("OBJECT", LABEL), ("WITHOUT CHANGE", LABEL), ("WITH CHANGE", LABEL)]]
-        rows += [_row(each) for each in found.differences]
+        rows += others
         page.columns(rows, align="<<<", indent=0)
         page.gap()
     warnings = [
+        *(f"{each.job} waits: {each.because}" for each in found.jobs if each.because),
+        *(_drain_notes(found.drain, found.below_minimum) if found.drain else ()),
         *map(_below_minimum, found.below_minimum),
         *map(_taint_eviction, found.taint_evictions),
         *map(_held, found.held),
@@ -54,15 +74,62 @@ def render_whatif(found: WhatIf) -> Text:
     ]
     for warning in warnings:
         page.line(warning)
-    if warnings:
-        page.gap()
-    page.line(_verdict(found))
-    if found.still_waiting:
-        page.gap()
+    if waiting := list(_still_waiting(found, every=all_waiting)):
+        if warnings:
+            page.gap()
         page.line(("Still waiting", LABEL))
-        for each in found.still_waiting:
-            page.line(f"  {each.entity}: {each.because or each.verdict}")
-    return page.text()
+        for line in waiting:
+            page.line(f"  {line}")
+    text = page.text()
+    text.rstrip()
+    return text
+
+
+def _still_waiting(found: WhatIf, *, every: bool) -> Iterator[str]:
+    causes = found.waiting_by_cause
+    if not causes:  # a server of an earlier release does not group them
+        yield from (f"{each.entity}: {each.because or each.verdict}" for each in found.still_waiting)
+    shown = causes if every or len(causes) <= _MOST_WAITING_LINES else causes[: _MOST_WAITING_LINES - 1]
+    for cause in shown:
+        first, *others = cause.jobs
+        yield f"{f'{len(cause.jobs)} jobs, such as ' if others else ''}{first}: {cause.because}"
+        if every:
+            yield from (f"  {job}" for job in others)
+    if rest := {job for cause in causes[len(shown) :] for job in cause.jobs}:
+        yield f"{_so_many(len(rest), 'more job')} for other causes; --all-waiting lists them"
+
+
+def _so_many(number: int, noun: str) -> str:
+    return f"{number} {number_of(number, noun, f'{noun}s')}"
+
+
+def _drained_row(job: JobDifference) -> list[Cell]:
+    where = f"on {listed(job.nodes, what='nodes')}"
+    runs = "may fit" if job.effect == "unknown" else number_of(job.placed, "starts", "start")
+    parts = (
+        (job.placed, f"{runs} {where}"),
+        (job.waiting, number_of(job.waiting, "waits", "wait")),
+        (job.lost, f"{number_of(job.lost, 'is', 'are')} not made again"),
+    )
+    then = ", ".join(f"{number} {what}" for number, what in parts if number)
+    return [job.job, _so_many(job.evicted, "Pod"), then]
+
+
+def _drain_notes(drain: DrainOutcome, for_good: Sequence[BelowMinimum]) -> Iterator[str]:
+    if drain.unfinished:
+        yield f"At the end of the simulation: {drain.unfinished}"
+    told = {each.group for each in for_good}
+    for gang in drain.below_minimum:
+        if gang.group not in told:
+            yield f"{_below_minimum(gang)}. That lasts until its new Pods run"
+    if lost := [f"Pod/{each.pod}" for each in drain.evicted if not each.replaced]:
+        verb = number_of(len(lost), "has", "have")
+        yield f"kubectl drain needs --force: {listed(lost, what='Pods')} {verb} no controller"
+    if drain.ignored:
+        verb = number_of(drain.ignored, "stays", "stay")
+        yield f"{_so_many(drain.ignored, 'DaemonSet or mirror Pod')} {verb}"
+    if drain.unread_budgets and drain.evicted:
+        yield "No PodDisruptionBudget was read. If there are any, they can stop the drain"
 
 
 def _submitted(page: TextLines, job: SubmittedJob) -> None:
@@ -149,8 +216,36 @@ def _log(recorded: ComparedWithLog | None) -> Iterator[str]:
         yield f"preempted in the log, so the run time is unknown and taken as unlimited: {pods}"
 
 
-def _row(divergence: OutcomeDifference) -> list[Cell]:
-    return [divergence.entity, _course(divergence.without), _course(divergence.changed)]
+def _rows(found: WhatIf) -> Iterator[list[Cell]]:
+    """One row for each job that was not drained."""
+    job_of = {entity: job for job in found.jobs for entity in job.entities}
+    by_job: dict[str, list[OutcomeDifference]] = {}
+    for each in found.differences:
+        job = job_of.get(each.entity)
+        if job is None or not job.evicted:
+            by_job.setdefault(job.job if job else each.entity, []).append(each)
+    for name, own in by_job.items():
+        if len(own) == 1 and own[0].entity == name:
+            yield [name, _course(own[0].without), _course(own[0].changed)]
+        else:
+            yield [name, _pods([each.without for each in own]), _pods([each.changed for each in own])]
+
+
+def _pods(courses: Sequence[EntityOutcome | None]) -> Cell:
+    """The single Pods of one job which differ, counted by verdict."""
+    existing = [each for each in courses if each is not None]
+    if not existing:
+        return ("no such Pods", FAINT)
+    verdicts = Counter(each.verdict for each in existing)
+    parts = [f"{_so_many(number, 'Pod')} {verdict}" for verdict, number in sorted(verdicts.items())]
+    together = replace(
+        existing[0],
+        nodes={pod: node for each in existing for pod, node in each.nodes.items()},
+        evicted=tuple(victim for each in existing for victim in each.evicted),
+        orphaned=tuple(orphan for each in existing for orphan in each.orphaned),
+    )
+    style = STYLES.get(together.verdict, "") if len(verdicts) == 1 else ""
+    return ", ".join((*parts, *_places(together))), style
 
 
 def _course(course: EntityOutcome | None) -> Cell:
@@ -163,6 +258,10 @@ def _descriptions(course: EntityOutcome) -> Iterator[str]:
     yield "cannot tell, may fit" if course.unread else _verdict_and_start(course)
     if course.bound < course.pods:
         yield f"{course.bound}/{course.pods} running"
+    yield from _places(course)
+
+
+def _places(course: EntityOutcome) -> Iterator[str]:
     if course.nodes:
         yield f"on {listed(dict.fromkeys(course.nodes.values()), what='nodes')}"
     if course.evicted:
@@ -213,14 +312,38 @@ def _held(gang: HeldOutcome) -> str:
     return f"Not simulated: {gang.system} holds {gang.group}. {room} with and without the change"
 
 
-def _verdict(found: WhatIf) -> str:
-    differ = len(found.differences) + sum(gang.affected for gang in found.held)
-    result = "No jobs affected otherwise" if found.taint_evictions else "No jobs affected"
+def _summary(found: WhatIf) -> str:
+    parts = []
     if found.submitted:
-        result = "No other jobs affected"
-    if differ:
-        result = f"{differ} of {found.compared + len(found.held)} jobs affected"
+        starting = sum(job.starts is True for job in found.submitted)
+        parts.append(f"{starting} of {_so_many(len(found.submitted), 'submitted job')} would start")
+    drained = [job for job in found.jobs if job.evicted]
+    if drained:
+        parts.append(f"The drain stops Pods of {_so_many(len(drained), 'job')}{_effects(drained)}")
+    if found.drain and found.drain.unfinished:
+        parts.append("The drain has not ended")
+    others = [job for job in found.jobs if not job.evicted]
+    differ = len(others if found.jobs else found.differences) + sum(gang.affected for gang in found.held)
+    compared = (found.compared_jobs or found.compared) + len(found.held)
     if found.admissions:
-        number = len(found.admissions)
-        result = f"{number} {number_of(number, 'Workload', 'Workloads')} of Kueue affected"
-    return result if found.complete else f"{result} until the deadline stopped the simulation"
+        parts.append(f"{_so_many(len(found.admissions), 'Workload')} of Kueue affected")
+    elif differ:
+        jobs = _so_many(differ, "other job") if drained else f"{differ} of {compared} jobs"
+        parts.append(f"{jobs} affected{_effects(others)}")
+    elif not drained:
+        otherwise = " otherwise" if found.taint_evictions else ""
+        parts.append("No other jobs affected" if found.submitted else f"No jobs affected{otherwise}")
+    if not found.complete:
+        parts.append("The deadline stopped the simulation, so more can follow")
+    return ". ".join(parts)
+
+
+def _effects(jobs: Sequence[JobDifference]) -> str:
+    """`: 1 starts, 2 then wait`, or nothing."""
+    counts = Counter[str](job.effect for job in jobs)
+    told = [
+        f"{counts[each]} {number_of(counts[each], *words)}"
+        for each, words in _EFFECTS.items()
+        if counts[each]
+    ]
+    return f": {', '.join(told)}" if told else ""

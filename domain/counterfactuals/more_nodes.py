@@ -123,7 +123,7 @@ def _add(context: SearchContext, model: str, number: int, zone: str = "") -> Can
     where = f", but in zone {zone}" if zone else _what_matters(context, model, drivers)
     edits: list[ChangeObject] = []
     for name in names:
-        edits += [ChangeObject("Node", model, partial(_become, name, zone)), *drivers.copied_to(name)]
+        edits += [ChangeObject("Node", model, partial(become_new_node, name, zone)), *drivers.copied_to(name)]
     return CandidateChange(
         kind="addNodes",
         text=f"add {nodes} like {model}{where}",
@@ -142,7 +142,7 @@ def _what_matters(context: SearchContext, model: str, drivers: NodeDrivers) -> s
     return f" ({', '.join(parts)})" if parts else ""
 
 
-def _become(name: str, zone: str, node: Manifest) -> None:
+def become_new_node(name: str, zone: str, node: Manifest) -> None:
     """Turn `node` into a new, schedulable one with the name `name`, and in `zone` if that is not empty."""
     if zone:
         labels = node["metadata"]["labels"]

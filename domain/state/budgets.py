@@ -4,7 +4,7 @@ If a manifest has no status, the numbers are computed as a disruption controller
 kube-scheduler 1.37, DefaultPreemption; kube-controller-manager 1.37, disruption.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
@@ -72,7 +72,11 @@ def counted(budget: DisruptionBudget, pods: Mapping[str, Pod]) -> Counted:
     Expected are the Pods that have not ended; healthy are those of them that run and are not being
     deleted. Percentages are rounded up.
     """
-    expected = [pod for pod in pods.values() if not pod.terminal and budget.protects(pod)]
+    return counted_among(budget, [pod for pod in pods.values() if not pod.terminal and budget.protects(pod)])
+
+
+def counted_among(budget: DisruptionBudget, expected: Sequence[Pod]) -> Counted:
+    """The same for the Pods that `budget` is known to expect."""
     healthy = sum(1 for pod in expected if pod.phase == "Running" and pod.deletion is None)
     if budget.max_unavailable is not None:
         desired = max(0, len(expected) - _scaled(budget.max_unavailable, len(expected)))

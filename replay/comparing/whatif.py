@@ -1,34 +1,35 @@
 """What-if: runs two forks of a cluster side by side, one of them with a change, until nothing is due."""
 
 import time
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from itertools import chain, islice
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-import msgspec
-
 from ganger.domain.errors import BadRequest, Expired
-from ganger.domain.explaining.explain import explain
-from ganger.domain.explaining.explanation import LogMoment, VerdictKind
-from ganger.domain.findings.finding import Finding
-from ganger.domain.findings.phrase import Audience, Ref, joined
-from ganger.domain.kube.kinds import NODE, POD
+from ganger.domain.explaining.explanation import LogMoment
+from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import lacks_other_namespaces
-from ganger.queries.stages.runner import findings_of
 from ganger.queries.times import moments
 from ganger.replay.comparing.admissions import Admissions, WorkloadOutcome
+from ganger.replay.comparing.affected_jobs import (
+    JobDifference,
+    OutcomeDifference,
+    job_differences,
+    jobs_by_entity,
+)
+from ganger.replay.comparing.drain import Drain, DrainOutcome
 from ganger.replay.comparing.gangs_below_minimum import BelowMinimum, below_minimum
 from ganger.replay.comparing.held_gangs import HeldOutcome, held_outcomes
-from ganger.replay.comparing.kueue_turns import case_in
+from ganger.replay.comparing.node_changes import NO_NODE_CHANGES, NodeChanges
+from ganger.replay.comparing.still_waiting import StillWaiting, WaitingForCause, WaitingJobs
 from ganger.replay.comparing.submitted_jobs import SubmittedJob, release, submit
 from ganger.replay.comparing.taint_evictions import TaintEviction, taint_evictions
 from ganger.replay.exporting.log_window import end_of_batch
-from ganger.replay.forking.forks import Fork, advance_together, forks_of, keep, pace_of
-from ganger.replay.forking.outcomes import EntityOutcome, OutcomeTracker, WhatIfPart
+from ganger.replay.forking.forks import Fork, Pace, advance_together, forks_of, keep, pace_of
+from ganger.replay.forking.outcomes import OutcomeTracker, WhatIfPart
+from ganger.store.chain import Head
 from ganger.store.errors import StreamNotEmpty
 from ganger.store.log import EventLog
 from ganger.worker.batch import RequestOutcome
@@ -42,22 +43,6 @@ _OF_ONE_VERSION: Final = ("resourceVersion", "uid")
 
 Change = Callable[[Cluster], Sequence[RequestOutcome]]
 """Makes the changes in a cluster."""
-
-
-class OutcomeDifference(WhatIfPart, frozen=True, kw_only=True):
-    """A group or single Pod with another result in the changed fork; None where it does not exist."""
-
-    entity: str
-    without: EntityOutcome | None
-    changed: EntityOutcome | None = msgspec.field(name="with")
-
-
-class StillWaiting(WhatIfPart, frozen=True, kw_only=True):
-    """A group or single Pod that the change does not start; `because` is the main cause, if there is one."""
-
-    entity: str
-    verdict: str
-    because: str | None
 
 
 class UnjudgedStart(WhatIfPart, frozen=True, kw_only=True):
@@ -103,7 +88,8 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     says whether there would be room. `still_waiting` are the first of those that wait in both
     forks, by name. `unread_pods` is true if only the Pods of some namespaces were read. `submitted` are the
     jobs among the manifests of the change. Where the queues of Kueue were read, `admissions` has the
-    Workloads that the change affects, and `held` leaves them out.
+    Workloads that the change affects, and `held` leaves them out. `jobs` has `differences` by job, and
+    `compared_jobs` counts in the same way. `waiting_by_cause` has all jobs that wait in both forks.
     """
 
     fork: LogMoment
@@ -121,11 +107,17 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     unread_pods: bool = False
     submitted: tuple[SubmittedJob, ...] = ()
     admissions: tuple[WorkloadOutcome, ...] = ()
+    jobs: tuple[JobDifference, ...] = ()
+    compared_jobs: int = 0
+    waiting_by_cause: tuple[WaitingForCause, ...] = ()
+    drain: DrainOutcome | None = None
 
     @property
     def same(self) -> bool:
         """Whether the change affects no job, group or Pod."""
         is_affected = self.differences or self.taint_evictions or self.submitted or self.admissions
+        if self.drain is not None and self.drain.unfinished:
+            return False
         return not (is_affected or any(gang.affected for gang in self.held))
 
 
@@ -138,6 +130,8 @@ def whatif(
     deadline_s: float = DEADLINE_S,
     save: str | None = None,
     unwanted: Callable[[], bool] = lambda: False,
+    nodes: NodeChanges = NO_NODE_CHANGES,
+    all_waiting: bool = False,
 ) -> WhatIf:
     """Compare what happens with and without `change`, from the moment `at` (None: now) on.
 
@@ -146,62 +140,90 @@ def whatif(
     incomplete if this takes too long or `unwanted` returns True. Nothing is appended to the log of `parent`.
     With `save`, the changed fork is saved as a stream with that name. Raises Expired for the future,
     StreamNotEmpty, BadRequest for an invalid name, and any error of `change`.
+
+    `nodes` are changed after `change`. That raises NotFound, and BadRequest for a drain that never ends. With
+    `all_waiting`, the cause is looked up for all that still waits, however much that is.
     """
+    nodes.check()
     ends = time.monotonic() + deadline_s
     head = parent.log.head()
     if save is not None:
         _check_unused(parent, save)
-    moment = at or moments.Moment(head.position, max(parent.clock.now(), head.at))
-    if moment.position > head.position:
-        raise Expired(f"position {moment.position} is in the future: the log ends at {head.position}")
-    moment = moment._replace(position=end_of_batch(parent.log, moment.position))
+    moment = _moment_of_fork(parent, head, at)
     without, changed = forks = forks_of(parent, moment, 2, head=head.position)
     courses = [OutcomeTracker(fork) for fork in forks]
     start = without.clock.now()
-    outcomes = change(changed.cluster)
+    outcomes = list(change(changed.cluster))
+    of_nodes, daemons = nodes.make(changed.cluster)
+    outcomes += of_nodes
+    drain = Drain(changed, without.state, set(nodes.drain))
     kueue = Admissions(without, changed, outcomes) if Admissions.apply_to(changed, outcomes) else None
     queued = kueue.act() if kueue else {}
     released = list(release(without, changed, outcomes, queued))
     submissions = submit(changed, outcomes, queued)
-    nodes = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
-    evictions = tuple(taint_evictions(without.state, changed.state, sorted(nodes)))
+    edited = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
+    evictions = tuple(taint_evictions(without.state, changed.state, sorted(edited)))
     until = None if span_us is None else start + span_us
 
     def late() -> bool:
         return time.monotonic() > ends or unwanted()
 
-    recorded = None
-    complete = True
+    recorded, complete = None, True
     if moment.position < head.position:
         stop = head.at if until is None else min(head.at, until)
-        pace = pace_of(parent, moment.position, head.position)
-        complete = advance_together(forks, pace=pace, until=stop, late=late)
+        complete = _run(forks, drain, stop, late, pace_of(parent, moment.position, head.position))
         recorded = _recorded(parent, forks, stop)
-    complete = complete and advance_together(forks, until=until, late=late)
-    found, compared = _differences(*courses)
+    complete = complete and _run(forks, drain, until, late)
+    drained = drain.outcome(is_final=complete and until is None) if nodes.drain else None
+    compared = sorted((courses[0].concerned() | courses[1].concerned()) - daemons)
+    found = list(_differences(compared, *courses))
     if save is not None:
         keep(changed, save)
-    stopped = (_waiting(each.ref, VerdictKind.GATED, each.findings) for each in released if each.is_stopped)
-    in_queues = kueue.waiting() if kueue else ()
-    unadmitted = (_waiting(ref, VerdictKind.GATED, findings_of(case_in(changed, ref))) for ref in in_queues)
-    waiting = chain(stopped, unadmitted, _still_waiting(changed, {each.entity for each in found}))
+    stopped = {each.ref: each.findings for each in released if each.is_stopped}
+    waiting = WaitingJobs(
+        changed, {**stopped, **dict.fromkeys(kueue.waiting() if kueue else ())}, every=all_waiting, late=late
+    )
+    unaffected = waiting.entities({each.entity for each in found})
+    job_of = jobs_by_entity({*compared, *unaffected}, forks)
     return WhatIf(
         fork=LogMoment(position=moment.position, time=rfc3339_micro(start)),
         until=rfc3339_micro(max(fork.clock.now() for fork in forks)),
         complete=complete,
         changes=tuple(_told(outcome) for outcome in outcomes),
         recorded=recorded,
-        compared=compared,
+        compared=len(compared),
         differences=tuple(found),
         below_minimum=tuple(below_minimum(without.state, changed.state)),
         taint_evictions=evictions,
         held=tuple(held_outcomes(without, changed, kueue.judged() if kueue else ())),
         admissions=tuple(kueue.outcomes()) if kueue else (),
-        still_waiting=tuple(islice(waiting, _MOST_WAITING)),
+        still_waiting=tuple(map(waiting.one, unaffected[:_MOST_WAITING])),
         submitted=tuple(each.result(changed) for each in submissions),
         not_judged=tuple(_unjudged_starts(courses[1])),
         unread_pods=lacks_other_namespaces(without.state),
+        jobs=tuple(job_differences(found, job_of, drained.evicted if drained else (), waiting)),
+        compared_jobs=len({job_of[each] for each in compared}),
+        waiting_by_cause=tuple(waiting.by_cause(unaffected, job_of)),
+        drain=drained,
     )
+
+
+def _moment_of_fork(parent: Cluster, head: Head, at: moments.Moment | None) -> moments.Moment:
+    moment = at or moments.Moment(head.position, max(parent.clock.now(), head.at))
+    if moment.position > head.position:
+        raise Expired(f"position {moment.position} is in the future: the log ends at {head.position}")
+    return moment._replace(position=end_of_batch(parent.log, moment.position))
+
+
+def _run(
+    forks: Sequence[Fork], drain: Drain, until: int | None, late: Callable[[], bool], pace: Pace | None = None
+) -> bool:
+    """Run `forks`, and evict whenever `drain` can go on; False if it got too `late`."""
+    drain.evict()
+    while advance_together(forks, pace=pace, until=until, late=late, enough=drain.can_go_on):
+        if not drain.evict():
+            return True
+    return False
 
 
 def _unjudged_starts(changed: OutcomeTracker) -> Iterator[UnjudgedStart]:
@@ -210,25 +232,6 @@ def _unjudged_starts(changed: OutcomeTracker) -> Iterator[UnjudgedStart]:
             yield UnjudgedStart(entity=entity, unread=unread)
         elif said := changed.placed_despite(entity):
             yield UnjudgedStart(entity=entity, unread=(), said=said)
-
-
-def _still_waiting(fork: Fork, affected: Collection[str]) -> Iterator[StillWaiting]:
-    """What waits at the end of `fork`, without the `affected` entities, which are listed anyway."""
-    state, now = fork.state, fork.clock.now()
-    pods = [pod for pod in state.pods.values() if pod.bound_to is None and not pod.terminal]
-    waiting = {POD_GROUP: {str(pod.group) for pod in pods if pod.group in state.groups}}
-    waiting[POD.name] = {str(pod.key) for pod in pods if pod.group is None}
-    entities = [(kind, key) for kind, keys in waiting.items() for key in sorted(keys)]
-    rest = [(kind, key) for kind, key in entities if f"{kind}/{key}" not in affected]
-    for kind, key in rest[:_MOST_WAITING]:
-        ref = Ref.of(f"{kind}/{key}")
-        yield _waiting(ref, explain(state, kind, key, now=now).verdict, findings_of(case_in(fork, ref)))
-
-
-def _waiting(ref: Ref, verdict: VerdictKind, findings: Sequence[Finding]) -> StillWaiting:
-    words = (joined(each.clauses, "; ") or each.summary for each in findings)
-    because = next(map(Audience(ref.namespace).text, words), None)
-    return StillWaiting(entity=ref.subject, verdict=str(verdict), because=because)
 
 
 def as_wanted(manifests: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
@@ -287,13 +290,10 @@ def _elsewhere(log: State, again: State, now: int) -> Iterator[MovedPod]:
             yield MovedPod(pod=key, log=pod.node, again=node)
 
 
-def _differences(without: OutcomeTracker, changed: OutcomeTracker) -> tuple[list[OutcomeDifference], int]:
-    """The entities with different results, and how many were compared."""
-    entities = sorted(without.concerned() | changed.concerned())
-    pairs = ((entity, without.of(entity), changed.of(entity)) for entity in entities)
-    found = [
-        OutcomeDifference(entity=entity, without=left, changed=right)
-        for entity, left, right in pairs
-        if left != right
-    ]
-    return found, len(entities)
+def _differences(
+    entities: Iterable[str], without: OutcomeTracker, changed: OutcomeTracker
+) -> Iterator[OutcomeDifference]:
+    for entity in entities:
+        left, right = without.of(entity), changed.of(entity)
+        if left != right:
+            yield OutcomeDifference(entity=entity, without=left, changed=right)

@@ -109,3 +109,17 @@ def test_refusals(full: Api, question: Any, code: int, told: str) -> None:
 
     assert found == code
     assert told in message
+
+
+def test_nodes_are_added_cordoned_and_drained(full: Api) -> None:
+    full.post(PODS, pod("bare", node="n1"))
+    full.settle()
+    found = _ask(full, {"addNodes": [{"count": 3, "like": "n1"}], "cordon": ["n1-1"], "drain": ["n1"]})
+
+    assert [(job["job"], job["effect"], job["nodes"]) for job in found["jobs"]] == [
+        ("Pod/default/bare", "stops", []),
+        ("PodGroup/default/g", "starts", ["n1-2", "n1-3"]),
+    ]
+    assert full.client.post(f"{BOOK}/whatif", json={"drain": ["x"]}).status_code == 404
+    none = {"addNodes": [{"count": 0, "like": "n1"}]}
+    assert full.client.post(f"{BOOK}/whatif", json=none).status_code == 400

@@ -117,7 +117,7 @@ def test_another_configuration(book: MemoryCluster, ganger: Ganger, folder: Path
 
     found = ganger("whatif", "--at", "5", "--config", "config.yaml")
 
-    assert found.out.startswith("What if  KubeSchedulerConfiguration configured\n")
+    assert "\nWhat if  KubeSchedulerConfiguration configured\n" in found.out
 
 
 def test_a_fork_that_is_kept(book: MemoryCluster, ganger: Ganger, more: str) -> None:

@@ -6,6 +6,7 @@ from hashlib import sha256
 
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.findings.edits import ChangeObject, Manifest
+from ganger.domain.state.state import State
 
 
 class NodeDrivers:
@@ -32,6 +33,15 @@ class NodeDrivers:
             yield ChangeObject("ResourceSlice", one.name, partial(_move_slice, node))
         if self._csi_node is not None:
             yield ChangeObject("CSINode", self._model, partial(_move_csi_node, node))
+
+
+def all_drivers_copied(state: State, model: str, node: str) -> Iterator[ChangeObject]:
+    """All that the drivers of `model` would publish on `node`, whichever Pods wait."""
+    for pool in state.devices.pools.near(model):
+        for one in pool.slices if pool.is_only_for(model) else ():
+            yield ChangeObject("ResourceSlice", one.name, partial(_move_slice, node))
+    if model in state.volumes.csi_nodes:
+        yield ChangeObject("CSINode", model, partial(_move_csi_node, node))
 
 
 def _move_slice(node: str, manifest: Manifest) -> None:

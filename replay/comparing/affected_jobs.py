@@ -1,0 +1,103 @@
+"""The effects of a change by job: a group, or all Pods without a group that one workload has made."""
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Literal
+
+import msgspec
+
+from ganger.live.jobs.makers import Makers
+from ganger.replay.comparing.drain import DrainedPod
+from ganger.replay.comparing.still_waiting import WaitingJobs
+from ganger.replay.forking.forks import Fork
+from ganger.replay.forking.outcomes import CANNOT_TELL, EntityOutcome, WhatIfPart
+
+JobEffect = Literal["starts", "moves", "waits", "stops", "unknown", "differs"]
+
+
+class OutcomeDifference(WhatIfPart, frozen=True, kw_only=True):
+    """A group or single Pod with another result in the changed fork; None where it does not exist."""
+
+    entity: str
+    without: EntityOutcome | None
+    changed: EntityOutcome | None = msgspec.field(name="with")
+
+
+class JobDifference(WhatIfPart, frozen=True, kw_only=True):
+    """A job with the `entities` that differ. All numbers count Pods of those.
+
+    A drain has `evicted` some, and nothing replaces `lost` of them. With the change, `placed` Pods get other
+    `nodes` than without it, and `waiting` Pods get none. `because` says why, for a job that was drained.
+    """
+
+    job: str
+    effect: JobEffect
+    entities: tuple[str, ...]
+    evicted: int
+    lost: int
+    placed: int
+    nodes: tuple[str, ...]
+    waiting: int
+    because: str | None = None
+
+
+def jobs_by_entity(entities: Collection[str], forks: Sequence[Fork]) -> dict[str, str]:
+    """The job of each of `entities`. A group is its own job, as is a Pod that nothing owns."""
+    jobs = {entity: entity for entity in entities}
+    keys = {entity.removeprefix("Pod/") for entity in entities if entity.startswith("Pod/")}
+    for fork in forks:
+        pods = [fork.state.pods[key] for key in keys if key in fork.state.pods]
+        for pod, maker in Makers.of(fork.cluster).each(pods):
+            jobs[pod.subject] = maker.subject(pod.namespace) or pod.subject
+        keys -= {pod.key for pod in pods}
+    return jobs
+
+
+def job_differences(
+    differences: Sequence[OutcomeDifference],
+    job_of: Mapping[str, str],
+    evicted: Sequence[DrainedPod],
+    waiting: WaitingJobs,
+) -> Iterator[JobDifference]:
+    """`differences` by job, in the order of names."""
+    by_job: dict[str, list[OutcomeDifference]] = {}
+    for each in differences:
+        by_job.setdefault(job_of[each.entity], []).append(each)
+    drained = Counter(each.job for each in evicted)
+    lost = Counter(each.job for each in evicted if not each.replaced)
+    displaced = [each for each in waiting.entities(()) if job_of.get(each) in drained]
+    causes = waiting.by_cause(displaced, job_of, merge=False)
+    because = {job: each.because for each in causes for job in each.jobs}
+    for job, own in sorted(by_job.items()):
+        before = [each.without for each in own if each.without]
+        after = [each.changed for each in own if each.changed]
+        old = {pod: node for each in before for pod, node in each.nodes.items()}
+        new = [node for each in after for pod, node in each.nodes.items() if old.get(pod) != node]
+        yield JobDifference(
+            job=job,
+            effect=_effect(before, after, has_moved=bool(new), has_lost=job in lost),
+            entities=tuple(each.entity for each in own),
+            evicted=drained[job],
+            lost=lost[job],
+            placed=len(new),
+            nodes=tuple(sorted(set(new))),
+            waiting=_waiting(after),
+            because=because.get(job),
+        )
+
+
+def _effect(
+    before: Sequence[EntityOutcome], after: Sequence[EntityOutcome], *, has_moved: bool, has_lost: bool
+) -> JobEffect:
+    had, has = (sum(len(each.nodes) - len(each.orphaned) for each in side) for side in (before, after))
+    if has_lost:
+        return "stops"
+    if has < had:
+        return "waits" if _waiting(after) > _waiting(before) else "stops"
+    if any(each.verdict == CANNOT_TELL for each in after):
+        return "unknown"
+    return "starts" if has > had else "moves" if has_moved else "differs"
+
+
+def _waiting(outcomes: Sequence[EntityOutcome]) -> int:
+    return sum(each.pods - each.bound for each in outcomes)

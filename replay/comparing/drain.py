@@ -1,0 +1,230 @@
+"""A drain in a fork: evicts Pods as their budgets allow, and makes those with a controller again.
+
+kubectl lists the Pods of a node once, and asks for each eviction until it is granted. The API server grants
+one while the budget of the Pod has more healthy Pods than it needs. So a budget is spent Pod by Pod, and
+comes back when a replacement runs. Sources: kubectl, pkg/drain/filters.go; kube-apiserver,
+pkg/registry/core/pod/storage/eviction.go.
+"""
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any, Final
+
+from msgspec import Raw
+
+from ganger.domain.errors import BadRequest
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.node_selectors import selects
+from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.wording import number_of
+from ganger.domain.log.envelope import canonical
+from ganger.domain.log.events import PodAdded
+from ganger.domain.state.budgets import DisruptionBudget, counted_among
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.live.jobs.owners import owner_of
+from ganger.replay.comparing.gangs_below_minimum import BelowMinimum
+from ganger.replay.forking.forks import Fork
+from ganger.replay.forking.outcomes import WhatIfPart
+from ganger.worker.cluster import USER, Cluster, random_uid
+
+_MIRROR: Final = "kubernetes.io/config.mirror"
+_OF_TEMPLATE: Final = ("annotations", "labels", "namespace", "ownerReferences")
+
+
+class DrainedPod(WhatIfPart, frozen=True, kw_only=True):
+    """A Pod of `job` that was evicted from `node`. If it is `replaced`, the new Pod has the same name."""
+
+    pod: str
+    job: str
+    node: str
+    replaced: bool
+
+
+class DrainOutcome(WhatIfPart, frozen=True, kw_only=True):
+    """`ignored` counts the DaemonSet Pods and mirror Pods, which stay.
+
+    `below_minimum` are the gangs of which too few members kept running, even if only for a moment.
+    `unfinished` says what holds the drain where the simulation was stopped. `unread_budgets` is true for an
+    observed cluster of which no PodDisruptionBudget was read.
+    """
+
+    evicted: tuple[DrainedPod, ...]
+    ignored: int
+    below_minimum: tuple[BelowMinimum, ...]
+    unfinished: str
+    unread_budgets: bool
+
+
+class Drain:
+    """The drain of `nodes` in `fork`, which are cordoned. `before` is the State without any change."""
+
+    def __init__(self, fork: Fork, before: State, nodes: Collection[str]) -> None:
+        self._fork = fork
+        pods = pods_on(fork.cluster, nodes) if nodes else []
+        self._left = {pod.key: (pod.uid, manifest) for pod, manifest in pods if not belongs_to_node(manifest)}
+        self._ignored = len(pods) - len(self._left)
+        self._budgets = {
+            pod.key: [key for key, budget in sorted(fork.state.budgets.items()) if _covers(budget, pod)]
+            for pod, _ in pods
+            if pod.key in self._left
+        }
+        concerned = {key for keys in self._budgets.values() for key in keys}
+        self._needed = {key: _needed(fork, before, fork.state.budgets[key]) for key in concerned}
+        self._evicted: list[DrainedPod] = []
+        self._below: dict[str, BelowMinimum] = {}
+
+    def can_go_on(self) -> bool:
+        """Whether an eviction would be granted now."""
+        return any(self._granted())
+
+    def evict(self) -> bool:
+        """Make all evictions that are granted now; False if there is none."""
+        pods, cluster = list(self._granted()), self._fork.cluster
+        if not pods:
+            return False
+        self._note_gangs(pods)
+        batch, again = cluster.new_batch(), []
+        for pod in pods:
+            _, manifest = self._left.pop(pod.key)
+            metadata = manifest["metadata"]
+            batch.remove(POD, pod.key)
+            if replaced := _controller(metadata) is not None:
+                again.append(made_again(manifest, pod.name, random_uid(), batch.now, group=pod.group))
+            job = f"PodGroup/{pod.group}" if pod.group else owner_of(metadata) or pod.subject
+            self._evicted.append(DrainedPod(pod=pod.key, job=job, node=str(pod.node), replaced=replaced))
+        cluster.append([*batch.payloads, *again], actor=USER)
+        return True
+
+    def outcome(self, *, is_final: bool) -> DrainOutcome:
+        """Raises BadRequest if Pods are left although the fork `is_final`: kubectl would wait for ever."""
+        state = self._fork.state
+        held = next(map(self._refusal, self._remaining()), "")
+        if held and is_final:
+            raise BadRequest(held)
+        return DrainOutcome(
+            evicted=tuple(self._evicted),
+            ignored=self._ignored,
+            below_minimum=tuple(each for _, each in sorted(self._below.items())),
+            unfinished=held,
+            unread_budgets=state.observed is not None and not state.budgets,
+        )
+
+    def _remaining(self) -> Iterator[Pod]:
+        for key, (uid, _) in self._left.items():
+            pod = self._fork.state.pods.get(key)
+            if pod is not None and pod.uid == uid and _is_active(pod):
+                yield pod
+
+    def _budgets_of(self, pod: Pod) -> list[str]:
+        """No budget is asked for a Pod that has not started."""
+        budgets = self._fork.state.budgets
+        return [] if pod.phase == "Pending" else [key for key in self._budgets[pod.key] if key in budgets]
+
+    def _granted(self) -> Iterator[Pod]:
+        state = self._fork.state
+        spare: dict[str, int] = {}
+        for pod in self._remaining():
+            match self._budgets_of(pod):
+                case []:
+                    yield pod
+                case [key]:
+                    if key not in spare:
+                        spare[key] = _healthy(state.budgets[key], state) - self._needed[key]
+                    if spare[key] > 0:
+                        spare[key] -= 1
+                        yield pod
+
+    def _refusal(self, pod: Pod) -> str:
+        state, keys = self._fork.state, self._budgets_of(pod)
+        start = f"cannot drain node {pod.node}"
+        if len(keys) > 1:
+            return f"{start}: Pod {pod.key} has more than one PodDisruptionBudget: {', '.join(keys)}"
+        if not keys:
+            return f"{start}: Pod {pod.key} was not evicted yet"
+        told = f"{start}: PodDisruptionBudget {keys[0]} does not allow the eviction of Pod {pod.key}"
+        spent = [each for each in self._evicted if keys[0] in self._budgets[each.pod]]
+        if not spent:
+            return told
+        waits = any(each.pod in state.pods and state.pods[each.pod].node is None for each in spent)
+        why = "a replacement gets no node" if waits else "too few Pods run again"
+        return f"{told}: after {len(spent)} {number_of(len(spent), 'eviction', 'evictions')}, {why}"
+
+    def _note_gangs(self, leaving: list[Pod]) -> None:
+        state = self._fork.state
+        for key, number in Counter(pod.group for pod in leaving if pod.group).items():
+            group, running = state.groups.get(key), len(state.members_of(key).bound)
+            if group is not None and group.policy == "gang" and running - number < group.min_count <= running:
+                self._below[key] = BelowMinimum(
+                    group=group.subject, minimum=group.min_count, members=running, left=running - number
+                )
+
+
+def pods_on(cluster: Cluster, nodes: Collection[str]) -> list[tuple[Pod, Mapping[str, Any]]]:
+    """The Pods on `nodes` that neither have ended nor are being deleted, by key, with their manifests."""
+    pods = [pod for pod in cluster.state.pods.values() if pod.bound_to in nodes and _is_active(pod)]
+    manifests = cluster.manifests_at({pod.manifest for pod in pods})
+    return [(pod, manifests[pod.manifest]) for pod in sorted(pods, key=lambda pod: pod.key)]
+
+
+def belongs_to_node(manifest: Mapping[str, Any]) -> bool:
+    """Whether it is a DaemonSet Pod or a mirror Pod. Of the latter, a record keeps only the owner."""
+    metadata = manifest["metadata"]
+    owner = _controller(metadata) or {}
+    is_daemon = owner.get("kind") == "DaemonSet" and owner.get("apiVersion", "apps/v1") == "apps/v1"
+    return is_daemon or owner.get("kind") == "Node" or _MIRROR in (metadata.get("annotations") or {})
+
+
+def made_again(
+    manifest: Mapping[str, Any],
+    name: str,
+    uid: str,
+    now: int,
+    *,
+    group: str | None = None,
+    node: str | None = None,
+) -> PodAdded:
+    """A new Pod of the same template as the Pod `manifest`. It waits for the scheduler, or is on `node`."""
+    metadata = {field: value for field, value in manifest["metadata"].items() if field in _OF_TEMPLATE}
+    metadata |= {"name": name, "uid": uid, "creationTimestamp": rfc3339(now)}
+    spec = {field: value for field, value in manifest["spec"].items() if field != "nodeName"}
+    if node is not None:
+        spec["nodeName"] = node
+    body = {**manifest, "metadata": metadata, "spec": spec, "status": {"phase": "Pending"}}
+    key = f"{metadata['namespace']}/{name}"
+    return PodAdded(key=key, group=group, node=node, object=Raw(canonical(body)))
+
+
+def _controller(metadata: Mapping[str, Any]) -> Mapping[str, Any] | None:
+    return next((each for each in metadata.get("ownerReferences") or () if each.get("controller")), None)
+
+
+def _is_active(pod: Pod) -> bool:
+    return not pod.terminal and pod.deletion is None
+
+
+def _covers(budget: DisruptionBudget, pod: Pod) -> bool:
+    """For an eviction, unlike a preemption, an empty selector covers the whole namespace."""
+    if budget.selector is None or pod.namespace != budget.namespace:
+        return False
+    return selects(budget.selector, dict(pod.labels))
+
+
+def _covered(budget: DisruptionBudget, state: State) -> list[Pod]:
+    return [pod for pod in state.pods.values() if _covers(budget, pod) and not pod.terminal]
+
+
+def _healthy(budget: DisruptionBudget, state: State) -> int:
+    return counted_among(budget, _covered(budget, state)).healthy
+
+
+def _needed(fork: Fork, before: State, budget: DisruptionBudget) -> int:
+    """How many Pods of `budget` must keep running.
+
+    Its status also knows which Pods are not ready, so that decides, unless the change has edited the budget.
+    """
+    if budget.observed is None or before.budgets.get(budget.key) != budget:
+        return counted_among(budget, _covered(budget, fork.state)).desired
+    status = (fork.cluster.new_batch().get("PodDisruptionBudget", budget.key) or {}).get("status") or {}
+    lacking = max(0, status.get("desiredHealthy", 0) - status.get("currentHealthy", 0))
+    return _healthy(budget, before) - (budget.observed.allowed or -lacking)

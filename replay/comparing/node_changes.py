@@ -1,0 +1,101 @@
+"""Cordons, drains and new nodes, as a change in a fork."""
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from itertools import count, islice
+from typing import Final, NamedTuple
+
+from ganger.domain.counterfactuals.claims.node_drivers import all_drivers_copied
+from ganger.domain.counterfactuals.more_nodes import become_new_node
+from ganger.domain.errors import BadRequest
+from ganger.domain.findings.edits import ChangeObject
+from ganger.domain.kube.kinds import NODE, not_found
+from ganger.domain.kube.taints import NO_SCHEDULE
+from ganger.domain.nodes.plugins.node_unschedulable import CORDON
+from ganger.queries.trials.editing import make
+from ganger.replay.comparing.drain import belongs_to_node, made_again, pods_on
+from ganger.worker.batch import RequestOutcome
+from ganger.worker.cluster import USER, Cluster, random_uid
+
+MOST_NEW_NODES: Final = 5_000
+"""As many as Kubernetes supports in a cluster."""
+
+
+class NodesLike(NamedTuple):
+    number: int
+    like: str
+
+
+class NodeChanges(NamedTuple):
+    """Nodes to add, to cordon and to drain, by name."""
+
+    add: Sequence[NodesLike] = ()
+    cordon: Sequence[str] = ()
+    drain: Sequence[str] = ()
+
+    def check(self) -> None:
+        """Raise BadRequest for a wrong number of new nodes."""
+        for number in (*(each.number for each in self.add), sum(each.number for each in self.add) or 1):
+            if not 1 <= number <= MOST_NEW_NODES:
+                raise BadRequest(
+                    f"number of nodes to add: Invalid value: {number}: must be from 1 to {MOST_NEW_NODES}"
+                )
+
+    def make(self, cluster: Cluster) -> tuple[list[RequestOutcome], set[str]]:
+        """Add nodes, then cordon, also the nodes to drain. Raises NotFound.
+
+        Also returns the Pods that come with the new nodes, as `Pod/namespace/name`.
+        """
+        outcomes: list[RequestOutcome] = []
+        daemons: set[str] = set()
+        for each in self.add:
+            names = _add(cluster, each)
+            daemons.update(_start_daemons(cluster, each.like, names))
+            outcomes += [RequestOutcome(NODE, name, "created", None) for name in names]
+        for name in dict.fromkeys((*self.cordon, *self.drain)):
+            _cordon(cluster, name)
+            outcomes.append(RequestOutcome(NODE, name, "drained" if name in self.drain else "cordoned", None))
+        return outcomes, daemons
+
+
+NO_NODE_CHANGES: Final = NodeChanges()
+
+
+def _add(cluster: Cluster, wanted: NodesLike) -> list[str]:
+    state, batch, model = cluster.state, cluster.new_batch(), wanted.like
+    free = (name for n in count(1) if (name := f"{model}-{n}") not in state.node_records)
+    names = list(islice(free, wanted.number))
+    for name in names:
+        make(batch, ChangeObject(NODE.name, model, partial(become_new_node, name, "")))
+        for edit in all_drivers_copied(state, model, name):
+            make(batch, edit)
+    cluster.append(batch.payloads, actor=USER)
+    return names
+
+
+def _start_daemons(cluster: Cluster, model: str, nodes: Sequence[str]) -> Iterator[str]:
+    """The DaemonSet Pods and static Pods of `model` take their room on the new `nodes`, too."""
+    payloads = [
+        made_again(manifest, f"{pod.name}-{node}", random_uid(), cluster.clock.now(), node=node)
+        for pod, manifest in pods_on(cluster, {model})
+        if belongs_to_node(manifest)
+        for node in nodes
+    ]
+    if payloads:
+        cluster.append(payloads, actor=USER)
+    return (f"Pod/{each.key}" for each in payloads)
+
+
+def _cordon(cluster: Cluster, name: str) -> None:
+    """As kubectl does, with the taint that the node controller then adds."""
+    batch = cluster.new_batch()
+    node = batch.get(NODE.name, name)
+    if node is None:
+        raise not_found(NODE, name)
+    spec = node.get("spec") or {}
+    taints = list(spec.get("taints") or ())
+    if all(each["key"] != CORDON.key for each in taints):
+        taints.append({"key": CORDON.key, "effect": NO_SCHEDULE})
+    batch.overwrite(NODE, name, {**node, "spec": {**spec, "unschedulable": True, "taints": taints}})
+    if batch.payloads:
+        cluster.append(batch.payloads, actor=USER)

@@ -1,0 +1,138 @@
+"""What waits with and without a change, grouped by cause."""
+
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.explaining.explain import explain
+from ganger.domain.explaining.explanation import VerdictKind
+from ganger.domain.findings.finding import Finding
+from ganger.domain.findings.phrase import Audience, Ref, joined
+from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.queries.stages.runner import findings_of
+from ganger.replay.comparing.kueue_turns import case_in
+from ganger.replay.forking.forks import Fork
+from ganger.replay.forking.outcomes import WhatIfPart
+
+_MOST_DIAGNOSES: Final = 20
+"""A diagnosis reads the whole cluster, so only so many are made for one list, unless all are asked for."""
+
+
+class StillWaiting(WhatIfPart, frozen=True, kw_only=True):
+    """A group or single Pod that the change does not start; `because` is the main cause, if there is one."""
+
+    entity: str
+    verdict: str
+    because: str | None
+
+
+class WaitingForCause(WhatIfPart, frozen=True, kw_only=True):
+    """Jobs that wait for one cause. `because` is about the first. `code` is None if it was not looked up."""
+
+    code: str | None
+    because: str
+    jobs: tuple[str, ...]
+
+
+class _Cause(NamedTuple):
+    code: str
+    resource: str | None
+    because: str | None
+
+
+class WaitingJobs:
+    """What waits at the end of `fork`. `stopped` are jobs without Pods, with their findings if known.
+
+    With `every`, the number of diagnoses has no limit. Grouping makes none once it is too `late`.
+    """
+
+    def __init__(
+        self,
+        fork: Fork,
+        stopped: Mapping[Ref, Iterable[Finding] | None],
+        *,
+        every: bool,
+        late: Callable[[], bool],
+    ) -> None:
+        self._every, self._late = every, late
+        self._fork = fork
+        self._stopped = {ref.subject: findings for ref, findings in stopped.items()}
+        self._causes: dict[str, _Cause] = {}
+        self._pods: dict[str, list[Pod]] = {}
+        for pod in fork.state.pods.values():
+            if (
+                pod.bound_to is None
+                and not pod.terminal
+                and (not pod.group or pod.group in fork.state.groups)
+            ):
+                self._pods.setdefault(f"{POD_GROUP}/{pod.group}" if pod.group else pod.subject, []).append(
+                    pod
+                )
+
+    def entities(self, affected: Collection[str]) -> list[str]:
+        """Stopped jobs, then groups, then single Pods, without the `affected` ones."""
+        rest = (each for each in self._pods if each not in affected)
+        return [*self._stopped, *sorted(rest, key=lambda each: (not each.startswith(POD_GROUP), each))]
+
+    def one(self, entity: str) -> StillWaiting:
+        return StillWaiting(entity=entity, verdict=self._verdict(entity), because=self._cause(entity).because)
+
+    def by_cause(
+        self, entities: Iterable[str], job_of: Mapping[str, str], *, merge: bool = True
+    ) -> list[WaitingForCause]:
+        """The jobs of `entities`, the most frequent cause first. Of jobs that are alike, one is diagnosed.
+
+        With `merge`, unlike jobs are put together if their causes have the same code and resource.
+        """
+        alike: dict[Hashable, dict[str, str]] = {}
+        seen: set[Hashable] = set()
+        for entity in entities:
+            job, asked = job_of.get(entity, entity), self._asked(entity)
+            if (job, asked) not in seen:
+                seen.add((job, asked))
+                is_plain = self._verdict(entity) == VerdictKind.UNSCHEDULABLE
+                alike.setdefault(asked if is_plain else (job, asked), {})[job] = entity
+        found: dict[Hashable, tuple[str | None, str, dict[str, str]]] = {}
+        for index, jobs in enumerate(sorted(alike.values(), key=len, reverse=True)):
+            first = next(iter(jobs.values()))
+            if first in self._causes or ((self._every or index < _MOST_DIAGNOSES) and not self._late()):
+                code, resource, because = self._cause(first)
+                found.setdefault((code, resource) if merge else first, (code, because or code, {}))[2].update(
+                    jobs
+                )
+            else:
+                found.setdefault(None, (None, "the cause was not looked up", {}))[2].update(jobs)
+        causes = (
+            WaitingForCause(code=code, because=why, jobs=(*jobs,)) for code, why, jobs in found.values()
+        )
+        return sorted(causes, key=lambda each: (each.code is None, -len(each.jobs)))
+
+    def _asked(self, entity: str) -> Hashable:
+        """Equal for entities that ask the same of the scheduler."""
+        pods = self._pods.get(entity, [])
+        if not pods or self._fork.state.has_claims(pods):
+            return entity
+        group = self._fork.state.groups.get(pods[0].group or "")
+        rules = group and (group.min_count, group.priority, group.topology_key, group.parent and group.key)
+        specs = frozenset(
+            (replace(pod.spec.shape, images=()), pod.spec.priority, pod.spec.scheduler) for pod in pods
+        )
+        return len(pods), rules, specs
+
+    def _verdict(self, entity: str) -> str:
+        if entity in self._stopped:
+            return str(VerdictKind.GATED)
+        kind, _, key = entity.partition("/")
+        return str(explain(self._fork.state, kind, key, now=self._fork.clock.now()).verdict)
+
+    def _cause(self, entity: str) -> _Cause:
+        if entity not in self._causes:
+            ref = Ref.of(entity)
+            first = next(iter(self._stopped.get(entity) or findings_of(case_in(self._fork, ref))), None)
+            if first is None:
+                self._causes[entity] = _Cause(self._verdict(entity), None, None)
+            else:
+                because = Audience(ref.namespace).text(joined(first.clauses, "; ") or first.summary)
+                self._causes[entity] = _Cause(first.code, first.resource, because)
+        return self._causes[entity]

@@ -1,0 +1,182 @@
+"""whatif: cordons, drains and new nodes."""
+
+import json
+
+import pytest
+
+from build import group, node, pod
+from ganger.testing.manifests import budget
+
+WEB = {"app": "web"}
+
+
+def owned(manifest, kind="ReplicaSet", name="web", version="apps/v1"):
+    owner = {"apiVersion": version, "kind": kind, "name": name, "uid": name, "controller": True}
+    manifest["metadata"]["ownerReferences"] = [owner]
+    return manifest
+
+
+def running(name, on="a", **fields):
+    return pod(name, node=on, **fields) | {"status": {"phase": "Running"}}
+
+
+def web(number):
+    return [owned(running(f"web-{n}", gpu=1, labels=WEB)) for n in range(number)]
+
+
+def with_status(manifest, **status):
+    return manifest | {"status": status}
+
+
+@pytest.fixture
+def dump(folder):
+    def write(*items, name="cluster.json"):
+        (folder / name).write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+        return ["whatif", "--from", name]
+
+    return write
+
+
+def refusal(ganger, *words):
+    """The one line that follows the note on what was read."""
+    told = ganger(*words)
+    (line,) = [line for line in told.err.splitlines() if not line.startswith("read ")]
+    assert (told.code, told.out) == (2, "")
+    return line
+
+
+def jobs_in(result):
+    return {each["job"]: each for each in json.loads(result.out)["jobs"]}
+
+
+def test_a_drain_moves_pods_with_a_controller_and_leaves_those_of_the_node(ganger, dump):
+    daemon = owned(running("agent"), "DaemonSet", "agent")
+    mirror = owned(running("etcd"), "Node", "a", "v1")
+    ask = dump(node("a", gpu=8), node("b", gpu=2), *web(3), daemon, mirror, running("bare"))
+
+    told = ganger(*ask, "--drain", "a")
+    assert told.code == 1
+    assert told.out.startswith("The drain stops Pods of 2 jobs: 1 then waits, 1 loses Pods\n")
+    assert "3 Pods    2 start on b, 1 waits" in told.out
+    assert "ReplicaSet/default/web waits: " in told.out
+    assert "kubectl drain needs --force: Pod/default/bare has no controller" in told.out
+    assert "2 DaemonSet or mirror Pods stay" in told.out
+
+
+@pytest.mark.parametrize(
+    "protection",
+    [
+        budget("web", labels=WEB, maxUnavailable=1),
+        with_status(budget("web", labels=WEB, minAvailable=2), disruptionsAllowed=1),
+        budget("web", labels={}, minAvailable=2),
+    ],
+    ids=["counted", "with a status", "empty selector"],
+)
+def test_a_budget_comes_back_when_a_replacement_runs(ganger, dump, protection):
+    ask = dump(node("a", gpu=8), node("b", gpu=1), *web(3), protection)
+
+    assert refusal(ganger, *ask, "--drain", "a").endswith(
+        "cannot drain node a: PodDisruptionBudget default/web does not allow the eviction of "
+        "Pod default/web-2: after 2 evictions, a replacement gets no node"
+    )
+    (job,) = jobs_in(ganger(*ask, "--drain", "a", "--add-nodes", "2", "--like", "b", "-o", "json")).values()
+    assert (job["effect"], job["evicted"], job["nodes"]) == ("moves", 3, ["b", "b-1", "b-2"])
+
+
+def test_a_budget_that_forbids_the_drain_can_be_edited(ganger, dump):
+    strict = with_status(budget("web", labels=WEB, minAvailable=2), disruptionsAllowed=0)
+    ask = dump(node("a", gpu=8), node("b", gpu=8), *web(2), strict)
+    dump(budget("web", labels=WEB, minAvailable=1), name="loose.json")
+
+    assert "PodDisruptionBudget default/web does not allow" in refusal(ganger, *ask, "--drain", "a")
+    assert "The drain has not ended" in ganger(*ask, "--drain", "a", "--for", "1m").out
+    assert "2 start on b" in ganger(*ask, "--drain", "a", "-f", "loose.json").out
+
+
+def test_a_pod_with_two_budgets_is_never_evicted(ganger, dump):
+    budgets = [budget(name, labels=WEB, minAvailable=0) for name in "xy"]
+    told = refusal(ganger, *dump(node("a", gpu=8), *web(1), *budgets), "--drain", "a")
+    assert "more than one PodDisruptionBudget: default/x, default/y" in told
+
+
+def test_a_gang_falls_below_its_minimum(ganger, dump):
+    members = [owned(running(f"g-{on}", on, gpu=1, group="g"), "Job", "g", "batch/v1") for on in "ab"]
+    ask = dump(*(node(name, gpu=1) for name in "abc"), group("g", 2), *members)
+
+    told = ganger(*ask, "--drain", "node/a").out
+    assert "1 starts on c" in told
+    assert "PodGroup/default/g falls below its minimum: 1 of 2 members is left" in told
+    job = jobs_in(ganger(*ask, "--drain", "a", "--cordon", "c", "-o", "json"))["PodGroup/default/g"]
+    assert (job["effect"], job["waiting"]) == ("waits", 1)
+
+
+def test_new_nodes_have_the_daemons_of_their_model_and_no_cordon(ganger, dump):
+    daemon = owned(running("agent", cpu="6"), "DaemonSet", "agent")
+    waiting = [owned(pod(f"web-{n}", cpu="1")) for n in range(30)]
+    ask = dump(node("a", cpu="8", unschedulable=True), daemon, *waiting)
+
+    told = ganger(*ask, "--add-nodes", "2", "--like", "a").out
+    assert told.startswith("1 of 1 jobs affected: 1 starts\n")
+    assert "4 Pods Scheduled, on a-1, a-2" in told
+    assert "web-" not in told.partition("Still waiting")[0]
+
+
+def test_what_still_waits_is_grouped_by_cause(ganger, dump):
+    waiting = [pod(f"big-{n}", gpu=9 + n) for n in range(8)]
+    for n in range(6):
+        waiting.append(pod(f"rare-{n}"))
+        amounts = {f"example.com/r{n}": "1"}
+        waiting[-1]["spec"]["containers"][0]["resources"] = {"requests": amounts, "limits": amounts}
+    ask = dump(node("a", gpu=8), *waiting)
+
+    lines = ganger(*ask).out.partition("Still waiting\n")[2].splitlines()
+    assert len(lines) == 5
+    assert lines[0].startswith("  8 jobs, such as Pod/default/big-0: ")
+    assert lines[-1] == "  3 more jobs for other causes; --all-waiting lists them"
+    assert len(ganger(*ask, "--all-waiting").out.partition("Still waiting\n")[2].splitlines()) == 14
+
+
+@pytest.mark.parametrize(
+    ("words", "told"),
+    [
+        ("--cordon x", 'nodes "x" not found'),
+        ("--drain a --drain x", 'nodes "x" not found'),
+        ("--add-nodes 1 --like x", 'nodes "x" not found'),
+        ("--add-nodes 0 --like a", "Invalid value: 0: must be from 1 to 5000"),
+        ("--add-nodes 1", "give --add-nodes N and --like NODE together"),
+        ("--like a", "give --add-nodes N and --like NODE together"),
+    ],
+)
+def test_bad_input(ganger, dump, words, told):
+    assert told in refusal(ganger, *dump(node("a")), *words.split())
+
+
+def test_a_new_pod_gets_new_claims(book, ganger, dump):
+    fast = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "fast"}}
+    fast |= {"provisioner": "example.com/disk", "volumeBindingMode": "WaitForFirstConsumer"}
+    asked = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    volume = {
+        "name": "tmp",
+        "ephemeral": {"volumeClaimTemplate": {"spec": asked | {"storageClassName": "fast"}}},
+    }
+    dump(
+        fast,
+        node("a", labels=WEB),
+        owned(pod("web-0", volumes=[volume], nodeSelector=WEB)),
+        name="first.json",
+    )
+    ganger("whatif", "-f", "first.json", "--save", "one")
+
+    told = ganger(
+        "--cluster", "one", "whatif", "--add-nodes", "1", "--like", "a", "--drain", "a", "--save", "two"
+    )
+    assert "1 starts on a-1" in told.out, told
+    assert ganger("--cluster", "two", "log", "verify").code == 0
+
+
+def test_jobs_that_differ_only_in_their_images_have_one_cause(ganger, dump):
+    waiting = [pod(f"big-{n}", gpu=9) for n in range(30)]
+    for n, each in enumerate(waiting):
+        each["spec"]["containers"][0]["image"] = f"example.com/job-{n}"
+
+    assert "\n  30 jobs, such as " in ganger(*dump(node("a", gpu=8), *waiting)).out
