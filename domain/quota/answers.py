@@ -36,6 +36,7 @@ StopCause: TypeAlias = Literal[
     "cycle",  # `value` has the cohorts: "a > b > a"
     "unknownPolicy",  # `field` has `value`
     "notModelled",  # `field` has `value`, which makes the answer depend on what the objects do not show
+    "cutOff",  # the cycles of the ClusterQueue's tree took too many steps, and were not played to their end
 ]
 
 
@@ -50,7 +51,7 @@ class QueueStop(msgspec.Struct, frozen=True):
 
     @property
     def cannot_tell(self) -> bool:
-        return self.cause in ("unread", "cycle", "unknownPolicy", "notModelled")
+        return self.cause in ("unread", "cycle", "unknownPolicy", "notModelled", "cutOff")
 
 
 class Grade(IntEnum):

@@ -19,6 +19,11 @@ from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, Quota
 from ganger.domain.quota.order import Place, in_turn, place_of
 from ganger.domain.quota.stops import queue_of
 
+MOST_STEPS = 3_000_000
+"""No more cycles are played on a draft after so many steps. Unlike a time, that is the same anywhere."""
+
+_STEPS_OF_A_BID = 100
+
 
 class HeadTurn(NamedTuple):
     """What a cycle did with a head. If a bid that succeeds is not `granted`, it lost to `rivals`."""
@@ -99,10 +104,25 @@ class QuotaCycles:
             self.unknown[workload.key] = (stop,)
             line.pop()
 
+    def _cut_off(self) -> None:
+        """End the cycles. Nothing is known of those that still wait: a later eviction could wake any."""
+        for workload in self._returning:
+            self._enqueue(workload)
+        for name, line in self._lines.items():
+            line.wake()
+            self._give_up(line, QueueStop("cutOff", "ClusterQueue", name))
+        self.moved = False
+
     def run(self) -> list[HeadTurn]:
         """One cycle. Afterwards `moved` says whether the next one can differ."""
         lines = (line for name, line in self._lines.items() if name not in self._left_out)
-        bids = [self._bid(head, line.queue) for line in lines if (head := line.head)]
+        bids = []
+        for line in lines:
+            if head := line.head:
+                if self.draft.steps > MOST_STEPS:
+                    self._cut_off()
+                    return []
+                bids.append(self._bid(head, line.queue))
         turns = self._contend([bid for bid in bids if self._can_judge(bid)])
         self.moved = bool(self._returning)
         for turn in turns:
@@ -118,6 +138,7 @@ class QuotaCycles:
 
     def _bid(self, workload: KueueWorkload, queue: ClusterQueue) -> QuotaBid:
         """Workloads that are alike fail alike, for as long as the usage stays."""
+        self.draft.steps += _STEPS_OF_A_BID
         if self._failed_at != self.draft.changes:
             self._failed, self._failed_at = {}, self.draft.changes
         age = workload.queued_us if queue.within_cluster_queue == "LowerOrNewerEqualPriority" else 0

@@ -28,7 +28,10 @@ class QuotaHolder(NamedTuple):
 
 
 class QuotaDraft:
-    """A fork of a tree, with what the model has decided so far. `changes` counts those decisions."""
+    """A fork of a tree, with what the model has decided so far. `changes` counts those decisions.
+
+    `steps` counts the work: one for each holder that a search for victims looks at. Callers add their own.
+    """
 
     def __init__(self, tree: QuotaTree, fits_topology: FitsTopology | None) -> None:
         self.objects = tree.objects
@@ -37,6 +40,7 @@ class QuotaDraft:
         self.fits_topology = fits_topology
         self.changed: dict[str, KueueWorkload] = {}
         self.changes = 0
+        self.steps = 0
         self._queue_stops: dict[str, tuple[QueueStop, ...]] = {}
         self._route_stops: dict[tuple[str, str], tuple[QueueStop, ...]] = {}
         self._holders: dict[QuotaNode, dict[tuple[Pair, ...], list[QuotaHolder]]] = {}
@@ -70,6 +74,7 @@ class QuotaDraft:
                 for one in self.tree.holders(queue)
                 if (held := one.reservation) and not held.usage.keys().isdisjoint(pairs)
             )
+        self.steps += len(known[pairs])
         return known[pairs]
 
     def reserve(self, workload: KueueWorkload, reservation: QuotaReservation) -> None:

@@ -18,6 +18,9 @@ from ganger.domain.quota.victims import QuotaNeed, Victims, candidates_in, is_me
 
 _Lines: TypeAlias = dict[QuotaNode, deque[QuotaHolder]]
 
+_STEPS_OF_A_CANDIDATE = 15
+"""A borrower compares shares for each, which costs about so much more than to look at a holder."""
+
 
 def fair_victims(draft: QuotaDraft, need: QuotaNeed) -> Victims:
     """The victims that let the Workload fit; none if the shares do not allow enough."""
@@ -66,6 +69,8 @@ class _FairSearch:
                 if theirs != ours and self._share(theirs) >= lowest:
                     borrowers = (queue for queue in tree.queues(theirs) if tree.borrows(queue, need.short))
                     lines |= {queue: candidates_in(self._draft, need, queue) for queue in borrowers}
+        if not self._within_quota:
+            self._draft.steps += _STEPS_OF_A_CANDIDATE * sum(map(len, lines.values()))
         return {queue: deque(line) for queue, line in lines.items() if line}
 
     def _by_strategies(self, lines: _Lines) -> Iterator[tuple[QuotaHolder, VictimReason]]:

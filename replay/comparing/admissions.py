@@ -56,11 +56,13 @@ class Admissions:
         edited = {Ref.of(f"{one.kind.name}/{one.key}") for one in outcomes if one.kind.qualified in READER_OF}
         before, turns = kueue_turns(without), kueue_turns(changed, edited)
         self._turns, self._stored = turns, kueue_reading(changed.state).stored
+        # Cycles that stop early in both forks do not show that a change has no effect.
+        may_differ = touched or (turns.is_cut_off and turns.objects.workloads != before.objects.workloads)
         self._differing = {
             key: None
             for key in (*turns.admitted, *turns.objects.workloads)
             if turns.decision(key) != before.decision(key)
-            or (touched and key in turns.unknown)
+            or (may_differ and key in turns.unknown)
             or turns.jobs.get(key) in edited
         }
         self._submissions: dict[str, Submission] = {}

@@ -29,6 +29,7 @@ class KueueTurns(NamedTuple):
     admitted: Mapping[str, Admission]
     evicted: Mapping[str, QuotaEviction]
     unknown: Mapping[str, str]
+    is_cut_off: bool
 
     def decision(self, key: str) -> object:
         """Equal in two forks if Kueue does the same with a Workload in both."""
@@ -79,7 +80,9 @@ def kueue_turns(fork: Fork, edited: Collection[Ref] = ()) -> KueueTurns:
     if not settled.at_rest:
         unknown |= dict.fromkeys(settled.admitted, "Workloads would preempt each other for ever")
     admitted = {key: each for key, each in settled.admitted.items() if key not in unknown}
-    return KueueTurns(objects, jobs, admitted, {each.workload: each for each in settled.evicted}, unknown)
+    evicted = {each.workload: each for each in settled.evicted}
+    is_cut_off = any(each.cause == "cutOff" for found in settled.unknown.values() for each in found)
+    return KueueTurns(objects, jobs, admitted, evicted, unknown, is_cut_off)
 
 
 def holds_quota(workload: KueueWorkload | None) -> bool:
@@ -99,6 +102,8 @@ def _doubt(stop: QueueStop) -> str:
             return f"{named} was not read" if stop.name else f"not all {stop.kind}s were read"
         case "cycle":
             return f"the cohorts form a cycle: {stop.value}"
+        case "cutOff":
+            return f"ganger stopped early: too many Workloads compete for the quota of {named}"
         case "unknownPolicy":
             return f"{named} has {stop.field}: {stop.value}, which ganger does not know"
         case _:

@@ -177,3 +177,12 @@ def test_settle_says_who_is_evicted_by_whom():
     )
     assert (list(settled.admitted), settled.at_rest) == (["team/train"], True)
     assert settle(settled.objects).admitted == {}
+
+
+def test_cycles_that_take_too_many_steps_leave_the_rest_unknown(monkeypatch):
+    monkeypatch.setattr("ganger.domain.quota.cycles.MOST_STEPS", 0)
+    given = objects(queue("a", 8), waiting("first", "a", 4, created_us=1), TRAIN)
+    stops = (QueueStop("cutOff", "ClusterQueue", "a"),)
+    settled = settle(given)
+    assert (list(settled.admitted), settled.unknown) == (["team/first"], {"team/train": stops})
+    assert (admit(given, TRAIN).outcome, admit(given, TRAIN).stops) == ("unknown", stops)

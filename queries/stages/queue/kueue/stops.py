@@ -147,6 +147,7 @@ def _cannot_tell(ticket: Ticket, stop: QueueStop) -> Finding:
         "cycle": f" is in a cycle of cohorts: {stop.value}",
         "unknownPolicy": f" has {stop.field} {stop.value}, which ganger does not know",
         "notModelled": f" has {stop.field} {stop.value}, which ganger does not model",
+        "cutOff": " shares its quota with so many jobs that ganger stopped before the turn of this one",
     }
     return Finding(
         code="queue.notJudged",
