@@ -23,6 +23,7 @@ from ganger.queries.past.gaps import naming_gaps, not_watched_at
 from ganger.queries.past.past_cluster import PastCluster
 from ganger.queries.stages.case import SCHEDULED_KINDS, Case
 from ganger.queries.stages.explanation_fields import explanation_of
+from ganger.queries.stages.queue.kueue.stored import needs_no_room
 from ganger.queries.stages.remedies import HelpKeeper, Remedied, with_remedies
 from ganger.queries.stages.runner import findings_of
 from ganger.queries.stages.waiter import Standing
@@ -200,7 +201,7 @@ class _Asker:
                 raise
             found, failure = Remedied(findings), str(error)
         told = explanation_of(case, found, Audience(case.ref.namespace, self.sees))
-        if self.level and case.record is not None:
+        if self.level and case.record is not None and not needs_no_room(case):
             told = with_wait(self.cluster, told, wait_in(case.state, case.record))
         return replace(told, plugin_error=failure) if failure else told
 

@@ -91,6 +91,9 @@ class Adapter(ABC):
     vague: ClassVar[re.Pattern[str] | None] = None
     """Messages that say that a Pod did not start, but not why."""
 
+    no_room: ClassVar[re.Pattern[str] | None] = None
+    """Messages with which a system that places no Pods holds a gang because the nodes lack room."""
+
     requests_in: ClassVar[tuple[str, ...]] = ()
     """Annotations in which a Pod asks its scheduler for something that is no resource."""
 

@@ -1,5 +1,6 @@
 """Kueue, which admits jobs by quota and leaves it to another scheduler to place their Pods."""
 
+import re
 from collections.abc import Iterable
 from sys import intern
 from typing import Any
@@ -82,6 +83,7 @@ class Kueue(Adapter):
     schedules = False
     gate = "kueue.x-k8s.io/"
     lets_go = "Kueue admits it"
+    no_room = re.compile(r'topology "[^"]*" (allows|doesn\'t allow) to fit')
 
     def given_up(self, name: str, reason: str) -> str:
         """Set `spec.active`: without it a Workload is never admitted."""
@@ -94,7 +96,9 @@ class Kueue(Adapter):
         workload = msgspec.convert(body, _KueueWorkload)
         admitted = {each.name: each.count for each in workload.status.admission.pod_set_assignments}
         sets = workload.spec.pod_sets
-        needs_domain = any(each.topology_request != _KueueTopologyRequest() for each in sets)
+        # Each pod set has a domain of its own. So only that of a single one is the domain of the gang.
+        level = sets[0].topology_request.required if len(sets) == 1 else ""
+        is_unread = any(each.topology_request != _KueueTopologyRequest(required=level) for each in sets)
         return ForeignGang(
             sum(
                 admitted.get(each.name) or each.min_count or each.count for each in sets
@@ -102,7 +106,8 @@ class Kueue(Adapter):
             verdicts=[_admission(workload)],
             owners=[owner.uid for owner in metadata.owner_references or ()],
             pod_sets=[_pod_set(each) for each in sets],
-            not_judged=["spec.podSets.topologyRequest"] if needs_domain else (),
+            not_judged=["spec.podSets.topologyRequest"] if is_unread else (),
+            topology_key=level or None,
         )
 
     def gang_of(self, pod: KeptPod) -> str | None:

@@ -61,6 +61,9 @@ def explanation_of(case: Case, found: Remedied, audience: Audience) -> Explanati
     if waiter is None or waiter.standing is Standing.DONE:
         fields = _of_other_stages(case, told, said)
     told = replace(told, **fields)
+    if elsewhere := said.first("queue.finished", "queue.sentElsewhere"):
+        # It lacks no Pods here, and waits for nothing.
+        told, waiter = replace(told, note=said.clauses(elsewhere), quorum=None), None
     return replace(
         told,
         **({} if waiter is None or waiter.is_logged else _of_its_past(waiter, told)),

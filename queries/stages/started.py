@@ -21,6 +21,8 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
         return facts.succeeded is not None
     if ended := next((each for each in findings if each.code == "queue.finished"), None):
         return not ended.holds
+    if any(each.code == "queue.sentElsewhere" for each in findings):
+        return None
     holding = {finding.stage for finding in findings if finding.holds}
     if not holding.issubset(_OF_SOME_PODS):
         return False

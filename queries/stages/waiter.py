@@ -193,10 +193,18 @@ class Waiter:
 
     @property
     def is_held_for_room(self) -> bool:
-        """Whether a scheduler holds it because the cluster is full, so that room alone lets it go on."""
-        if self.holder is None or self.group is None or not self.holder.schedules:
+        """Whether a system holds it because the cluster is full, so that room alone lets it go on."""
+        if self.holder is None or self.group is None:
             return False
-        return causes_in(messages_about(self.cluster, self.state, self.group)) == {CauseKind.RESOURCES}
+        messages = messages_about(self.cluster, self.state, self.group)
+        if self.holder.schedules:
+            return causes_in(messages) == {CauseKind.RESOURCES}
+        sign = self.holder.no_room
+        return (
+            sign is not None
+            and any(map(sign.search, messages))
+            and CauseKind.QUOTA not in causes_in(messages)
+        )
 
     @cached_property
     def unjudged_reasons(self) -> tuple[str, ...]:

@@ -64,3 +64,45 @@ def test_an_unknown_policy_is_not_judged():
     assert ("queue.notJudged", "unknown") in codes(told)
     assert told.admission is None
     assert "insufficient unused quota" in told.findings[0].said.message
+
+
+def test_the_headline_has_the_cause():
+    assert (
+        answer(objects_of("own-queue-full"), "Job/n02/train").findings[0].summary == "its queue lacks quota"
+    )
+
+
+def test_cohorts_in_a_cycle_are_not_judged():
+    objects = objects_of("lent-no-reclaim")
+    for name, parent in (("n04-org", "top"), ("top", "n04-org")):
+        metadata = {"name": name, "uid": name, "creationTimestamp": "2026-12-25T18:00:00Z"}
+        cohort = {"apiVersion": "kueue.x-k8s.io/v1beta2", "kind": "Cohort", "metadata": metadata}
+        objects.append(cohort | {"spec": {"parentName": parent}})
+    told = answer(objects, "Job/n04/train")
+    [doubt] = [each for each in told.findings if each.code == "queue.notJudged"]
+    assert "cycle of cohorts: n04-org > top > n04-org" in doubt.text
+    assert "insufficient unused quota" in doubt.said.message
+    assert told.admission is None
+
+
+@pytest.mark.parametrize("phase", ["Running", "Pending"])
+def test_a_holder_is_pointed_out_if_none_of_its_pods_runs(phase):
+    objects = objects_of("lent-no-reclaim")
+    for each in objects:
+        if each["kind"] == "Pod":
+            each["status"] = {"phase": phase}
+    [holder] = [each for each in answer(objects, "Job/n04/train").findings[0].clauses if "old holds" in each]
+    assert holder.endswith("but none of its Pods runs") == (phase == "Pending")
+
+
+def test_why_says_that_it_stopped_early(monkeypatch):
+    monkeypatch.setattr("ganger.domain.quota.cycles.MOST_STEPS", -1)
+    told = answer(objects_of("preempts-newest", "before"), "Job/n41/train")
+    assert told.admission is None
+    assert any("ganger stopped before" in each.text for each in told.findings)
+
+
+def test_an_admitted_workload_without_a_job_lacks_only_that():
+    told = answer(objects_of("greedy-pod-sets"), "PodGroup/n29/train")
+    assert "Kueue has admitted it, but no job was found" in told.findings[0].text
+    assert told.admission.outcome == "admitted"

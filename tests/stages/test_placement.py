@@ -9,6 +9,7 @@ import pytest
 from asking import answer, codes, report
 from build import node, pod
 from ganger.domain.explaining.explanation import VerdictKind
+from ganger.domain.explaining.waiting.answer import other_findings, state_of_job
 from ganger.domain.findings.phrase import Ref
 from ganger.queries.why import why_job
 from observed import added, observed, refused
@@ -70,7 +71,7 @@ def test_quota_and_room_are_both_short():
     assert told.agrees is None
     remains = {each.kind: each.remains for each in told.would_help if not each.proved}
     assert remains["raiseQuota"] == "there is room for only 2 of the 3"
-    assert remains["addNodes"] == "Kueue holds it"
+    assert remains["addNodes"] == "its queue lacks quota"
 
 
 def test_either_of_two_flavors_is_enough():
@@ -107,14 +108,42 @@ def test_after_the_quota_there_is_room_for_only_one():
     assert (room.status, room.summary) == ("wouldBlock", "there is room for only 1 of the 2")
 
 
-@pytest.mark.parametrize(
-    ("name", "subject", "unread"),
-    [
-        ("kueue-topology", TRAIN, "spec.podSets.topologyRequest"),
-    ],
-)
-def test_what_decides_and_is_not_read_is_named(name, subject, unread):
-    told = answer(objects(name, GANGS), subject, forks=50)
+def test_a_required_topology_is_judged_without_the_queues():
+    told = answer(objects("kueue-topology", GANGS), TRAIN)
+    assert codes(told)[0] == ("scheduling.room", "blocks")
+    assert told.findings[0].summary == "there is room for only 2 of the 3"
+    assert "0/2 racks fit" in told.findings[0].text
+
+
+def test_a_workload_that_has_finished_lacks_nothing():
+    told = answer(objects("kueue-finished", GANGS), TRAIN)
+    assert state_of_job(told) == "has finished"
+    assert "finished at 2026-12-17T07:10:00Z" in told.findings[0].text
+    assert (told.quorum, told.waiting_since) == (None, None)
+
+
+@pytest.mark.parametrize("has_job", [False, True])
+def test_a_workload_in_a_worker_cluster_is_to_be_asked_about_there(has_job):
+    [job] = of_kind(objects("kueue"), "Job")
+    job["metadata"]["uid"] = "job-train"
+    job["spec"] |= {"suspend": False, "managedBy": "kueue.x-k8s.io/multikueue"}
+    job["status"] = {}
+    told = answer(objects("kueue-multikueue", GANGS) + [job] * has_job, TRAIN)
+    assert told.findings[0].summary == "MultiKueue has sent it to worker-1: ask there"
+    assert (told.started, told.quorum, told.waiting_since) == (None, None, None)
+
+
+def test_an_annotation_names_the_group_of_a_pod():
+    told = answer(objects("kueue-group-annotation", GANGS), "Pod/default/train-0")
+    assert told.findings[0].text.startswith("it has too few Pods: 2 of 3 Pods exist")
+    assert not any("2 of 3" in each.text for each in other_findings(told))
+
+
+def test_what_decides_and_is_not_read_is_named():
+    found, unread = objects("kueue-topology", GANGS), "spec.podSets.topologyRequest"
+    [pods] = of_kind(found, "Workload")[0]["spec"]["podSets"]
+    pods["topologyRequest"] = {"podSetSliceRequiredTopology": "example.com/rack", "podSetSliceSize": 3}
+    told = answer(found, TRAIN, forks=50)
     assert told.finding.startswith("cannot tell: ")
     assert (told.not_judged[0], told.agrees, told.proof, told.would_help) == (unread, None, None, ())
 

@@ -72,6 +72,8 @@ def state_of_job(answer: Brief) -> str:
     """What follows the name of a job: `has not started`."""
     if answer.verdict is VerdictKind.DELETED and not answer.started:
         return "is deleted"
+    if answer.started and any(each.code == "queue.finished" for each in answer.findings):
+        return "has finished"
     return {True: "has started", False: "has not started", None: "may not have started"}[answer.started]
 
 

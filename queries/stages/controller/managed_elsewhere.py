@@ -7,6 +7,7 @@ from ganger.domain.findings.finding import Effect, Finding
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
 from ganger.queries.stages.controller.parts import going_parts
+from ganger.queries.stages.queue.kueue.stored import needs_no_room
 
 _MULTI_KUEUE: Final = "kueue.x-k8s.io/multikueue"
 
@@ -16,7 +17,7 @@ class ManagedElsewhereCheck(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         managed = next(((part, facts.manager) for part, facts in going_parts(case) if facts.manager), None)
-        if managed is None or case.job.pods:
+        if managed is None or case.job.pods or needs_no_room(case):
             return
         part, manager = managed
         yield Finding(

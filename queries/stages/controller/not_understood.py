@@ -8,6 +8,7 @@ from ganger.live.advising.unread_kinds import how_to_get
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
 from ganger.queries.stages.controller.deleted import deletion_of
+from ganger.queries.stages.queue.kueue.stored import needs_no_room
 
 
 class NotUnderstoodCheck(Check):
@@ -28,7 +29,7 @@ class NotUnderstoodCheck(Check):
                 not_judged=(doubted.ref.kind,),
             )
         is_asked = top.ref == case.ref and case.state.observed is not None
-        if is_asked and top.manifest is None and case.once(deletion_of) is None:
+        if is_asked and top.manifest is None and case.once(deletion_of) is None and not needs_no_room(case):
             clauses: list[Phrase] = [(top.ref, f": {top.problem}")]
             if top.declared is not None and not case.has_read(top.declared):
                 clauses.append((how_to_get(case.state, [top.declared.kind]),))

@@ -49,6 +49,7 @@ def _held(waiter: Waiter, system: Adapter) -> Finding:
     why = f"it goes on when {system.lets_go}" if _message(waiter) else f"{name} has not said why"
     if (quorum := waiter.logged.quorum) is not None and 0 < quorum.created < quorum.min_count:
         why = f"{quorum.created} of {quorum.min_count} Pods exist, and {name} waits for all of them"
+        return replace(_finding(waiter, system, "notAdmitted", why), summary=("it has too few Pods",))
     return _finding(waiter, system, "notAdmitted", why)
 
 
@@ -67,6 +68,7 @@ def _over_quota(waiter: Waiter, system: Adapter) -> Finding:
         return found
     return replace(
         found,
+        summary=("its queue lacks quota",),
         clauses=tuple((clause,) for clause in quota_clauses(lacking)),
         remedies=tuple(Remedy(kind="raiseQuota", phrase=(each,)) for each in quota_remedies(lacking)),
     )

@@ -13,6 +13,7 @@ from ganger.domain.state.queue import Lane
 from ganger.live.advising.same_cause import causes_in
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
+from ganger.queries.stages.queue.kueue.stored import condition_of, needs_no_room, stored_workload
 from ganger.queries.stages.scheduling.placement_words import its_pods
 from ganger.queries.stages.waiter import Standing, Waiter
 
@@ -40,13 +41,22 @@ class NotTried(Check):
                 clauses=((next_step_of(case.state, waiter.entity, case.now),),),
             )
         elif waiter.standing is Standing.DONE and not case.job.parts and not case.job.pods:
-            yield _finding(waiter, "minimum", ("it has no Pods",), ("no Pod names it as its group",))
+            yield from _without_pods(case, waiter)
         elif waiter.standing is Standing.HELD and waiter.group is not None:
             quorum = waiter.logged.quorum
             if quorum is not None and quorum.created and missing_below(case.state, waiter.group):
                 exist = f"{quorum.created} of {quorum.min_count} Pods exist"
                 found = _finding(waiter, "minimum", ("it has too few Pods",), (exist,))
-                yield replace(found, status=Effect.WOULD_BLOCK)
+                yield replace(found, status=Effect.WOULD_BLOCK, repeats=("queue.notAdmitted",))
+
+
+def _without_pods(case: Case, waiter: Waiter) -> Iterator[Finding]:
+    why = "no Pod names it as its group"
+    if needs_no_room(case):
+        return
+    if (workload := stored_workload(case)) and condition_of(workload, "Admitted").get("status") == "True":
+        why = "Kueue has admitted it, but no job was found that owns this Workload and would make its Pods"
+    yield _finding(waiter, "minimum", ("it has no Pods",), (why,))
 
 
 def _gated(case: Case, waiter: Waiter) -> Finding:

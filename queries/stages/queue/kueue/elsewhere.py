@@ -34,8 +34,8 @@ class WorkloadElsewhereCheck(Check):
             yield Finding(
                 code="queue.sentElsewhere",
                 status=Effect.UNKNOWN,
-                summary=("its Pods run in another cluster",),
-                clauses=((f"MultiKueue has sent it to {cluster}: ask there",),),
+                summary=(f"MultiKueue has sent it to {cluster}: ask there",),
+                clauses=((f"its Pods are made in the cluster {cluster}, not in this one",),),
                 not_judged=("clusterName",),
             )
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -27,6 +27,23 @@ from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD, WORKLOAD_PRIORITY_CLASS
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.stages.case import SCHEDULED_KINDS, Case
 from ganger.queries.stages.queue.kueue.stored import condition_of, needs_no_room, stored_workload
+
+_SUMMARIES: Final = {
+    "admissionCheck": "an admission check of Kueue holds it",
+    "backoff": "Kueue has evicted it, and tries again later",
+    "behindAnother": "another job is ahead of it in Kueue",
+    "borrowingBlocked": "Kueue keeps the idle quota for another job",
+    "deactivated": "its Workload is deactivated",
+    "hasQuota": "Kueue has not admitted it yet",
+    "namespaceNotSelected": "its queue does not admit its namespace",
+    "noFlavor": "no flavor of its queue suits it",
+    "resourceNotCovered": "its queue does not cover a resource",
+    "objectMissing": "an object that Kueue needs is missing",
+    "preempts": "Kueue has to preempt for it first",
+    "quotaExceeded": "its queue lacks quota",
+    "stopped": "its queue is stopped",
+    "topology": "no topology domain has room for it",
+}
 
 
 @dataclass(frozen=True)
@@ -154,7 +171,7 @@ class Ticket:
         return Finding(
             code=f"queue.{cause}",
             status=status or Effect.BLOCKS,
-            summary=("Kueue holds it",),
+            summary=(_SUMMARIES[cause],),
             clauses=tuple(clauses),
             said=said,
             agrees=is_same or None,
