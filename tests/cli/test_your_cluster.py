@@ -39,7 +39,7 @@ class Waiting(NamedTuple):
 FILES = {
     "jobset": Waiting("jobset/no-room-for-one", 35),
     "kai": Waiting("kai/gang-lacks-gpus", 63),
-    "kueue": Waiting("kueue/not-admitted-quota", 20),
+    "kueue": Waiting("kueue/not-admitted-quota", 19),
     "kueue-admitted": Waiting("kueue/admitted-but-no-room", 38),
     "leaderworkerset": Waiting("lws/lacks-gpus", 61),
     "scheduler-plugins": Waiting("coscheduling/gang-lacks-gpus", 208),
