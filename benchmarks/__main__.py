@@ -27,6 +27,8 @@ MODULES = {
     "record_large": ("P33", "P34"),
     "devices": ("P38",),
     "quota": ("P39",),
+    "why": ("P60", "P61", "P62", "P63", "P64", "P65"),
+    "why_large": ("P66",),
 }
 """The modules, with the rows that each measures."""
 

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
+from typing import NamedTuple
 
 from benchmarks.harness import THE_COST, Row
 from ganger.store.engine import open_store
@@ -26,7 +27,7 @@ def measure() -> list[Row]:
     with TemporaryDirectory() as folder:
         _write_store(folder)
         commands = [(REFERENCE,), *((GANGER, *words) for _, words in ROWS)]
-        runs = [[cpu_seconds(command, folder) for command in commands] for _ in range(RUNS + 1)]
+        runs = [[usage_of(command, folder).seconds for command in commands] for _ in range(RUNS + 1)]
     reference, *ours = (median(taken) for taken in zip(*runs[1:], strict=True))  # the first one compiles
     return [
         Row(
@@ -58,8 +59,15 @@ def _write_store(folder: str) -> None:
     store.close()
 
 
-def cpu_seconds(command: Sequence[str], folder: str) -> float:
-    """User and system time of Python with the code and the arguments of `command`."""
+class Usage(NamedTuple):
+    """User and system time, and the peak of resident memory."""
+
+    seconds: float
+    mebibytes: float
+
+
+def usage_of(command: Sequence[str], folder: str) -> Usage:
+    """What Python takes with the code and the arguments of `command`."""
     # pip compiles what it installs, so Python is to compile ganger as well, and to keep that.
     compiling = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
     process = subprocess.Popen(
@@ -68,4 +76,6 @@ def cpu_seconds(command: Sequence[str], folder: str) -> float:
     _, status, usage = os.wait4(process.pid, 0)
     process.returncode = os.waitstatus_to_exitcode(status)
     assert process.returncode in (0, 1), f"{command} failed"
-    return usage.ru_utime + usage.ru_stime
+    return Usage(
+        usage.ru_utime + usage.ru_stime, usage.ru_maxrss / (1 << (20 if sys.platform == "darwin" else 10))
+    )

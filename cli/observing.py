@@ -1,12 +1,13 @@
 """Clusters that are read where they are, for one command: nothing is written but a folder that goes again."""
 
+import gc
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, nullcontext
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from ganger.cli.archives import kept, name_of
-from ganger.cli.console import note
+from ganger.cli.console import Bar, note, progress
 from ganger.cli.errors import CannotDo
 from ganger.cli.files import counted
 from ganger.cli.settings import DEFAULT_CLUSTER, ObservedCluster
@@ -17,25 +18,55 @@ from ganger.live.files import Source, Tally, opened_source
 from ganger.live.following import follow
 from ganger.live.later_list import two_lists
 from ganger.queries.times.moments import Moment as LogMoment
-from ganger.store.engine import open_store
+from ganger.store.engine import Store, open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
+from ganger.worker.listed_cluster import ListedCluster
 
 _MOST_UNREAD = 5
+_QUICK = 1 << 20
+"""Bytes of a file that is read without a progress bar."""
 
 
 @contextmanager
 def open_observed(observed: ObservedCluster) -> Iterator[Cluster]:
     """The cluster that `observed` names, as it is there. Notes say what was read."""
     clock = VirtualClock(0)
-    with _temporary_cluster(clock) as cluster, ExitStack() as files:
-        tally = Tally()
-        sources = _sources(observed, files, tally)
-        unread = follow(cluster, clock, sources)
-        tell_what_was_read(
-            tally, unread, clock.now(), missing_in(cluster), log=has_log(sources), of=cluster.state.observed
+    with ExitStack() as opened:
+        yield _filled(observed, clock, opened)
+
+
+def _filled(observed: ObservedCluster, clock: VirtualClock, opened: ExitStack) -> Cluster:
+    """A function of its own, so that only the cluster stays in memory."""
+    with progress("reading") if _is_slow(observed) else nullcontext(Bar("", None)) as bar, _no_collection():
+        tally = Tally(on_count=bar)
+        sources = _sources(observed, opened, tally)
+        is_log = has_log(sources)
+        cluster = opened.enter_context(_temporary_cluster(clock, in_memory=not is_log))
+        if is_log:
+            gc.enable()  # a log can have any length
+        unread = follow(
+            cluster, clock, sources, lambda done: bar(done, None if is_log else tally.read.total())
         )
-        yield cluster
+    tell_what_was_read(tally, unread, clock.now(), missing_in(cluster), log=is_log, of=cluster.state.observed)
+    return cluster
+
+
+def _is_slow(observed: ObservedCluster) -> bool:
+    """Whether reading may take long enough for a progress bar, which takes time to import."""
+    return any(not file.is_file() or file.stat().st_size > _QUICK for file in observed.files)
+
+
+@contextmanager
+def _no_collection() -> Iterator[None]:
+    """Reading makes millions of objects that stay, which Python would search for garbage again and again."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
 
 
 @contextmanager
@@ -64,12 +95,18 @@ def open_compared(
 
 
 @contextmanager
-def _temporary_cluster(clock: VirtualClock) -> Iterator[Cluster]:
-    with (
-        TemporaryDirectory(prefix="ganger-") as folder,
-        closing(open_store(str(Path(folder) / "observed.db"), create=True, durable=False)) as store,
-    ):
-        cluster = Cluster.open(store, DEFAULT_CLUSTER, clock=clock)
+def _temporary_cluster(clock: VirtualClock, *, in_memory: bool = False) -> Iterator[Cluster]:
+    with ExitStack() as opened:
+
+        def new_store() -> Store:
+            path = Path(opened.enter_context(TemporaryDirectory(prefix="ganger-")), "observed.db")
+            return opened.enter_context(closing(open_store(str(path), create=True, durable=False)))
+
+        cluster = (
+            ListedCluster(new_store, DEFAULT_CLUSTER, clock=clock)
+            if in_memory
+            else Cluster.open(new_store(), DEFAULT_CLUSTER, clock=clock)
+        )
         yield cluster
         for each in dict.fromkeys(cluster.notes):
             note(each)

@@ -1,9 +1,10 @@
 """What people have of a cluster in files: lists of objects, recorded watches, and audit logs.
 
 Which of them a file is follows from what stands in it. Streams are read as they are followed, and may be of
-any length. Lists are one moment of a cluster; they are held in memory, and have a limit.
+any length. Lists are one moment of a cluster, and have a limit.
 """
 
+import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
@@ -22,16 +23,20 @@ from ganger.live.listed_objects import ListedObject, in_namespace, listed_object
 from ganger.live.needed_kinds import is_only_read, is_read
 from ganger.live.observer import Change, Observation
 from ganger.live.saved.limits import MOST_OF_OBJECT
+from ganger.live.saved.mapped_text import release, releasing
 from ganger.live.saved.messages import LOGS
 from ganger.live.saved.reader import Saved, SavedFile, is_container, read_saved
 from ganger.live.saved.unreadable import SAVE_AGAIN, problem_with
 from ganger.store.errors import BadArchive
-from ganger.store.files.compression import as_utf8_stream, open_archive, read_edited_lines
+from ganger.store.files.compression import MOST_WHOLE, as_utf8_stream, open_archive, read_edited_lines
 
 MOST_BLANK_LINES: Final = 1000
 """Lines at the beginning of a stream that may be blank."""
 
+_BEGIN_OF_LIST: Final = re.compile(rb'\{\s*"apiVersion":\s*"v1",\s*(?:"kind":\s*"List",\s*)?"items":')
+_TELLING: Final = 100
 _MOST_DIGITS: Final = 40
+_COUNTED_AT_ONCE: Final = 1000
 
 
 class BadSource(GangerError):
@@ -42,12 +47,13 @@ class BadSource(GangerError):
 class Tally:
     """How many objects of each kind were read, and how many of others were skipped; each counts once.
 
-    `notes` are other remarks on the files.
+    `notes` are other remarks on the files. `on_count` is told now and then how many objects were found.
     """
 
     read: Counter[str] = field(default_factory=Counter)
     skipped: Counter[str] = field(default_factory=Counter)
     notes: list[str] = field(default_factory=list)
+    on_count: Callable[[int], None] = lambda _: None
     _seen: set[tuple[str, str]] = field(default_factory=set)
 
     def count(self, api_group: str, kind: str, name: str) -> bool:
@@ -56,11 +62,12 @@ class Tally:
         if (kind, name) not in self._seen:
             self._seen.add((kind, name))
             (self.read if wanted else self.skipped)[kind] += 1
+            if len(self._seen) % _COUNTED_AT_ONCE == 0:
+                self.on_count(len(self._seen))
         return wanted
 
 
-@dataclass(frozen=True)
-class Moment:
+class Moment(msgspec.Struct, frozen=True, gc=False):
     """Something that was observed, when (in microseconds) and where it stands in which file.
 
     An object of a saved list has its `key`, and as `version` its resourceVersion or 0.
@@ -141,6 +148,9 @@ def opened_source(path: Path, name: str, tally: Tally, namespace: str = "default
 def _stream(path: Path, name: str, tally: Tally, opened: ExitStack) -> Source | None:
     """The watch or the audit log in a file with an entry a line; None for other files."""
     fields = _Fields()
+    with _text_of(path) as file, suppress(BadArchive):
+        if _BEGIN_OF_LIST.match(file.read(_TELLING)):  # it may be one line, which is slow to read as such
+            return None
     with _text_of(path) as file, suppress(BadArchive):  # a first line without end is no stream
         first = islice(read_edited_lines(file), MOST_BLANK_LINES)
         fields = _fields_of(next(filter(bytes.strip, first), b""))
@@ -171,11 +181,15 @@ def _has_audited_lines(path: Path) -> bool:
 def _audit_log_in(saved: Saved) -> bytes | None:
     """The text of a single file, if it is an audit log in one JSON document."""
     file = next((file for file in saved.files if not file.path), None)
-    if file is None or len(file.parts) != 1 or not file.parts[0].is_json:
+    if file is None or len(file.parts) != 1 or not file.parts[0].is_json or len(file.content) > MOST_WHOLE:
         return None
     first = list(islice(file.documents[0], 1))
     file.documents[0] = chain(first, file.documents[0])
-    return None if any(map(without_decoding, first)) or not is_audit_log([file.content]) else file.content
+    if any(map(without_decoding, first)):
+        return None
+    content = file.content[:]
+    release()
+    return content if is_audit_log([content]) else None
 
 
 def _audited(log: AuditLog, name: str, tally: Tally) -> Source:
@@ -240,7 +254,7 @@ def _listed(saved: Saved, name: str, tally: Tally, namespace: str) -> Source:
     found: list[tuple[Observation, str, str, int]] = []
     skipped: Counter[str] = Counter()
     times: set[str] = set()
-    for listed, (api_group, kind, key) in chain.from_iterable(map(_named_objects, saved.files)):
+    for listed, (api_group, kind, key) in releasing(chain.from_iterable(map(_named_objects, saved.files))):
         times.update(_times_in(listed.heading))
         if key.startswith("/") and is_read(api_group, kind):
             listed = in_namespace(listed, namespace)

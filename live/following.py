@@ -1,11 +1,12 @@
 """Writes what is observed of a cluster into its log."""
 
 import heapq
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from itertools import chain, groupby, islice
 from typing import Final
+
+from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import parse_rfc3339
@@ -16,6 +17,7 @@ from ganger.live.needed_kinds import turn_of
 from ganger.live.observer import Observer
 from ganger.live.one_moment import one_moment
 from ganger.live.same_cluster import check_pods_have_nodes
+from ganger.live.saved.mapped_text import releasing
 from ganger.live.versions.inference import VersionInference
 from ganger.store.errors import StreamNotEmpty
 from ganger.worker.clocks import VirtualClock
@@ -25,10 +27,16 @@ AT_A_TIME: Final = 1000
 """Observations of one moment that are written as one batch."""
 
 
-def follow(cluster: Cluster, clock: VirtualClock, sources: Sequence[Source]) -> list[NotUnderstood]:
+def follow(
+    cluster: Cluster,
+    clock: VirtualClock,
+    sources: Sequence[Source],
+    on_progress: Callable[[int], None] = lambda _: None,
+) -> list[NotUnderstood]:
     """Write all that `sources` say into an empty cluster, in the order of time; what could not be read.
 
-    Several are of one cluster: lists are taken as one moment of it. Raises StreamNotEmpty.
+    Several are of one cluster: lists are taken as one moment of it. `on_progress` is told how many
+    observations are written. Raises StreamNotEmpty.
     """
     if cluster.state.position:
         raise StreamNotEmpty(cluster.log.stream, cluster.state.position)
@@ -37,7 +45,8 @@ def follow(cluster: Cluster, clock: VirtualClock, sources: Sequence[Source]) -> 
     kinds = " and ".join(dict.fromkeys(source.kind for source in sources))
     lacks = tuple(dict.fromkeys(chain.from_iterable(source.lacks for source in sources)))
     uid = next((source.cluster for source in sources if source.cluster), "")
-    moments = _in_order(sources)
+    moments = releasing(_in_order(sources))
+    done = 0
     first = list(islice(moments, AT_A_TIME))
     clock.advance_to(first[0].at if first else clock.now())
     inference = VersionInference(max((source.minor for source in sources), default=0))
@@ -53,6 +62,7 @@ def follow(cluster: Cluster, clock: VirtualClock, sources: Sequence[Source]) -> 
             unread += [payload for payload in payloads if isinstance(payload, NotUnderstood)]
             if payloads:
                 cluster.append_observed(payloads)
+            on_progress(done := done + len(part))
     if listed := [fact for source in sources for fact in source.listed]:
         cluster.append_observed(listed)
     return unread
@@ -67,12 +77,12 @@ def _in_order(sources: Sequence[Source]) -> Iterator[Moment]:
         )
         first = list(islice(changes, 1))
         begin = max((moment.at for moment in first), default=0)
-        listed = [_since_created(moment, begin) for source in lists for moment in source.moments]
+        listed = [_since_created(moment, begin) for source in lists for moment in releasing(source.moments)]
         listed.sort(key=lambda moment: (moment.at, turn_of(moment.seen.api_group, moment.seen.kind)))
         return heapq.merge(listed, chain(first, changes), key=lambda moment: moment.at)
     moments = one_moment(sources)
     if len(sources) > 1:
-        check_pods_have_nodes(moments)
+        check_pods_have_nodes(releasing(moments))
     newest = max(moment.at for moment in moments)
     return (Moment(newest, moment.seen, moment.place) for moment in moments)
 

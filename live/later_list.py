@@ -9,6 +9,7 @@ from ganger.live.files import Moment, Source
 from ganger.live.one_moment import one_moment
 from ganger.live.outlines import outline_of
 from ganger.live.same_cluster import check_same_cluster
+from ganger.live.saved.mapped_text import releasing
 
 
 class TwoLists(NamedTuple):
@@ -32,8 +33,8 @@ def two_lists(first: Sequence[Source], second: Sequence[Source]) -> TwoLists:
     check_same_cluster((*old, *new))
     before, after = (max((moment.at for moment in moments), default=0) for moments in (old, new))
     later = max(after, before + 1)
-    kept = {_identity(moment) for moment in new}
-    gone = [moment for moment in reversed(old) if _identity(moment) not in kept]
+    kept = {_identity(moment) for moment in releasing(new)}
+    gone = [moment for moment in releasing(reversed(old)) if _identity(moment) not in kept]
 
     def moments() -> Iterator[Moment]:
         for moment in old:

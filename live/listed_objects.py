@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import (
@@ -26,6 +27,7 @@ _EXPORTED: Final = {kind.resource: kind for kind in KINDS} | {
 }
 """Kinds by the names of their lists in an export of kube-scheduler-simulator."""
 
+_OF_POD: Final = {"apiVersion": "v1", "kind": "Pod"}
 _OF_CLUSTER: Final = frozenset(
     kind.name for kind in (*KINDS, *(each.kind for each in READ_KINDS)) if not kind.namespaced
 )
@@ -71,7 +73,8 @@ class ListedObject(NamedTuple):
 
 def listed_objects(saved: SavedObject) -> Iterator[ListedObject]:
     """`saved`, or the objects in it if it is a list or an export of kube-scheduler-simulator."""
-    if (found := without_decoding(saved)) is not None:
+    as_json = saved if saved.encoded is None else replace(saved, content=memoryview(saved.encoded))
+    if (found := without_decoding(as_json)) is not None:
         yield found
         return
     for value in saved.manifests():
@@ -91,6 +94,7 @@ def without_decoding(saved: SavedObject) -> ListedObject | None:
     text = msgspec.Raw(saved.content)
     if implied := {field: value for field, value in saved.implied.items() if field not in heading}:
         heading |= implied
+    if implied and implied != _OF_POD:  # a Pod is read without them, so its text needs no copy
         text = msgspec.Raw(msgspec.json.encode(implied)[:-1] + b"," + bytes(text).lstrip()[1:])
     return ListedObject(heading, text, saved.place) if "kind" in heading else None
 
@@ -99,7 +103,7 @@ def in_namespace(listed: ListedObject, namespace: str) -> ListedObject:
     """`listed`, which has a name, in `namespace` if it names none and its kind needs one."""
     if listed.heading["metadata"].get("namespace") or listed.heading["kind"] in _OF_CLUSTER:
         return listed
-    body = whole(listed.text)
+    body = {field: listed.heading[field] for field in _OF_POD if field in listed.heading} | whole(listed.text)
     body["metadata"]["namespace"] = namespace
     return ListedObject(body, msgspec.Raw(msgspec.json.encode(body)), listed.place)
 

@@ -117,8 +117,13 @@ def stream_names(store: Store) -> list[str]:
 class EventLog:
     """The log of `stream` in `store`, which may not exist yet. Safe to share between threads."""
 
+    may_have_recorder = True
+
     def __init__(self, store: Store, stream: str) -> None:
         self.store = store
+        self._begin(stream)
+
+    def _begin(self, stream: str) -> None:
         self.stream = stream
         self._id: int | None = None
         self._appending = threading.Lock()

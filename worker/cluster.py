@@ -91,7 +91,7 @@ class Cluster:
     def __init__(
         self,
         log: EventLog,
-        snapshots: Snapshots,
+        snapshots: Snapshots | None,
         *,
         clock: Clock,
         new_uid: Callable[[], str] = random_uid,
@@ -616,7 +616,7 @@ class Cluster:
 
     def _save(self, state: State) -> None:
         """Save a snapshot of `state`, unless the store cannot be written."""
-        if self.log.store.read_only:
+        if self._snapshots is None or self.log.store.read_only:
             return
         try:
             stored = self.log.get(state.position)
@@ -648,6 +648,8 @@ class Cluster:
 
     def _snapshot_at(self, position: int) -> State:
         """The State of the newest usable snapshot up to `position`, or the State before the first event."""
+        if self._snapshots is None:
+            return first_state(self.log)
         found = self._snapshots.load(position)
         self.notes.extend(found.notes)
         if found.snapshot is None:

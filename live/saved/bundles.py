@@ -8,7 +8,9 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
 from ganger.live.needed_kinds import BUILT_IN
+from ganger.live.saved.mapped_text import Text
 from ganger.live.saved.messages import KIND_NAMES
+from ganger.store.files.compression import MOST_WHOLE
 
 CLUSTER_INFO: Final = (
     "`kubectl cluster-info dump` saves no PodGroups, PriorityClasses, budgets, volumes or devices, so they"
@@ -28,7 +30,7 @@ _SHORT: Final = {
     "pvcs": "persistentvolumeclaims",
     "resource-quota": "resourcequotas",
 }
-_CLUSTER_INFO: Final = re.compile(rb'\nkind: ReplicationControllerList|"kind": "ReplicationControllerList"')
+_CLUSTER_INFO: Final = (b"\nkind: ReplicationControllerList", b'"kind": "ReplicationControllerList"')
 _MOST_OF_MESSAGE: Final = 2000
 """A `pods.json` without Pods that is shorter may have kubectl's reason for that."""
 
@@ -42,10 +44,15 @@ def is_named_like_an_archive(path: str) -> bool:
     return _ARCHIVE.search(path) is not None
 
 
-def is_about_scheduling(path: str, content: bytes) -> bool:
+def is_about_scheduling(path: str, content: Text) -> bool:
     """Whether the name or the text of a file has a kind that is read."""
     is_named = path.rpartition("/")[2].partition(".")[0] in KIND_NAMES and len(content) < _MOST_OF_MESSAGE
-    return is_named or bool(implied_by_path(path)) or _NAMES_A_KIND.search(content) is not None
+    return (
+        is_named
+        or bool(implied_by_path(path))
+        or len(content) > MOST_WHOLE
+        or bool(_NAMES_A_KIND.search(content))
+    )
 
 
 def lists_errors(path: str) -> bool:
@@ -65,6 +72,6 @@ def is_of_cluster_info(path: str) -> bool:
     return path.rpartition("/")[2] in ("replication-controllers.json", "replication-controllers.yaml")
 
 
-def is_cluster_info(content: bytes, parts: int) -> bool:
+def is_cluster_info(content: Text, parts: int) -> bool:
     """Whether a text with so many `parts` is the output of `kubectl cluster-info dump`."""
-    return parts > 1 and _CLUSTER_INFO.search(content) is not None
+    return parts > 1 and any(content.find(mark) >= 0 for mark in _CLUSTER_INFO)

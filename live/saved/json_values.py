@@ -1,15 +1,22 @@
 """Finds where JSON values end, without decoding or copying them."""
 
 import re
+from array import array
 from collections.abc import Iterator
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
+
+from ganger.live.saved.limits import MOST_OF_OBJECT, Allowance
+from ganger.live.saved.mapped_text import WINDOW, release
 
 _skip: Final = msgspec.json.Decoder(msgspec.Raw).decode
 _TRAILING: Final = "JSON is malformed: trailing characters (byte "
 _BYTE: Final = re.compile(r" \(byte (\d+)\)$")
 _EMPTY: Final = re.compile(rb"\s*\[\s*\]")
+_FIELD: Final = re.compile(rb'[ \t\r\n]{0,999}"(\w{1,99})"[ \t\r\n]{0,999}:[ \t\r\n]{0,999}')
+_MOST_FIELDS: Final = 10
+_MOST_OF_FRAME: Final = 4096
 
 
 class NotJson(Exception):
@@ -45,3 +52,78 @@ def ends_of_items(array: memoryview) -> Iterator[int]:
         while array[end] != ord("]"):
             end = end_of_value(array, end + 1)
             yield end
+
+
+class JsonList(NamedTuple):
+    """A list that ends at `end`. `ends` has the offsets of the bracket before its items, and of the comma or
+    bracket after each. `frame` is its text without the items, and empty for a bare array."""
+
+    end: int
+    ends: "array[int]"
+    frame: bytes
+
+
+def list_at(text: memoryview, start: int, allowance: Allowance) -> JsonList | None:
+    """The array at `start`, or the object with an array `items`, found in one pass and in little memory.
+
+    None if it is something else. Raises NotJson if an item is malformed, and TooLarge.
+    """
+    if text[start] == ord("["):
+        ends = _walked(text, start, allowance)
+        return None if ends is None else JsonList(ends[-1] + 1, ends, b"")
+    at = start
+    for _ in range(_MOST_FIELDS):
+        field = _FIELD.match(text, at + 1)
+        if field is None:
+            return None
+        at = field.end()
+        if field[1] == b"items" and text[at : at + 1] == b"[":
+            if (ends := _walked(text, at, allowance)) is None:
+                return None
+            before, after = bytes(text[start:at]) + b"[]", ends[-1] + 1
+            frame = before + bytes(text[after : after + _MOST_OF_FRAME])
+            try:
+                size = end_of_value(memoryview(frame), 0)
+            except NotJson as error:
+                if error.offset is None and after + _MOST_OF_FRAME < len(text):
+                    return None
+                offset = None if error.offset is None else after + error.offset - len(before)
+                raise NotJson(str(error), offset) from error
+            return JsonList(after + size - len(before), ends, frame[:size])
+        at = _end_of_small(text, at) or len(text)
+        if text[at : at + 1] != b",":
+            return None
+    return None
+
+
+def _walked(text: memoryview, at: int, allowance: Allowance) -> "array[int] | None":
+    """`JsonList.ends` for the array at `at`; None if it is empty, or has an item beyond the limit."""
+    if _EMPTY.match(text, at, at + _MOST_OF_FRAME):
+        return None
+    ends, released = array("q", [at]), at
+    while len(ends) == 1 or text[at] == ord(","):
+        end = _end_of_small(text, at + 1)
+        if end is None:
+            return None
+        if end == len(text):
+            raise NotJson("it ends too early", None)
+        ends.append(at := end)
+        allowance.check_objects(len(ends) - 1)
+        if at - released > WINDOW:
+            release()
+            released = at
+    if text[at] != ord("]"):
+        raise NotJson("JSON is malformed: expected ',' or ']'", at)
+    return ends
+
+
+def _end_of_small(text: memoryview, start: int) -> int | None:
+    """As `end_of_value`; None if the value is larger than an object may be."""
+    stop = start + MOST_OF_OBJECT
+    try:
+        end = end_of_value(text[:stop], start)
+    except NotJson as error:
+        if error.offset is None and stop < len(text):
+            return None
+        raise
+    return None if end == stop else end

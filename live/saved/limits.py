@@ -1,10 +1,18 @@
 """The limits of what one `-f` may hold. They are checked before the first object is decoded."""
 
+import mmap
+from functools import partial
 from io import BytesIO
+from itertools import chain
+from tempfile import TemporaryFile
 from typing import IO, Final
 
+from ganger.live.saved.mapped_text import WINDOW, MappedText, Text
 from ganger.store.errors import TooLarge
 from ganger.store.files.compression import MOST_WHOLE
+
+MOST_OF_DUMP: Final = 4 << 30
+"""Bytes of a cluster in JSON. All other text has the limit MOST_WHOLE."""
 
 MOST_OBJECTS: Final = 500_000
 """Objects, empty documents and messages of kubectl. Kubernetes supports 150,000 Pods."""
@@ -22,6 +30,7 @@ MOST_OF_INDEX: Final = 16 << 20
 """Bytes of the table of contents of a zip archive, or of a header in a tar archive."""
 
 _PIECE: Final = 1 << 20
+_ASK_FOR_LESS: Final = "ask the cluster itself with --context, or save fewer namespaces with `kubectl get -n`"
 
 
 class Allowance:
@@ -29,22 +38,58 @@ class Allowance:
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self._bytes = self._objects = self._files = 0
+        self._bytes = self._of_dump = self._of_others = self._objects = self._files = 0
 
     def read(self, file: IO[bytes]) -> bytes:
         """The rest of `file`."""
         content = BytesIO()  # hands out its bytes without a copy
         while piece := file.read(_PIECE):
-            self._bytes += content.write(piece)
-            if self._bytes > MOST_WHOLE:
-                limit = f"{MOST_WHOLE >> 20} MiB, the limit for JSON and YAML"
-                raise TooLarge(f"{self._name} is larger than {limit}: give a part of it")
+            self._bytes = self._within_limit(self._bytes + content.write(piece), "give a part of it")
         return content.getvalue()
 
+    def read_dump(self, file: IO[bytes]) -> Text:
+        """The rest of `file`, which is about a cluster. A large text goes into a temporary file.
+
+        The original is not mapped: the process would be killed if that got shorter meanwhile.
+        """
+        beginning = file.read(WINDOW)
+        if len(beginning) < WINDOW:
+            self._bytes = self._within_limit(self._bytes + len(beginning))
+            return beginning
+        with TemporaryFile(prefix="ganger-") as copy:
+            for piece in chain([beginning], iter(partial(file.read, _PIECE), b"")):
+                self._of_dump += copy.write(piece)
+                self.check_size(self._of_dump)
+                if b'"metadata"' not in piece:  # no objects in JSON, so the end need not be waited for
+                    self._bytes = self._within_limit(self._bytes + len(piece))
+            copy.flush()
+            return MappedText(copy.fileno(), 0, access=mmap.ACCESS_READ)
+
+    def check_size(self, size: int) -> None:
+        """Refuse a cluster of `size` bytes if that is too much even for JSON."""
+        if size > MOST_OF_DUMP:
+            raise TooLarge(
+                f"{self._name} is larger than {MOST_OF_DUMP >> 30} GiB, the limit: {_ASK_FOR_LESS}"
+            )
+
+    def count_other_text(self, size: int) -> None:
+        """Count bytes that are no lists or objects in JSON."""
+        self._of_others = self._within_limit(self._of_others + size)
+
+    def _within_limit(self, size: int, advice: str = _ASK_FOR_LESS) -> int:
+        if size > MOST_WHOLE:
+            limit = f"{MOST_WHOLE >> 20} MiB, the limit for JSON and YAML other than a large dump in JSON"
+            raise TooLarge(f"{self._name} is larger than {limit}: {advice}")
+        return size
+
     def count_objects(self, count: int = 1) -> None:
+        self.check_objects(count)
         self._objects += count
-        if self._objects > MOST_OBJECTS:
-            raise TooLarge(f"{self._name} has more than {MOST_OBJECTS:,} objects, the limit: split it")
+
+    def check_objects(self, more: int) -> None:
+        """Refuse so many `more` objects if they are too many, without counting them."""
+        if self._objects + more > MOST_OBJECTS:
+            raise TooLarge(f"{self._name} has more than {MOST_OBJECTS:,} objects, the limit: {_ASK_FOR_LESS}")
 
     def count_file(self) -> None:
         self._files += 1

@@ -6,6 +6,7 @@ from typing import Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
 from ganger.live.read_kinds.registry import READ_KINDS
+from ganger.live.saved.mapped_text import Text
 
 MESSAGE: Final = (
     rb"Warning: |Error from server|error: |No resources found|Unable to connect to the server"
@@ -29,7 +30,7 @@ _FAILED: Final = re.compile(r"error|Error|Unable|The connection")
 _LONGEST: Final = 2000
 
 
-def message_at(content: bytes, start: int) -> tuple[str, int] | None:
+def message_at(content: Text, start: int) -> tuple[str, int] | None:
     """The message that begins at `start`, and its end; None if none does.
 
     The log of a container in `kubectl cluster-info dump` is one message without text. So are a
@@ -49,7 +50,7 @@ def message_at(content: bytes, start: int) -> tuple[str, int] | None:
     return "", _end_of_line(content, last)
 
 
-def _end_of_line(content: bytes, start: int) -> int:
+def _end_of_line(content: Text, start: int) -> int:
     end = content.find(b"\n", start)
     return len(content) if end < 0 else end
 

@@ -16,7 +16,9 @@ from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import BadRequest
 from ganger.live.saved.json_values import ends_of_items
 from ganger.live.saved.limits import MOST_OF_OBJECT, Allowance
+from ganger.live.saved.mapped_text import Text
 from ganger.live.saved.parts import Part
+from ganger.live.saved.yaml_items import read_quickly
 from ganger.store.errors import TooLarge
 
 _LIST: Final = "List"
@@ -35,6 +37,8 @@ class SavedObject(msgspec.Struct, frozen=True, gc=False):
     implied: dict[str, Any]
     source: str
     part: Part
+    encoded: bytes | None = None
+    """Plain data as JSON without its null fields, if that is at hand."""
 
     @property
     def place(self) -> str:
@@ -60,7 +64,7 @@ _frame: Final = msgspec.json.Decoder(_Frame).decode
 
 
 def objects_in(
-    content: bytes, part: Part, source: str, allowance: Allowance, implied: dict[str, Any]
+    content: Text, part: Part, source: str, allowance: Allowance, implied: dict[str, Any]
 ) -> Iterator[SavedObject]:
     """The objects in `part` of `content`. They are counted at once, and decoded when they are asked for.
 
@@ -70,9 +74,16 @@ def objects_in(
 
 
 def _in_json(
-    content: bytes, part: Part, source: str, allowance: Allowance, implied: dict[str, Any]
+    content: Text, part: Part, source: str, allowance: Allowance, implied: dict[str, Any]
 ) -> Iterator[SavedObject]:
-    items = memoryview(content)[part.start : part.end]
+    text = memoryview(content)
+    if part.listed is not None and (of_items := _implied_in(part.listed.frame, implied)) is not None:
+        allowance.count_objects(len(part.listed.ends) - 1)
+        spans = pairwise(part.listed.ends)
+        return (SavedObject(text[start + 1 : end], of_items, source, part) for start, end in spans)
+    if part.listed is not None:
+        allowance.count_other_text(part.end - part.start)
+    items = text[part.start : part.end]
     if items[0] == ord("{"):
         try:
             frame = _frame(items)
@@ -92,8 +103,20 @@ def _in_json(
     return (SavedObject(items[start + 1 : end], implied, source, part) for start, end in pairwise(ends))
 
 
+def _implied_in(frame: bytes, of_array: dict[str, Any]) -> dict[str, Any] | None:
+    """What holds for the items of a JsonList with `frame`; None if it is no list of objects."""
+    if not frame:
+        return of_array
+    try:
+        found = _frame(frame)
+    except (msgspec.ValidationError, UnicodeError):
+        return None
+    is_list = (found.kind or "").endswith(_LIST) and bytes(found.items) == b"[]"
+    return _implied_by(found.api_version, found.kind) if is_list else None
+
+
 def _in_yaml(
-    content: bytes, part: Part, source: str, allowance: Allowance, implied: dict[str, Any]
+    content: Text, part: Part, source: str, allowance: Allowance, implied: dict[str, Any]
 ) -> Iterator[SavedObject]:
     """Each item of a list in block style is read as a document of its own."""
     if content.startswith(b"- ", part.start):
@@ -109,10 +132,15 @@ def _in_yaml(
         done = 0
         try:
             kind = implied if first == part.start else _of_frame(content, part, first, last)
-            starts = re.compile(b"(?<=\n)" + dash).finditer(content, first + 1, last)
-            for start, end in pairwise(chain([first], (each.start() for each in starts), [last])):
+            starts = re.compile(b"\n" + dash).finditer(content, first, last)
+            for start, end in pairwise(chain([first], (each.start() + 1 for each in starts), [last])):
                 _check_size(end - start, source, part)
-                for item in read_documents(b" " * len(dash) + content[start + len(dash) : end], ""):
+                text = b" " * len(dash) + content[start + len(dash) : end]
+                if (quick := read_quickly(text)) is not None:
+                    yield SavedObject(quick[0], kind, source, part, quick[1])
+                    done += 1
+                    continue
+                for item in read_documents(text, ""):
                     yield SavedObject(item.value, kind, source, part)
                     done += 1
         except BadRequest:  # an alias of another item, or an error: the whole document tells which
@@ -121,16 +149,16 @@ def _in_yaml(
     return one_by_one()
 
 
-def _of_frame(content: bytes, part: Part, first: int, last: int) -> dict[str, Any]:
+def _of_frame(content: Text, part: Part, first: int, last: int) -> dict[str, Any]:
     """What a YAML list implies, whose items are between `first` and `last`. Raises BadRequest for no list."""
-    before = content[part.start : content.rindex(b"items:", part.start, first)]
+    before = content[part.start : content.rfind(b"items:", part.start, first)]
     frames = [each.value for each in read_documents(before + b"items: 0\n" + content[last : part.end], "")]
     if not str(frames[0].get("kind")).endswith(_LIST):
         raise BadRequest("kind: must be that of a list")
     return _implied_by(frames[0].get("apiVersion"), frames[0]["kind"])
 
 
-def _at_once(content: bytes, part: Part, source: str) -> Iterator[SavedObject]:
+def _at_once(content: Text, part: Part, source: str) -> Iterator[SavedObject]:
     for value in _values(content[part.start : part.end], source, part):
         if not (str(value.get("kind")).endswith(_LIST) and value.get("items", ()) is None):
             yield SavedObject(value, {}, source, part)

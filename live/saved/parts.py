@@ -8,10 +8,12 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from ganger.domain.errors import BadRequest
-from ganger.live.saved.json_values import NotJson, end_of_value
-from ganger.live.saved.limits import Allowance
+from ganger.live.saved.json_values import JsonList, NotJson, end_of_value, list_at
+from ganger.live.saved.limits import MOST_OF_OBJECT, Allowance
+from ganger.live.saved.mapped_text import WINDOW, Text, release
 from ganger.live.saved.messages import MESSAGE, message_at
 from ganger.live.saved.unreadable import CUT
+from ganger.store.files.compression import MOST_WHOLE
 
 _BLANK: Final = re.compile(rb"(?:[ \t\r\n]*\n|#[^\n]*+|%(?:YAML|TAG) [^\n]*+|[ \t\r]+\Z)*+")
 _MARKER: Final = re.compile(rb"(?:---|\.\.\.)(?=\s|\Z)[ \t]*")
@@ -32,64 +34,97 @@ class Part(NamedTuple):
     index: int  # type: ignore[assignment]  # hides a method of tuples
     line: int
     is_json: bool
+    listed: JsonList | None = None
+    """Where its items are, if that was found with its end."""
 
 
-def parts_of(content: bytes, name: str, allowance: Allowance) -> Iterator[Part | str]:
+def parts_of(content: Text, name: str, allowance: Allowance) -> Iterator[Part | str]:
     """The documents and messages in `content`, in order. Raises BadRequest for malformed JSON."""
     view = memoryview(content)
-    start = counted = index = 0
+    start = counted = released = index = 0
     line = 1
     is_open = False  # a `---` has begun a document that has nothing yet
-    while (start := _after_blanks(content, start)) < len(content):
+    while (start := _after_blanks(content, start, allowance)) < len(content):
+        if start - released > WINDOW:
+            release()
+            released = start
         allowance.count_objects(0 if is_open else 1)
-        begins_json = _JSON.match(content, start)
-        if begins_json is None and (marker := _MARKER.match(content, start)):
+        begins_json = _JSON.match(content, start, start + MOST_OF_OBJECT)
+        if begins_json is None and (marker := _MARKER.match(content, start, start + MOST_OF_OBJECT)):
             allowance.count_objects(is_open)
             index += is_open
             is_open, start = marker[0].startswith(b"-"), marker.end()
             continue
         if begins_json is None and (message := message_at(content, start)):
+            allowance.count_other_text(message[1] - start)
             is_open, (text, start) = False, message
             yield text
             continue
         index, is_open = index + 1, False
         line, counted = line + content.count(b"\n", counted, start), start
-        end = None if begins_json is None else _end_of_json(content, view, begins_json.end(), name, index)
+        end = (
+            None
+            if begins_json is None
+            else _end_of_json(content, view, begins_json.end(), name, index, allowance)
+        )
         if begins_json is None or end is None:
             part = Part(start, _end_of_yaml(content, start, allowance), index, line, is_json=False)
+            allowance.count_other_text(part.end - start)
+        elif isinstance(end, JsonList):
+            part = Part(begins_json.end(), end.end, index, line, is_json=True, listed=end)
         else:
             part = Part(begins_json.end(), end, index, line, is_json=True)
         yield part
         start = part.end
 
 
-def _after_blanks(content: bytes, start: int) -> int:
-    found = _BLANK.match(content, start)
-    return start if found is None else found.end()
+def _after_blanks(content: Text, start: int, allowance: Allowance) -> int:
+    found = _BLANK.match(content, start, start + MOST_WHOLE + 1)
+    end = start if found is None else found.end()
+    allowance.count_other_text(end - start)
+    return end
 
 
-def _end_of_json(content: bytes, view: memoryview, start: int, name: str, index: int) -> int | None:
-    """The end of the JSON value at `start`; None if it may be YAML in flow style."""
+def _end_of_json(
+    content: Text, view: memoryview, start: int, name: str, index: int, allowance: Allowance
+) -> JsonList | int | None:
+    """The list at `start`, or the end of another JSON value; None if it may be YAML in flow style."""
+    stop = len(content)
     try:
-        return end_of_value(view, start)
+        if not isinstance(content, bytes) and (listed := list_at(view, start, allowance)):
+            return listed
+        end = end_of_value(view[: (stop := start + MOST_WHOLE + 1)], start)
+        if end - start > MOST_OF_OBJECT:
+            allowance.count_other_text(end - start)
+        return end
     except NotJson as error:
+        if error.offset is None and stop < len(content):
+            allowance.count_other_text(stop - start)
         if error.offset is None:
             raise BadRequest(f"{name} {CUT}") from error
         if len(content) - start <= _MOST_OF_FLOW or content.find(b'"', start, error.offset) < 0:
             return None
         line = content.count(b"\n", 0, error.offset) + 1
-        column = error.offset - content.rfind(b"\n", 0, error.offset)
+        column = error.offset - _line_break_before(content, error.offset)
         raise BadRequest(f"{name}, document {index}, line {line}, column {column}: {error}") from error
 
 
-def _end_of_yaml(content: bytes, start: int, allowance: Allowance) -> int:
+def _line_break_before(content: Text, offset: int) -> int:
+    for end in range(offset, 0, -WINDOW):
+        if (found := content.rfind(b"\n", max(end - WINDOW, 0), end)) >= 0:
+            return found
+        release()
+    return -1
+
+
+def _end_of_yaml(content: Text, start: int, allowance: Allowance) -> int:
     """The end of the YAML document at `start`.
 
     Without `---`, the next one begins where a whole object is followed by its first key again, or by JSON.
     """
     first = _FIRST_KEY.match(content, start)
     keys = set() if first is None else {first[1]}
-    for found in _TOP.finditer(content, start):
+    for found in _TOP.finditer(content, start, start + MOST_WHOLE + 1):
         key, bracket = found.groups()
         is_whole = {b"apiVersion", b"kind"} < keys
         if not (key or bracket) or (is_whole and (bracket or (first is not None and key == first[1]))):

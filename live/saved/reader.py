@@ -7,7 +7,7 @@ beyond a limit is refused early. The second hands out the objects one by one, an
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass, field
-from io import BytesIO
+from io import SEEK_END, BytesIO
 from pathlib import Path
 from typing import IO, BinaryIO, cast
 
@@ -16,6 +16,7 @@ from ganger.domain.kube.wording import named, so_many
 from ganger.live.saved import bundles
 from ganger.live.saved.containers import BLOCK, Member, in_archive, in_folder, is_archive
 from ganger.live.saved.limits import Allowance
+from ganger.live.saved.mapped_text import Text, release
 from ganger.live.saved.messages import forbidden_in, is_failure
 from ganger.live.saved.objects import SavedObject, objects_in
 from ganger.live.saved.parts import Part, parts_of
@@ -30,7 +31,7 @@ class SavedFile:
 
     name: str
     path: str
-    content: bytes
+    content: Text
     parts: list[Part] = field(default_factory=list)
     messages: list[str] = field(default_factory=list)
     documents: list[Iterator[SavedObject]] = field(default_factory=list)
@@ -107,6 +108,8 @@ class _Reading:
         if is_archive(beginning):
             in_archive(file, self._name, self.allowance, self.add_member)
         else:
+            self.allowance.check_size(file.seek(0, SEEK_END))
+            file.seek(0)
             self._saved.files.append(SavedFile(self._name, "", self._text_of(file)))
 
     def add_member(self, member: Member) -> None:
@@ -130,6 +133,7 @@ class _Reading:
             self._saved.files.append(SavedFile(name, path, content))
         else:
             self._others += 1
+        release()
 
     def finished(self) -> Saved:
         saved = self._saved
@@ -146,9 +150,9 @@ class _Reading:
         saved.lacks = list(dict.fromkeys(saved.lacks))
         return saved
 
-    def _text_of(self, file: IO[bytes]) -> bytes:
+    def _text_of(self, file: IO[bytes]) -> Text:
         with as_utf8_stream(decompressed(cast(BinaryIO, file))) as text:
-            return self.allowance.read(text)
+            return self.allowance.read_dump(text) if self._only_scheduling else self.allowance.read(text)
 
     def _cut(self, file: SavedFile) -> None:
         for part in parts_of(file.content, file.name, self.allowance):
@@ -160,6 +164,7 @@ class _Reading:
         file.documents = [
             objects_in(file.content, part, file.name, self.allowance, implied) for part in file.parts
         ]
+        release()
         if not file.path and bundles.is_cluster_info(file.content, len(file.parts)):
             self._saved.lacks.append(bundles.CLUSTER_INFO)
         if file.path and self._only_scheduling and not file.parts and not file.messages:

@@ -32,7 +32,7 @@ def not_watched_at(log: EventLog, at: int) -> tuple[str, ...]:
     """A sentence for each gap that a moment is in, also for one that a killed recorder could not write."""
     gaps = [each.gap for each in gaps_between(log, at, at)]
     sentences = tuple(map(gap_sentence, gaps))
-    last = recorded_until(log.store, log.stream)
+    last = recorded_until(log.store, log.stream) if log.may_have_recorder else None
     if last is None or at < last + OVERDUE_US or any(gap.cause == "stopped" for gap in gaps):
         return sentences
     return (f"nothing has been recorded since {rfc3339(last)}: check that `ganger record` runs", *sentences)

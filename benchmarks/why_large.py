@@ -1,0 +1,17 @@
+"""The memory of `ganger why` on the largest cluster that Kubernetes allows. It needs 3 GB of disk."""
+
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from benchmarks.busy_dump import write_dump
+from benchmarks.harness import Row
+from benchmarks.startup import usage_of
+from benchmarks.why import WHY
+
+
+def measure() -> list[Row]:
+    """One run."""
+    with TemporaryDirectory() as folder:
+        write_dump(Path(folder, "dump.json"), 5000, daemons=27, settings=120)
+        memory = usage_of((*WHY, "dump.json"), folder).mebibytes
+    return [Row("P66", "peak memory of `why`, 5,000 nodes and 150,000 Pods of 8 kB", "", memory, " MiB")]

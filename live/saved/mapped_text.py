@@ -1,0 +1,66 @@
+"""A large text in a temporary file, of which little is in memory at a time.
+
+The file is mapped, so its objects are views like those of a small text. Pages that were read count as memory
+of the process until they are released. So whoever goes through the text releases them now and then.
+"""
+
+import mmap
+from collections.abc import Iterable, Iterator
+from typing import Final, TypeAlias, TypeVar
+from weakref import WeakSet
+
+WINDOW: Final = 16 << 20
+"""Bytes that are gone through between two releases."""
+
+_OBJECTS: Final = 500
+"""The same in objects."""
+
+_Item = TypeVar("_Item")
+
+
+class MappedText(mmap.mmap):
+    """A mapped file with the methods of bytes that the reader needs."""
+
+    def __init__(self, *_: object, **__: object) -> None:
+        _MAPPED.add(self)
+
+    def startswith(self, prefix: bytes, start: int) -> bool:
+        return self[start : start + len(prefix)] == prefix
+
+    def count(self, sought: bytes, start: int, end: int) -> int:
+        """How often `sought` is there, which cannot overlap itself."""
+        return sum(window.count(sought) for _, window in self._windows(sought, start, end))
+
+    def find(self, sought: bytes, start: int = 0, end: int | None = None) -> int:  # type: ignore[override]
+        end = len(self) if end is None else end
+        if (near := super().find(sought, start, min(end, start + WINDOW))) >= 0:
+            return near
+        found = (
+            at + window.find(sought) for at, window in self._windows(sought, start, end) if sought in window
+        )
+        return next(found, -1)
+
+    def _windows(self, sought: bytes, start: int, end: int) -> Iterator[tuple[int, bytes]]:
+        for at in range(start, end, WINDOW):
+            if at > start:
+                release()
+            yield at, self[at : min(end, at + WINDOW + len(sought) - 1)]
+
+
+Text: TypeAlias = bytes | MappedText
+
+_MAPPED: Final[WeakSet[MappedText]] = WeakSet()
+
+
+def release() -> None:
+    """Give the pages of all mapped texts back to the system. They are read again when they are needed."""
+    for text in _MAPPED:
+        text.madvise(mmap.MADV_DONTNEED)
+
+
+def releasing(objects: Iterable[_Item]) -> Iterator[_Item]:
+    """The same `objects`, for a loop that reads their texts."""
+    for number, each in enumerate(objects, 1):
+        if number % _OBJECTS == 0:
+            release()
+        yield each

@@ -1,0 +1,87 @@
+"""Reads an item of a list in YAML with ryaml, if that is sure to give what `read_documents` gives.
+
+ryaml is eight times as fast. But it has other rules for words such as `y` and `1e-07`, takes duplicate keys,
+and has no limits. So it gets only items in the plain block style that kubectl prints. See decision 52.
+"""
+
+import re
+from typing import Any, Final
+
+import msgspec
+
+_MOST_BYTES: Final = 256 << 10
+_MOST_WORDS: Final = 100_000
+
+_DOUBTFUL_TEXT: Final = re.compile(rb"\\(?:x|u00|U000000)3[aA]|\xc2\x85|\xe2\x80[\xa8\xa9]|\xef\xbb\xbf")
+"""Escapes of a colon, which would spoil the count of keys, and what ends a word for YAML alone."""
+
+_DEEP: Final = (b" " * 48, b"- - ", b"-  ", b"\t")
+"""Nesting beyond the limit needs one of these."""
+
+_DOUBTFUL_WORD: Final = re.compile(
+    rb"""
+    (?!(?:0|-?[1-9]\d{0,17}|-|\[\]|\{\}|&&)\Z)
+    (?: [\[{&*!?%:].*                                       # flow style, anchors, tags, explicit keys
+      | [-+.\d][-+.\d_]*(?:[eE][-+]?\d+)?:?                 # numbers, dates; addresses are excepted below
+      | [-+]?0[box][\da-fA-F_]*:?
+      | [-+]?\d[\d_]*(?::[\d_.]+)+:?                       # base sixty
+      | \d{4}-\d\d?-\d\d?[Tt].*
+      | [-+]?\.(?i:inf|nan):?
+      | (?:[yYnN=]|<<):?
+      | (?i:yes|no|true|false|on|off|null|~):
+    )\Z""",
+    re.VERBOSE,
+)
+_SURE_WORD: Final = re.compile(rb"\.:|\d+\.\d+\.[\d.]+")
+"""A key of `managedFields`, an address or a version."""
+
+_ANCHOR: Final = re.compile(rb"&(?<![^\s\[{,]&)[^\s&]")
+_BLOCK_OF_TEXT: Final = re.compile(rb"\n( *)[\w./-]+: \|[-+]?(?:\n\1 .*)+")
+_MOST_BRACKETS: Final = 90
+_NULL_FIELD: Final = re.compile(rb',"\w+":null|(?<=\{)"\w+":null,?')
+
+_harmless: set[bytes] = set()
+"""Words that were checked already. Most words of an item stand in earlier ones."""
+
+
+def read_quickly(text: bytes) -> tuple[dict[str, Any], bytes | None] | None:
+    """The object in `text`, and its JSON without null fields if that is at hand; None in case of doubt."""
+    if not _is_plain(text):
+        return None
+    import ryaml
+
+    try:
+        value = ryaml.loads(text.decode())
+        encoded = msgspec.json.encode(value)
+    except (ValueError, TypeError):  # the other reader says what is wrong, and where
+        return None
+    if not isinstance(value, dict) or str(value.get("kind")).endswith("List"):
+        return None
+    if encoded.count(b":") != text.count(b":"):  # each key has a colon, and a duplicate key has lost it
+        return None
+    if b"null" not in encoded:
+        return value, encoded
+    encoded = _NULL_FIELD.sub(b"", encoded)
+    return value, None if b"null" in encoded.replace(b"/dev/null", b"") else encoded
+
+
+def _is_plain(text: bytes) -> bool:
+    if len(text) > _MOST_BYTES or any(map(text.__contains__, _DEEP)):
+        return False
+    if (b"\\" in text or not text.isascii()) and _DOUBTFUL_TEXT.search(text):
+        return False
+    if _has_harmless_words(text):
+        return True
+    # Scripts and JSON in a block of text have words that mean nothing there.
+    is_tame = text.count(b"[") + text.count(b"{") <= _MOST_BRACKETS and _ANCHOR.search(text) is None
+    return is_tame and b": |" in text and _has_harmless_words(_BLOCK_OF_TEXT.sub(b"", text))
+
+
+def _has_harmless_words(text: bytes) -> bool:
+    new = set(text.split()).difference(_harmless)
+    if any(_DOUBTFUL_WORD.match(word) and not _SURE_WORD.fullmatch(word) for word in new):
+        return False
+    if len(_harmless) > _MOST_WORDS:
+        _harmless.clear()
+    _harmless.update(new)
+    return True

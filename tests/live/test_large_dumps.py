@@ -1,0 +1,141 @@
+"""The fast ways to read a dump give what the plain ways give."""
+
+import gzip
+import json
+from contextlib import closing
+
+import pytest
+import yaml
+from hypothesis import given
+from hypothesis import strategies as st
+
+from ganger.domain.admission.documents import read_documents
+from ganger.domain.errors import GangerError
+from ganger.live.files import Tally, opened_source
+from ganger.live.following import follow
+from ganger.live.kept_objects import plain, whole
+from ganger.live.saved.yaml_items import read_quickly
+from ganger.store.engine import open_store
+from ganger.store.errors import TooLarge
+from ganger.testing.manifests import group, node, pod
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from ganger.worker.listed_cluster import ListedCluster
+
+ITEMS = [node("n", gpu=8), *(pod(f"p-{number}", gpu=1, group="g") for number in range(5)), group("g", 5)]
+LIST = json.dumps({"apiVersion": "v1", "items": ITEMS, "kind": "List"}, indent=4)
+WORDS = """y n Y yes on Off true null ~ 0 7 -0 +1 09 0644 0o644 0x1F 0b1 1_000 1.50 .5 1. 1e3 1e-07 12e4567 1:30 .inf
+    2026-12-20 2026-12-20T08:00:00Z = << a b a:b "a" '1' "\\x3a" "y" {} [] [y] {a} &a *a !!str ? | > # 10.0.0.1 100m . -
+    99999999999999999999999 && é""".split()
+
+
+def read(path):
+    """The objects in a file, or its error."""
+    try:
+        with opened_source(path, "f", Tally()) as source:
+            return [(each.place, each.seen.kind, whole(each.seen.object)) for each in source.moments]
+    except GangerError as error:
+        return str(error)
+
+
+@pytest.fixture
+def map_all(monkeypatch):
+    def small_windows():
+        for module in ("limits", "mapped_text", "json_values", "parts"):
+            monkeypatch.setattr(f"ganger.live.saved.{module}.WINDOW", 32)
+
+    return small_windows
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        LIST,
+        f"Warning: old\n{LIST}\n{LIST}\nerror: no more\n",
+        json.dumps(ITEMS),
+        "\n".join(map(json.dumps, ITEMS)),
+        json.dumps({"kind": "PodList", "apiVersion": "v1", "items": [{"metadata": {"name": "p"}}]}),
+        json.dumps({**ITEMS[0], "items": [1]}),
+        yaml.safe_dump(json.loads(LIST)),
+        LIST[:-3],
+        LIST[:700],
+        LIST.replace("},\n        {", "}\n        {", 1),
+        LIST.replace('"kind": "List"', '"kind" "List"'),
+    ],
+    ids=lambda text: str(len(text)),
+)
+@pytest.mark.parametrize("packed", [bytes, gzip.compress])
+def test_a_mapped_text_is_read_like_one_in_memory(tmp_path, map_all, text, packed):
+    (tmp_path / "f").write_bytes(packed(text.encode()))
+    expected = read(tmp_path / "f")
+    map_all()
+    assert read(tmp_path / "f") == expected
+
+
+def test_only_a_dump_in_json_may_be_larger_than_other_text(tmp_path, map_all, monkeypatch):
+    map_all()
+    for module in ("limits", "parts"):
+        monkeypatch.setattr(f"ganger.live.saved.{module}.MOST_WHOLE", 200)
+    (tmp_path / "json").write_text(LIST)
+    (tmp_path / "comments").write_text('# "metadata"\n' * 100)
+    (tmp_path / "yaml").write_text(yaml.safe_dump(json.loads(LIST)))
+    assert len(read(tmp_path / "json")) == len(ITEMS)
+    assert all("f is larger than" in read(tmp_path / name) for name in ("comments", "yaml"))
+
+
+def test_a_file_beyond_the_limit_is_refused_unread(tmp_path):
+    with (tmp_path / "f").open("w") as file:
+        file.write(LIST)
+        file.truncate(5 << 30)
+    advice = r"larger than 4 GiB.*--context.*-n"
+    with pytest.raises(TooLarge, match=advice), opened_source(tmp_path / "f", "f", Tally()):
+        pass
+
+
+def assert_same_values(text):
+    if (quick := read_quickly(text)) is not None:
+        (document,) = read_documents(text, "")
+        assert repr(quick[0]) == repr(document.value)
+        assert quick[1] is None or json.loads(quick[1]) == plain(document.value)
+
+
+@pytest.mark.parametrize("form", ["a: %s\n", "%s: a\n", "a:\n- %s\n", "a: 1\na: %s\n", "a: |\n  %s\nb: c\n"])
+def test_awkward_words_in_yaml(form):
+    for word in WORDS:
+        assert_same_values((form % word).encode())
+
+
+@given(st.lists(st.tuples(*map(st.sampled_from, (["", "", "  ", "- "], WORDS, [": ", ":\n  ", " "], WORDS)))))
+def test_any_lines_in_yaml(lines):
+    assert_same_values("".join(f"{''.join(line)}\n" for line in lines).encode())
+
+
+def test_what_kubectl_prints_is_read_quickly_and_bombs_are_not():
+    assert all(read_quickly(yaml.safe_dump(json.loads(json.dumps(each))).encode()) for each in ITEMS)
+    for bomb in (b"a: " + b"[" * 100_000, b"a:\n" + b"- " * 200 + b"b", b"a: &a [b]\nc: *a\n"):
+        assert read_quickly(bomb) is None
+
+
+def test_a_log_in_memory_answers_like_a_stored_one(tmp_path):
+    (tmp_path / "f").write_text(LIST)
+    with closing(open_store(str(tmp_path / "db"), create=True)) as store:
+        stored = Cluster.open(store, "stored", clock=VirtualClock(0))
+        listed = ListedCluster(lambda: store, "listed", clock=VirtualClock(0))
+        for cluster in (stored, listed):
+            with opened_source(tmp_path / "f", "f", Tally()) as source:
+                follow(cluster, cluster.clock, [source])
+
+        def answers(cluster):
+            log, head = cluster.log, cluster.log.head()
+            found = (
+                log.history("PodGroup/default/g", after=3, limit=3, newest_first=True),
+                log.of_type("PodAdded", until=6),
+                log.read_positions([4, 2, 99]),
+                log.read(),
+            )
+            events = [[each[:3] for each in part] for part in found]
+            assert all(events)
+            past = sorted(cluster.state_at(5).pods)
+            return head.position, log.position_at(head.at), cluster.manifests_at([4]), past, events
+
+        assert answers(listed) == answers(stored)

@@ -1,0 +1,135 @@
+"""A cluster that was listed for one question, whose log stays in memory.
+
+Such a question reads the State and a few events. So events are encoded when they are read. Only what needs a
+database or the hash chain, such as a fork, makes the log write itself into a store.
+"""
+
+from bisect import bisect_right
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from itertools import groupby, islice
+
+from ganger.domain.log.envelope import encode_line
+from ganger.domain.log.events import Event, Payload, subjects
+from ganger.domain.log.upcasters import draft
+from ganger.domain.state.state import State
+from ganger.store.beginnings import Start
+from ganger.store.chain import EMPTY_HEAD, Head, StoredEvent
+from ganger.store.engine import Store
+from ganger.store.log import BEYOND, PAGE, Alongside, EventLog
+from ganger.worker.clocks import Clock
+from ganger.worker.cluster import OBSERVER, Cluster
+
+
+class UnwrittenLog(EventLog):
+    """Observed events in memory. The first use of `store` writes them into the store that `opened` gives.
+
+    Its head and the events that are looked up have no hash. `read` and `get` give the written events.
+    """
+
+    may_have_recorder = False
+
+    def __init__(self, opened: Callable[[], Store], stream: str) -> None:
+        self._opened = opened
+        self._store: Store | None = None
+        self.events: list[Event] = []
+        self._about: dict[str, list[int]] = {}
+        self._indexed = 0
+        self._begin(stream)
+
+    @property
+    def store(self) -> Store:  # type: ignore[override]  # it is never assigned
+        if self._store is None:
+            self._store = self._opened()
+            for at, together in groupby(self.events, key=lambda event: event.at):
+                while part := list(islice(together, PAGE)):
+                    self.append([draft(event.payload, actor=OBSERVER) for event in part], at=at)
+        return self._store
+
+    @contextmanager
+    def frozen(self) -> Iterator[EventLog]:  # type: ignore[override]
+        with EventLog(self.store, self.stream).frozen() as view:
+            yield view
+
+    def is_fork(self) -> bool:
+        return False
+
+    def before_first(self) -> Head:
+        return EMPTY_HEAD
+
+    def start(self) -> Start | None:
+        return None
+
+    def head(self) -> Head:
+        if self._store is not None:
+            return super().head()
+        return Head(len(self.events), b"", self.events[-1].at) if self.events else EMPTY_HEAD
+
+    def position_at(self, at: int) -> int:
+        return bisect_right(self.events, at, key=lambda event: event.at)
+
+    def get(self, position: int) -> StoredEvent | None:
+        return next(iter(super().read_positions([min(position, BEYOND)])), None)
+
+    def read_positions(self, positions: Sequence[int]) -> list[StoredEvent]:
+        return [self._stored(each) for each in sorted(set(positions)) if 0 < each <= len(self.events)]
+
+    def histories(self, names: Sequence[str], *, until: int) -> Iterator[tuple[str, StoredEvent]]:
+        return ((name, event) for name in names for event in self.history(name, until=until))
+
+    def _pages(
+        self,
+        query: object,
+        what: dict[str, str],
+        after: int,
+        until: int | None,
+        limit: int | None,
+        newest_first: bool,
+    ) -> Iterator[StoredEvent]:
+        if "subject" in what:
+            found = self._index().get(what["subject"], [])
+        else:
+            found = [each.position for each in self.events if type(each.payload).__name__ == what.get("type")]
+        found = [each for each in found if after < each <= (BEYOND if until is None else until)]
+        return map(self._stored, (found[::-1] if newest_first else found)[:limit])
+
+    def _index(self) -> dict[str, list[int]]:
+        """The positions of the events about each subject."""
+        for event in self.events[self._indexed :]:
+            for subject in subjects(event.payload):
+                self._about.setdefault(subject, []).append(event.position)
+        self._indexed = len(self.events)
+        return self._about
+
+    def _stored(self, position: int) -> StoredEvent:
+        event = self.events[position - 1]
+        drafted = draft(event.payload, actor=OBSERVER)
+        line = encode_line(drafted, position=position, batch=position, at=event.at)
+        return StoredEvent(position, drafted.type, event.at, line, b"")
+
+
+class ListedCluster(Cluster):
+    """An observed cluster with an UnwrittenLog, and without snapshots. It is filled first, then asked."""
+
+    def __init__(self, opened: Callable[[], Store], name: str, *, clock: Clock) -> None:
+        log = UnwrittenLog(opened, name)
+        self._events = log.events
+        super().__init__(log, None, clock=clock)
+
+    def append_observed(
+        self, payloads: Sequence[Payload], alongside: Alongside | None = None, *, listing: bool = False
+    ) -> list[Event]:
+        at = self.clock.now()
+        events = [Event(number, at, each) for number, each in enumerate(payloads, self.position + 1)]
+        self._fold(events)
+        self._events += events
+        return events
+
+    def event(self, position: int) -> Event:
+        return self._events[position - 1] if 0 < position <= len(self._events) else super().event(position)
+
+    def _read(self, after: int, until: int | None = None) -> Iterator[Event]:
+        return iter(self._events[after:until])
+
+    def _snapshot_at(self, position: int) -> State:
+        return self.state.copy() if 0 < position == len(self._events) else State()
