@@ -7,7 +7,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from benchmarks.harness import THE_COST, Row
-from benchmarks.startup import GANGER, cpu_seconds
+from benchmarks.startup import GANGER, usage_of
 from ganger.testing.manifests import node
 
 QUEUES = 200
@@ -23,7 +23,7 @@ def measure() -> list[Row]:
         items = [*(node(f"n{index}", gpu=8) for index in range(QUEUES)), *_objects()]
         Path(folder, "all.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
         why = (GANGER, "why", f"workload/w{WORKLOADS - 1}", "-f", "all.json")
-        ratio = cpu_seconds(why, folder) / cpu_seconds((*why, "--level", "0"), folder)
+        ratio = usage_of(why, folder).seconds / usage_of((*why, "--level", "0"), folder).seconds
     what = f"cpu of `why` for a Workload among {QUEUES} queues and {WORKLOADS:,} Workloads"
     return [Row(id="P39", what=what, reference="the same with --level 0", ratio=ratio, unit=THE_COST)]
 

@@ -77,7 +77,7 @@ def list_at(text: memoryview, start: int, allowance: Allowance) -> JsonList | No
         if field is None:
             return None
         at = field.end()
-        if field[1] == b"items" and text[at : at + 1] == b"[":
+        if field[1] == b"items" and bytes(text[at : at + 1]) == b"[":
             if (ends := _walked(text, at, allowance)) is None:
                 return None
             before, after = bytes(text[start:at]) + b"[]", ends[-1] + 1
@@ -91,7 +91,7 @@ def list_at(text: memoryview, start: int, allowance: Allowance) -> JsonList | No
                 raise NotJson(str(error), offset) from error
             return JsonList(after + size - len(before), ends, frame[:size])
         at = _end_of_small(text, at) or len(text)
-        if text[at : at + 1] != b",":
+        if bytes(text[at : at + 1]) != b",":
             return None
     return None
 

@@ -24,8 +24,10 @@ from ganger.worker.listed_cluster import ListedCluster
 
 ITEMS = [node("n", gpu=8), *(pod(f"p-{number}", gpu=1, group="g") for number in range(5)), group("g", 5)]
 LIST = json.dumps({"apiVersion": "v1", "items": ITEMS, "kind": "List"}, indent=4)
-WORDS = """y n Y yes on Off true null ~ 0 7 -0 +1 09 0644 0o644 0x1F 0b1 1_000 1.50 .5 1. 1e3 1e-07 12e4567 1:30 .inf
-    2026-12-20 2026-12-20T08:00:00Z = << a b a:b "a" '1' "\\x3a" "y" {} [] [y] {a} &a *a !!str ? | > # 10.0.0.1 100m . -
+WORDS = """y n Y yes on Off true null ~ 0 7 -0 +1 09 0644 0o644 0x1F 0b1 1_000 1.50 .5 1.
+    1e3 1e-07 12e4567 1:30 .inf
+    2026-12-20 2026-12-20T08:00:00Z = << a b a:b "a" '1' "\\x3a" "y" {} [] [y] {a} &a *a !!str ? | >
+    # 10.0.0.1 100m . -
     99999999999999999999999 && é""".split()
 
 
