@@ -20,7 +20,7 @@ from ganger.live.later_list import two_lists
 from ganger.queries.times.moments import Moment as LogMoment
 from ganger.store.engine import Store, open_store
 from ganger.worker.clocks import VirtualClock
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster import SMALL, Cluster
 from ganger.worker.listed_cluster import ListedCluster
 
 _MOST_UNREAD = 5
@@ -48,6 +48,8 @@ def _filled(observed: ObservedCluster, clock: VirtualClock, opened: ExitStack) -
         unread = follow(
             cluster, clock, sources, lambda done: bar(done, None if is_log else tally.read.total())
         )
+        if len(cluster.state.pods) > SMALL:
+            gc.freeze()
     tell_what_was_read(tally, unread, clock.now(), missing_in(cluster), log=is_log, of=cluster.state.observed)
     return cluster
 
