@@ -104,7 +104,7 @@ class _RemedyTests:
     def _searched(self) -> Iterator[Remedy]:
         from ganger.queries.trials.help_search import help_on
         from ganger.queries.trials.job_remedies import only_bound_pods, remedy_of
-        from ganger.queries.trials.planned_pods import is_about_job, planned
+        from ganger.queries.trials.planned_pods import is_about_job, planned, selected_by_queue
 
         case, plan = self._case, planned(self._case)
         if plan.entity is None:
@@ -117,7 +117,7 @@ class _RemedyTests:
             if attempt.outcome == "scheduled":
                 return
             trial.assume([attempt])  # so it waits for what ganger finds, not for what another scheduler said
-        found = help_on(trial, goal.kind, goal.key, self._budget, job=own)
+        found = help_on(trial, goal.kind, goal.key, self._budget, job=own, imposed=selected_by_queue(case))
         self._cut_off |= found.cut_off
         for tried in found.changes:
             if own.isdisjoint(tried.evicted) and (remedy := remedy_of(case, plan, tried)) is not None:

@@ -71,6 +71,15 @@ def is_about_job(case: Case) -> bool:
     return bool(case.job.parts) and case.job.parts[0].ref == case.ref
 
 
+def selected_by_queue(case: Case) -> set[tuple[str, str]]:
+    """The entries that Kueue puts into the nodeSelector of the Pods of the job: the labels of its flavors."""
+    if (ticket := ticket_of(case)) is None:
+        return set()
+    from ganger.queries.stages.queue.kueue.placing import placings_of
+
+    return {entry for each in placings_of(ticket).values() for entry in each.node_selector.items()}
+
+
 def _plainly_planned(case: Case) -> PlannedJob:
     """A job of Kueue is planned as that would admit it."""
     if needs_no_room(case):
