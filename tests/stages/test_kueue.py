@@ -106,3 +106,9 @@ def test_an_admitted_workload_without_a_job_lacks_only_that():
     told = answer(objects_of("greedy-pod-sets"), "PodGroup/n29/train")
     assert "Kueue has admitted it, but no job was found" in told.findings[0].text
     assert told.admission.outcome == "admitted"
+
+
+def test_the_node_selector_of_a_flavor_is_not_offered_for_removal():
+    told = answer(objects_of("quota-and-flavor-nodes-short"), "Job/n34/train", forks=400)
+    assert "addNodes" in {each.kind for each in told.would_help}
+    assert not [each.change for each in told.would_help if "nodeSelector" in each.change]
