@@ -70,7 +70,7 @@ def test_names_as_kubectl_prints_them(ganger: Ganger, name: str, file: str) -> N
 
 def test_a_job_as_kubectl_prints_it(ganger: Ganger) -> None:
     told = ganger("why", "job.batch/train", "--level", "0", "-f", str(EXAMPLES / "kueue.json"))
-    assert told.out == "Job default/train has not started: Kueue holds it\n"
+    assert told.out == "Job default/train has not started: its queue lacks quota\n"
 
 
 def test_standard_input(ganger: Ganger, folder: Path) -> None:
