@@ -95,11 +95,12 @@ class _RemedyTests:
             return remedy
         try:
             self._budget.spend()
+            with self._budget.interrupting():
+                after = self._case.after(remedy.edits)
+                return remedy if after is None else _with_victims(_judged(remedy, findings_of(after)), after)
         except CutOff:
             self._cut_off = True
             return remedy
-        after = self._case.after(remedy.edits)
-        return remedy if after is None else _with_victims(_judged(remedy, findings_of(after)), after)
 
     def _searched(self) -> Iterator[Remedy]:
         from ganger.queries.trials.help_search import help_on

@@ -10,20 +10,22 @@ from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import amounts_of
 from ganger.domain.kube.wording import named
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.state import State
+from ganger.domain.state.objects import NodeRecord, Pod
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
 from ganger.queries.stages.pod_faults import advice, of_its_pods
 from ganger.queries.stages.scheduling.autoscaler import scale_up_answers
 from ganger.queries.stages.scheduling.free_room import FreeRoom
 from ganger.queries.stages.scheduling.unplaced_pods import unplaced_pods, with_other_spec
+from ganger.worker.cluster import Cluster
 
 _SIMILAR: Final = 0.8
 """By difflib. `nvidia.com/gpus` is that near to `nvidia.com/gpu`, and `amd.com/gpu` is not."""
 
-_CAPACITIES: Final[WeakKeyDictionary[State, dict[str, tuple[int, dict[str, int]]]]] = WeakKeyDictionary()
-"""By node: the position of its manifest, and its capacity. All jobs in one State ask for the same."""
+_CAPACITIES: Final[WeakKeyDictionary[Cluster, dict[str, tuple[NodeRecord, dict[str, int]]]]] = (
+    WeakKeyDictionary()
+)
+"""By node: a record of it in the log, and its capacity then. All jobs and all forks ask for the same."""
 
 
 class _Lack(NamedTuple):
@@ -166,12 +168,21 @@ def _is_node_coming(case: Case) -> bool:
 
 
 def _capacities(case: Case, nodes: Sequence[str], resource: str) -> dict[str, int]:
-    known = _CAPACITIES.setdefault(case.state, {})
-    positions = {node: case.state.node_records[node].manifest for node in nodes}
-    unread = {position: node for node, position in positions.items() if known.get(node, (0,))[0] != position}
+    known, made = _CAPACITIES.setdefault(case.cluster, {}), case.made or {}
+    found: dict[str, int] = {}
+    unread: dict[int, NodeRecord] = {}
+    for node in nodes:
+        record, (then, capacity) = case.state.node_records[node], known.get(node, (None, {}))
+        if then == record and record.manifest not in made:
+            found[node] = capacity.get(resource, 0)
+        else:
+            unread[record.manifest] = record
     for position, manifest in case.manifests_at(list(unread)).items():
-        known[unread[position]] = position, amounts_of((manifest.get("status") or {}).get("capacity") or {})
-    return {node: known[node][1].get(resource, 0) for node in nodes}
+        record, capacity = unread[position], amounts_of((manifest.get("status") or {}).get("capacity") or {})
+        found[record.key] = capacity.get(resource, 0)
+        if position not in made:
+            known[record.key] = record, capacity
+    return found
 
 
 CHECK = MissingResource()
