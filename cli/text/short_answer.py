@@ -76,8 +76,9 @@ class _Passage(NamedTuple):
         lines: list[str] = []
         for fact in self.facts if most >= self.size else self.shorter or self.facts:
             left = min(most - len(lines), _LINES_OF_A_FACT)
-            if left > 0 and not (lines and fact.end and len(fact.lines()) > left):
-                lines += fact.lines(left)
+            if left <= 0 or (lines and fact.end and left < min(len(fact.lines()), _LINES_OF_A_FACT)):
+                break  # a later remedy is more harmful, so it does not take the place of this one
+            lines += fact.lines(left)
         return lines
 
 

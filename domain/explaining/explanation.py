@@ -11,6 +11,7 @@ from typing import Optional
 import msgspec
 from msgspec import UNSET, UnsetType, field
 
+from ganger.domain.findings.finding import Loss
 from ganger.domain.findings.shown import JobCounts, ShownAdmission, ShownFinding
 from ganger.domain.kube.versions.rules import ClusterVersion, Evidence
 
@@ -468,7 +469,8 @@ class HelpfulChange(ExplanationPart, frozen=True, kw_only=True):
 
     `kind` is the kind of change, `subjects` the changed objects. `before` and `after`, in JSON `from` and
     `to`, are the value that changes. With the change, the Pods with the keys `evicts` are preempted.
-    `commands` would make it. `remains` is what would still keep the job from starting.
+    `commands` would make it. `remains` is what would still keep the job from starting. `loses` and
+    `gains` are about other jobs, and `others` says the same in few words.
     """
 
     change: str
@@ -480,6 +482,9 @@ class HelpfulChange(ExplanationPart, frozen=True, kw_only=True):
     evicts: tuple[str, ...] = ()
     commands: tuple[str, ...] = ()
     remains: str = ""
+    loses: tuple[Loss, ...] = ()
+    gains: tuple[str, ...] = ()
+    others: str = ""
 
 
 class AppliedRules(ExplanationPart, frozen=True, kw_only=True):

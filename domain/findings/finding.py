@@ -44,12 +44,22 @@ class Quoted(msgspec.Struct, frozen=True, kw_only=True):
     last: int
 
 
+class Loss(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """The job `subject` loses `pods` on nodes. They have `gpus`, and have run for `run_seconds` in sum."""
+
+    subject: str
+    pods: int
+    gpus: int
+    run_seconds: int
+
+
 class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     """A change that may start the job: an instruction in the imperative, and the `edits` that make it.
 
     A check proposes it. `proved`, `remains` and `evicts` are the result of its test on a copy of the cluster;
     without `edits` it cannot be tested. `before` and `after` are the value that changes. `commands` are for a
-    shell, and are never run.
+    shell, and are never run. `loses` are the other jobs that it stops, `gains` those that wait and could use
+    the room that it makes.
     """
 
     kind: str
@@ -62,6 +72,8 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     proved: bool = False
     remains: Phrase = ()
     evicts: tuple[str, ...] = ()
+    loses: tuple[Loss, ...] = ()
+    gains: tuple[str, ...] = ()
 
 
 class Finding(msgspec.Struct, frozen=True, kw_only=True):

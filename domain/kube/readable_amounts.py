@@ -38,9 +38,14 @@ def readable_quantity(resource: str, quantity: str) -> str:
 def scarce_first(resource: str) -> tuple[int, str]:
     """The sort key by which GPUs and the like come first, then other extended resources, then cpu and
     memory."""
-    if any(word in resource.lower() for word in _ACCELERATORS):
+    if is_accelerator(resource):
         return 0, resource
     return (1 if "/" in resource else 2), resource
+
+
+def is_accelerator(resource: str) -> bool:
+    """Whether `resource` is a GPU or the like."""
+    return any(word in resource.lower() for word in _ACCELERATORS)
 
 
 def _rounded(amount: int, unit: int) -> str:

@@ -8,10 +8,12 @@ from msgspec.structs import replace
 from ganger.domain.counterfactuals.search_budget import CutOff, SearchBudget
 from ganger.domain.explaining.explanation import HelpfulChange
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.harm import least_harm_first
 from ganger.domain.findings.phrase import Audience, Ref, few_of, refs_in
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.queue.kueue.lookup import ticket_of
 from ganger.queries.stages.runner import findings_of
+from ganger.queries.stages.side_effects import in_few_words, with_side_effects
 
 
 class Remedied(NamedTuple):
@@ -22,9 +24,9 @@ class Remedied(NamedTuple):
 
     @property
     def remedies(self) -> list[Remedy]:
-        """The remedies of all findings, those that are proved first."""
+        """The remedies of all findings, those that are proved first, then by their harm."""
         every = (remedy for finding in self.findings for remedy in finding.remedies)
-        return sorted(every, key=lambda remedy: not remedy.proved)
+        return sorted(every, key=least_harm_first)
 
 
 class HelpKeeper(Protocol):
@@ -64,6 +66,9 @@ def _shown(remedy: Remedy, audience: Audience) -> HelpfulChange:
         evicts=tuple(key for key in remedy.evicts if audience.sees(f"Pod/{key}")),
         commands=remedy.commands if all(map(audience.sees, named)) else (),
         remains=audience.text(remedy.remains),
+        loses=tuple(each for each in remedy.loses if audience.sees(each.subject)),
+        gains=tuple(filter(audience.sees, remedy.gains)),
+        others=in_few_words(remedy, audience),
     )
 
 
@@ -88,7 +93,11 @@ class _RemedyTests:
             known = {(each.kind, each.subjects) for finding in findings for each in finding.remedies}
             found = (each for each in self._searched() if (each.kind, each.subjects) not in known)
             findings[index] = replace(findings[index], remedies=(*findings[index].remedies, *found))
-        return Remedied(findings, self._cut_off)
+        return Remedied(list(map(self._with_side_effects, findings)), self._cut_off)
+
+    def _with_side_effects(self, finding: Finding) -> Finding:
+        remedies = (with_side_effects(self._case, each) for each in finding.remedies)
+        return replace(finding, remedies=tuple(each for each in remedies if each is not None))
 
     def _tested(self, remedy: Remedy) -> Remedy:
         if not remedy.edits:

@@ -24,7 +24,8 @@ from ganger.live.creation.as_created import as_created
 from ganger.live.jobs.reader import FieldPath, PodRole
 from ganger.live.jobs.viewing import view_of
 from ganger.queries.lookup.jobs import job_of
-from ganger.queries.stages.case import Case
+from ganger.queries.stages.case import SCHEDULED_KINDS, Case
+from ganger.queries.trials.edit_commands import commands_for
 from ganger.queries.trials.job_size import LOWER_MINIMUM, fewer_pods, field_at, lower_own_minimum, then_delete
 from ganger.queries.trials.planned_pods import PlannedJob, is_about_job
 from ganger.worker.object_views import record_of
@@ -36,11 +37,13 @@ def remedy_of(case: Case, plan: PlannedJob, tried: TriedChange) -> Remedy | None
     parts = [part for each in whole.parts or (whole,) if (part := words.of(each)) is not None]
     if len(parts) < len(whole.parts or (whole,)):
         return None
+    has_commands = all(part.commands for part in parts)
     return replace(
         parts[0] if len(parts) == 1 else _as_found(whole),
         phrase=(*joined((part.phrase for part in parts), ", and "), *words.preempting(tried)),
         edits=tuple(edit for part in parts for edit in part.edits),
         subjects=tuple(subject for part in parts for subject in part.subjects),
+        commands=tuple(each for part in parts for each in part.commands) if has_commands else (),
         evicts=tried.evicted,
     )
 
@@ -79,8 +82,11 @@ class _Rewording:
         if change.kind == LOWER_MINIMUM and self._top is not None and not self._is_users(change.subjects[0]):
             fewer = fewer_pods(self._case, by=int(change.before or 0) - int(change.after or 0))
             fewer = fewer or lower_own_minimum(self._case, _as_found(change))
-            return fewer or (None if self._plan.gang else _as_found(change))
-        return None if self._is_planned(change) else _as_found(change)
+            return fewer or (None if self._plan.gang else self._with_commands(change))
+        return None if self._is_planned(change) else self._with_commands(change)
+
+    def _with_commands(self, change: CandidateChange) -> Remedy:
+        return replace(_as_found(change), commands=commands_for(self._case, change.edits))
 
     def preempting(self, tried: TriedChange) -> Phrase:
         state = self._case.state
@@ -113,7 +119,7 @@ class _Rewording:
     def _deletion(self, change: CandidateChange) -> Remedy:
         if self._top is None:
             each = ((_hidable(*unit),) for unit in zip(change.subjects, change.frees, strict=True))
-            return replace(_as_found(change), phrase=("delete ", *few_of(each)))
+            return replace(self._with_commands(change), phrase=("delete ", *few_of(each)))
         state = self._case.state
         records = (record_of(state, *subject.split("/", 1)) for subject in change.subjects)
         jobs = self._jobs_of(each for each in records if isinstance(each, Pod | Group))
@@ -126,12 +132,15 @@ class _Rewording:
                 commands.append(kubectl_delete(ref, group=declared.kind.group))
             elif ref.kind == POD.name:
                 commands.append(kubectl_delete(ref))
+        if len(commands) < len(jobs):
+            is_bare = all(ref.kind in SCHEDULED_KINDS for ref in jobs)  # else its Pods would be made again
+            commands = list(commands_for(self._case, change.edits)) if is_bare else []
         return Remedy(
             kind=change.kind,
             phrase=("delete ", *few_of((ref,) for ref in jobs)),
             edits=tuple(edits),
             subjects=tuple(ref.subject for ref in jobs),
-            commands=tuple(commands) if len(commands) == len(jobs) else (),
+            commands=tuple(commands),
         )
 
     def _jobs_of(self, records: Iterable[Pod | Group]) -> list[Ref]:
@@ -159,7 +168,10 @@ class _Rewording:
         name = f" {roles[0].name}" if len(roles) == 1 < len(self._roles) else ""
         what = "Pods" if ref.kind == POD_GROUP else f"template{name}"
         phrase = (f"{change.in_template} the {what} of ", ref, *then_delete(self._case, is_template=True))
-        return replace(_as_found(change), phrase=phrase, edits=edits, subjects=(ref.subject,))
+        commands = commands_for(self._case, edits) if ref.kind == POD_GROUP else ()
+        return replace(
+            _as_found(change), phrase=phrase, edits=edits, subjects=(ref.subject,), commands=commands
+        )
 
     def _roles_of(self, keys: Sequence[str]) -> list[PodRole]:
         """The roles of the Pods with `keys`."""

@@ -84,10 +84,10 @@ def pod_counts(job: JobCounts) -> str:
 
 
 def result_of(change: HelpfulChange) -> str:
-    """What the test of a change has shown."""
-    if change.proved:
-        return "tested"
-    return f"not enough: {change.remains}" if change.remains else "not tested"
+    """What the test of a change has shown, and what it means for other jobs."""
+    if change.remains:
+        return f"not enough: {change.remains}"
+    return "; ".join(filter(None, ("tested" if change.proved else "not tested", change.others)))
 
 
 def why_no_help(answer: Explanation) -> str:
