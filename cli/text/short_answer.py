@@ -146,7 +146,8 @@ def _passages(
         if finding not in unread:
             yield _passage(LABELS[finding.status], finding, turn=2 if finding.status in _LATE else 0)
     if answer.verdict is not VerdictKind.DELETED:
-        yield _Passage("Would help", list(_help(answer, searched=searched)))
+        whole, brief = (list(_help(answer, searched=searched, is_brief=each)) for each in (False, True))
+        yield _Passage("Would help", whole, shorter=brief)
     if unread:
         yield _Passage("Not checked", [_Fact("; ".join(each.summary for each in unread))], turn=2)
 
@@ -186,10 +187,16 @@ def _passage(label: str, finding: ShownFinding, *, turn: int) -> _Passage:
     return _Passage(label, facts, turn, [*map(_Fact, finding.clauses)] if stands_alone else ())
 
 
-def _help(answer: Explanation, *, searched: bool) -> Iterator[_Fact]:
+def _help(answer: Explanation, *, searched: bool, is_brief: bool) -> Iterator[_Fact]:
+    """`is_brief`: the words about other jobs take no line from the next remedy."""
     for change in answer.would_help:
         result = f" ({result_of(change)})"
-        yield _Fact(change.change + result) if change.remains else _Fact(change.change, result)
+        if change.remains:
+            yield _Fact(change.change + result)
+        elif is_brief and change.others:
+            yield _Fact(_shortened(change.change, max(_TEXT_WIDTH - len(result), _TEXT_WIDTH // 2)), result)
+        else:
+            yield _Fact(change.change, result)
     if not answer.would_help:
         yield _Fact(why_no_help(answer) if searched else "not searched for, since --deadline is 0")
     if answer.would_help_cut_off:

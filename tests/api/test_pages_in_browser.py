@@ -114,6 +114,30 @@ def test_every_kind_of_page_is_whole_without_scripts_at_twice_the_size(chromium:
             assert page.evaluate("document.documentElement.scrollWidth") <= size["width"], path
 
 
+@pytest.mark.parametrize("is_secure", [True, False], ids=["https", "http"])
+def test_a_button_copies_the_commands(chromium: Browser, url: str, is_secure: bool) -> None:
+    with chromium.new_context(base_url=url, permissions=["clipboard-read", "clipboard-write"]) as context:
+        page = context.new_page()
+        page.goto(WAITING)
+        page.evaluate("() => { window.kept = navigator.clipboard; }")
+        if not is_secure:
+            page.evaluate("() => { delete Navigator.prototype.clipboard; }")
+        first = page.locator(".commands").first
+        first.get_by_role("button", name="Copy").click()
+        first.get_by_role("button", name="Copied").wait_for()
+        copied = page.evaluate("() => kept.readText()")
+        assert copied.startswith("kubectl ")
+        assert copied == first.locator("pre").text_content()
+
+
+def test_commands_show_without_scripts(chromium: Browser, url: str) -> None:
+    with chromium.new_context(java_script_enabled=False, base_url=url) as context:
+        page = context.new_page()
+        page.goto(WAITING)
+        assert page.locator(".commands pre").first.is_visible()
+        assert not page.locator(".commands button").first.is_visible()
+
+
 def test_signing_in_and_out(chromium: Browser, tmp_path: Path) -> None:
     tokens = write_tokens(tmp_path, ada={"namespaces": ["a"]})
     with serving(tmp_path, "--auth", str(tokens)) as server, chromium.new_context() as context:

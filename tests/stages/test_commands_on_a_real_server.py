@@ -44,7 +44,9 @@ def report(tmp_path, capsys, monkeypatch):
         dump = tmp_path / f"{name}.json"
         dump.write_bytes(gzip.decompress((REPORTS / name / "cluster.json.gz").read_bytes()))
         ask = json.loads((REPORTS / name / "case.json").read_text())["ask"]
-        _, out, _ = Ganger(capsys, monkeypatch)("why", *ask, "-f", str(dump), "--deadline", "60", "-o", "json")
+        _, out, _ = Ganger(capsys, monkeypatch)(
+            "why", *ask, "-f", str(dump), "--deadline", "60", "-o", "json"
+        )
         answer = json.loads(out)
         remedies = [each["commands"] for each in answer["wouldHelp"] if each["proved"] and each["commands"]]
         return json.loads(dump.read_text())["items"], answer["job"], remedies
@@ -126,7 +128,9 @@ def as_new(saved):
 
 
 def merge(client, path, patch):
-    client.patch(path, json=patch, headers={"Content-Type": "application/merge-patch+json"}).raise_for_status()
+    client.patch(
+        path, json=patch, headers={"Content-Type": "application/merge-patch+json"}
+    ).raise_for_status()
 
 
 def items(server, path, **params):

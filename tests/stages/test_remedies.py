@@ -8,9 +8,13 @@ from creating import case_of, job, spec_of, thing
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.edits import ChangeObject, DeleteObject
+from ganger.domain.findings.finding import Loss, Remedy
+from ganger.domain.findings.harm import least_harm_first
 from ganger.domain.findings.phrase import Audience
 from ganger.queries.stages.remedies import helpful_changes, with_remedies
 from ganger.queries.stages.runner import findings_of
+from ganger.queries.stages.side_effects import with_side_effects
+from ganger.queries.trials.edit_commands import commands_for
 from ganger.queries.trials.planned_pods import ALL_ROLES, QueuePlacing, planned
 from ganger.replay.comparing.submitted_jobs import apply_any
 from ganger.replay.comparing.whatif import whatif
@@ -202,3 +206,60 @@ def test_a_new_template_must_fit_all_replicas_of_a_rollout(tmp_path, nodes, is_e
         (lower,) = (each for text, each in helps(case).items() if text.startswith("lower the request"))
         assert lower.proved is is_enough
         assert lower.change.endswith("then delete its Pods that wait")
+
+
+def test_remedies_are_ordered_by_harm():
+    def remedy(kind, *lost, proved=True):
+        loses = [Loss(subject="Job/a/b", gpus=gpus, pods=pods, run_seconds=run) for gpus, pods, run in lost]
+        return Remedy(kind=kind, phrase=(), proved=proved, loses=tuple(loses))
+
+    ordered = [
+        remedy("uncordon"),
+        remedy("uncordon+addNodes"),
+        remedy("delete", (4, 4, 10)),
+        remedy("raiseQuota", (4, 4, 900)),
+        remedy("delete", (8, 1, 0)),
+        remedy("lowerMinimum"),
+        remedy("raisePriority", (1, 1, 0)),
+        remedy("deletePolicy"),
+        remedy("lowerRequest"),
+        remedy("uncordon", proved=False),
+    ]
+    assert sorted(ordered[::-1], key=least_harm_first) == ordered
+
+
+def test_a_remedy_says_who_else_gains_or_loses(tmp_path):
+    others = pod_of("rival", 0, "a", "other"), pod_of("eval", 0, namespace="other")
+    with case_of(tmp_path, node("a"), job(ONE_GPU, 1), pod_of("train", 0), *others) as case:
+        deletion = Remedy(kind="delete", phrase=(), edits=(DeleteObject("Pod", "other/rival-0"),))
+        remedies = [with_side_effects(case, deletion)]
+        (shown,) = helpful_changes(remedies, Audience("team"))
+        (hidden,) = helpful_changes(remedies, Audience("team", lambda subject: "/other/" not in subject))
+    assert [(each.subject, each.pods, each.gpus) for each in shown.loses] == [("Job/other/rival", 1, 1)]
+    assert shown.gains == ("Job/other/eval",)
+    assert shown.others == "stops 1 Pod with 1 GPU; may help Job other/eval"
+    assert (hidden.loses, hidden.gains, hidden.others) == ((), (), "stops 1 Pod")
+
+
+def test_no_remedy_stops_a_pod_of_the_job_itself(tmp_path):
+    with case_of(tmp_path, node("a"), job(ONE_GPU, 2), pod_of("train", 0, "a"), pod_of("train", 1)) as case:
+        deletion = Remedy(kind="delete", phrase=(), edits=(DeleteObject("Pod", "team/train-0"),))
+        assert with_side_effects(case, deletion) is None
+        assert (
+            with_side_effects(case, Remedy(kind="raisePriority", phrase=(), evicts=("team/train-0",))) is None
+        )
+
+
+def test_the_commands_for_nodes_make_all_of_a_change_or_are_left_out(tmp_path):
+    def clear(made):
+        made["spec"] = {}
+        made["metadata"]["labels"] = {"pool": "ml"}
+
+    broken = node("b", taints=[{"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}])
+    with case_of(tmp_path, node("a", unschedulable=True, taints=[TAINT]), broken, job(ONE_GPU, 1)) as case:
+        assert commands_for(case, [ChangeObject("Node", "a", clear)]) == (
+            "kubectl uncordon a",
+            "kubectl taint node a pool:NoSchedule-",
+            "kubectl label node a pool=ml --overwrite",
+        )
+        assert commands_for(case, [ChangeObject("Node", name, clear) for name in "ab"]) == ()
