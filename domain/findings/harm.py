@@ -11,7 +11,7 @@ class Harm(enum.IntEnum):
     """What a remedy costs, the least first."""
 
     NOTHING = enum.auto()
-    NODES_OR_TIME = enum.auto()
+    MORE_NODES = enum.auto()
     STOPS_OTHERS = enum.auto()
     FEWER_PODS = enum.auto()
     RECREATES = enum.auto()
@@ -21,7 +21,7 @@ class Harm(enum.IntEnum):
 
 
 _KINDS: Final = {
-    Harm.NODES_OR_TIME: "addNode addNodes scaleUp waitForJobs",
+    Harm.MORE_NODES: "addNode addNodes scaleUp",
     Harm.STOPS_OTHERS: "delete",
     Harm.FEWER_PODS: "lowerMinimum",
     Harm.RECREATES: "changeScheduler changeTemplate dropConstraint fixTemplate raisePriority renameResource "
