@@ -31,6 +31,7 @@ from ganger.replay.forking.outcomes import CANNOT_TELL, EntityOutcome
 _MOST_WAITING_LINES = 5
 _EFFECTS = {
     "starts": ("starts", "start"),
+    "spared": ("is not preempted", "are not preempted"),
     "moves": ("runs on other nodes", "run on other nodes"),
     "waits": ("then waits", "then wait"),
     "stops": ("loses Pods", "lose Pods"),

@@ -12,7 +12,7 @@ from ganger.replay.comparing.still_waiting import WaitingJobs
 from ganger.replay.forking.forks import Fork
 from ganger.replay.forking.outcomes import CANNOT_TELL, EntityOutcome, WhatIfPart
 
-JobEffect = Literal["starts", "moves", "waits", "stops", "unknown", "differs"]
+JobEffect = Literal["starts", "spared", "moves", "waits", "stops", "unknown", "differs"]
 
 
 class OutcomeDifference(WhatIfPart, frozen=True, kw_only=True):
@@ -96,6 +96,8 @@ def _effect(
         return "waits" if _waiting(after) > _waiting(before) else "stops"
     if any(each.verdict == CANNOT_TELL for each in after):
         return "unknown"
+    if any(each.evicted for each in before) and not any(each.evicted for each in after):
+        return "spared"
     return "starts" if has > had else "moves" if has_moved else "differs"
 
 

@@ -96,8 +96,9 @@ def _preempted(store: Store, victim: Manifest, *listed: Manifest) -> Night:
 
 def test_a_node_saves_the_victim(sqlite_store: Store) -> None:
     text = _preempted(sqlite_store, ETL).text(_more)
+    assert text.startswith("2 of 2 jobs affected: 1 is not preempted, ")
     assert "boss Scheduled after 5s, on n1 Scheduled immediately, on extra" in text
-    assert "etl 1 Pod Deleted, 1 preempted by Pod/default/boss 1 Pod Scheduled, on n1" in text
+    assert "Job/default/job 1 Pod Deleted, 1 preempted by Pod/default/boss 1 Pod Scheduled, on n1" in text
     assert "taken as unlimited: default/etl" in text
     assert "not apply" not in text
 
