@@ -30,6 +30,10 @@ MOST_OF_INDEX: Final = 16 << 20
 """Bytes of the table of contents of a zip archive, or of a header in a tar archive."""
 
 _PIECE: Final = 1 << 20
+_LARGE_OBJECT: Final = 128 << 10
+_MARKS_OF_OBJECT: Final = 3
+"""An object has `metadata`, and so have its templates."""
+
 _ASK_FOR_LESS: Final = "ask the cluster itself with --context, or save fewer namespaces with `kubectl get -n`"
 
 
@@ -56,12 +60,15 @@ class Allowance:
         if len(beginning) < WINDOW:
             self._bytes = self._within_limit(self._bytes + len(beginning))
             return beginning
+        marks = 0
         with TemporaryFile(prefix="ganger-") as copy:
             for piece in chain([beginning], iter(partial(file.read, _PIECE), b"")):
                 self._of_dump += copy.write(piece)
                 self.check_size(self._of_dump)
-                if b'"metadata"' not in piece:  # no objects in JSON, so the end need not be waited for
-                    self._bytes = self._within_limit(self._bytes + len(piece))
+                # What has too many objects in JSON for a dump, or too few, is refused before its end.
+                marks += (found := piece.count(b'"metadata"'))
+                self.check_objects(marks // _MARKS_OF_OBJECT)
+                self._bytes = self._within_limit(self._bytes + max(len(piece) - found * _LARGE_OBJECT, 0))
             copy.flush()
             return MappedText(copy.fileno(), 0, access=mmap.ACCESS_READ)
 
