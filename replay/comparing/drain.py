@@ -134,6 +134,8 @@ class Drain:
                     if spare[key] > 0:
                         spare[key] -= 1
                         yield pod
+                case _:
+                    pass  # the API server evicts no Pod that has several budgets
 
     def _refusal(self, pod: Pod) -> str:
         state, keys = self._fork.state, self._budgets_of(pod)
