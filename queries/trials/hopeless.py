@@ -30,7 +30,7 @@ from ganger.domain.state.state import State
 _MOST_ON_A_NODE: Final = 2**31
 
 
-class Demand(NamedTuple):
+class PlacesNeeded(NamedTuple):
     """An entity starts only if `needed` of its Pods get a place. `counts` are those of each shape."""
 
     counts: tuple[tuple[PodShape, int], ...]
@@ -44,9 +44,9 @@ class Demands:
 
     def __init__(self, position: int) -> None:
         self._position = position
-        self._known: dict[Hashable, Demand | None] = {}
+        self._known: dict[Hashable, PlacesNeeded | None] = {}
 
-    def of(self, state: State, entity: Entity) -> Demand | None:
+    def of(self, state: State, entity: Entity) -> PlacesNeeded | None:
         """None if only an attempt can tell what becomes of `entity`."""
         if entity.changed > self._position or state.devices.classes:
             return _demand(state, entity)
@@ -56,7 +56,7 @@ class Demands:
         return self._known[key]
 
 
-def _demand(state: State, entity: Entity) -> Demand | None:
+def _demand(state: State, entity: Entity) -> PlacesNeeded | None:
     pods, needed = list(state.pending_of(entity)), 1
     if state.has_claims(pods) or any(pod.deletion is not None for pod in pods):
         return None
@@ -68,7 +68,7 @@ def _demand(state: State, entity: Entity) -> Demand | None:
             return None
         needed = max(group.min_count - bound, 1)
     counts = Counter(pod.spec.shape for pod in pods)
-    return Demand(
+    return PlacesNeeded(
         tuple((replace(shape, images=()), count) for shape, count in counts.items()),  # they only score
         needed,
         pods[0].spec.scheduler,
@@ -134,7 +134,7 @@ class HopelessEntities:
             snapshot=self._state.position,
         )
 
-    def _unmet(self, entity: Entity) -> Demand | None:
+    def _unmet(self, entity: Entity) -> PlacesNeeded | None:
         """Its demand, if it is hopeless. A refusal can end a nomination, and a plugin can fail."""
         state = self._state
         if state.config.added_plugins or (demand := self._demands.of(state, entity)) is None:
