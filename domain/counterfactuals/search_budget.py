@@ -1,10 +1,8 @@
 """The limits of a search for helpful changes."""
 
 from collections.abc import Callable
-from contextlib import AbstractContextManager
 from typing import Final
 
-from ganger.domain.interruption import checked_by
 from ganger.domain.state.state import State
 
 DECISIONS: Final = 4_000
@@ -42,11 +40,8 @@ class SearchBudget:
         if self._left is None:
             self._left = decisions_for(len(state.node_records) + len(state.pods))
 
-    def interrupting(self) -> AbstractContextManager[None]:
-        """A context in which `stop` also ends a decision, by CutOff before the next run of a CEL selector."""
-        return checked_by(self._check_stop)
-
-    def _check_stop(self) -> None:
+    def check_stop(self) -> None:
+        """Raises CutOff if `stop` says so. It uses no decision."""
         if self._stop():
             raise CutOff
 

@@ -14,6 +14,7 @@ from ganger.queries.stages.case import Case
 from ganger.queries.stages.queue.kueue.lookup import ticket_of
 from ganger.queries.stages.runner import findings_of
 from ganger.queries.stages.side_effects import in_few_words, with_side_effects
+from ganger.queries.trials.deadlines import interrupted_by
 
 
 class Remedied(NamedTuple):
@@ -104,7 +105,7 @@ class _RemedyTests:
             return remedy
         try:
             self._budget.spend()
-            with self._budget.interrupting():
+            with interrupted_by(self._budget):
                 after = self._case.after(remedy.edits)
                 return remedy if after is None else _with_victims(_judged(remedy, findings_of(after)), after)
         except CutOff:

@@ -13,6 +13,7 @@ from ganger.domain.log.events import PodBound
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.owners import owner_of
+from ganger.queries.trials.deadlines import interrupted_by
 from ganger.queries.trials.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import SystemClass, as_stored, visible_of
@@ -73,7 +74,7 @@ def help_on(
     def workload_of(pod: Pod) -> str | None:
         return f"{kind}/{key}" if pod.key in job else owner_of(trial.manifest_at(pod.manifest)["metadata"])
 
-    with budget.interrupting():
+    with interrupted_by(budget):
         return what_helps(
             state, kind, key, stored=stored, workload_of=workload_of, fork=fork, imposed=imposed
         )

@@ -21,6 +21,7 @@ from ganger.domain.state.objects import starting_or_ending
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.queries.trials.deadlines import interrupted_by
 from ganger.queries.trials.hopeless import Demands, HopelessEntities
 from ganger.worker.cluster import Cluster
 
@@ -116,7 +117,7 @@ class Trial:
         """
         hopeless = HopelessEntities(self._own_state(), self._demands)
         try:
-            with budget.interrupting():
+            with interrupted_by(budget):
                 return self._run(goal, budget, hopeless, run_times=run_times)
         finally:
             hopeless.put_back()

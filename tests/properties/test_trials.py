@@ -16,6 +16,7 @@ from ganger.domain.findings.edits import DeleteObject, PutObject
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
+from ganger.queries.trials.deadlines import interrupted_by
 from ganger.queries.trials.hopeless import HopelessEntities
 from ganger.queries.trials.trial import Trial
 from ganger.store.engine import open_store
@@ -111,6 +112,6 @@ def test_gangs_without_room_cost_no_decision(store):
 
 def test_a_deadline_ends_a_decision_before_its_next_selector():
     selector, device = compile_selector('device.driver == "late.example"'), device_view("late.example", {})
-    with pytest.raises(CutOff), SearchBudget(stop=lambda: True).interrupting():
+    with pytest.raises(CutOff), interrupted_by(SearchBudget(stop=lambda: True)):
         selector.matches(device)
     assert selector.matches(device)
