@@ -125,7 +125,7 @@ def _could_use(shape: PodShape, node: NodeFacts, room: Mapping[str, int]) -> boo
     """By requests, nodeSelector and taints. Those that Kubernetes sets go with a cordon or a problem."""
     taints = (each for each in node.taints if not each.key.startswith("node.kubernetes.io/"))
     return (
-        all(amount <= room.get(name, 0) for name, amount in shape.requests)
+        all(int(amount) <= room.get(name, 0) for name, amount in shape.requests)
         and all(node.labels.get(key) == value for key, value in shape.node_selector)
         and all(each.effect == PREFER_NO_SCHEDULE or tolerated(each, shape.tolerations) for each in taints)
     )
