@@ -21,6 +21,7 @@ from ganger.domain.explaining.explanation import (
 )
 from ganger.domain.explaining.next_try import missing_below
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.harm import least_harm_first
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.findings.shown import ShownAdmission, shown_finding
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
@@ -304,7 +305,7 @@ def _remedies(found: Remedied) -> list[Remedy]:
             each if each.edits or each.remains else replace(each, remains=remains)
             for each in finding.remedies
         ]
-    return sorted(remedies, key=lambda remedy: not remedy.proved)
+    return sorted(remedies, key=least_harm_first)
 
 
 def _is_further(other: Finding, finding: Finding) -> bool:
