@@ -94,7 +94,7 @@ def test_how_long_to_look_for_what_would_help(book: MemoryCluster, ganger: Gange
     none = json.loads(ganger(*words, "0").out)
 
     kinds = [change["kind"] for change in found["wouldHelp"]]
-    assert kinds == ["addNodes", "lowerMinimum", "delete", "lowerRequest", "raisePriority"]
+    assert kinds == ["addNodes", "delete", "lowerMinimum", "raisePriority", "lowerRequest"]
     assert found["wouldHelp"][1] == {
         "change": "lower minCount to 1",
         "proved": True,
