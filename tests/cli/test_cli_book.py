@@ -95,7 +95,7 @@ def test_how_long_to_look_for_what_would_help(book: MemoryCluster, ganger: Gange
 
     kinds = [change["kind"] for change in found["wouldHelp"]]
     assert kinds == ["addNodes", "delete", "lowerMinimum", "raisePriority", "lowerRequest"]
-    assert found["wouldHelp"][1] == {
+    assert found["wouldHelp"][2] == {
         "change": "lower minCount to 1",
         "proved": True,
         "kind": "lowerMinimum",
@@ -103,8 +103,14 @@ def test_how_long_to_look_for_what_would_help(book: MemoryCluster, ganger: Gange
         "from": "2",
         "to": "1",
         "evicts": [],
-        "commands": [],
+        "commands": [
+            "kubectl patch podgroup.scheduling.k8s.io big --type=merge "
+            """-p '{"spec":{"schedulingPolicy":{"gang":{"minCount":1}}}}' -n default"""
+        ],
         "remains": "",
+        "loses": [],
+        "gains": [],
+        "others": "",
     }
     assert (found["wouldHelpCutOff"], none["wouldHelpCutOff"], none["wouldHelp"]) == (False, False, [])
 
