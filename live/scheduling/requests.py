@@ -1,0 +1,198 @@
+"""The requests by which a scheduler acts on a cluster. They are sent outside its loop, and each only once.
+
+Who asks decides whether to ask again: without an answer, a request may or may not have been carried out.
+"""
+
+import os
+import ssl
+from collections import OrderedDict, deque
+from collections.abc import Callable, Mapping
+from concurrent.futures import Future
+from http import HTTPStatus
+from threading import Condition, Thread
+from typing import Any, Final, Literal, NamedTuple, Protocol
+
+import msgspec
+
+from ganger.live.api_server.connection_problems import problem_with
+from ganger.live.api_server.credentials import Credentials
+from ganger.live.api_server.errors import ClusterError
+from ganger.live.api_server.kubeconfig import Access
+from ganger.live.api_server.proxies import proxy_for
+from ganger.live.api_server.tls import tls_context
+from ganger.live.http_client.transport import NoAnswer, NoWay, Transport, body_of
+from ganger.live.http_client.urls import parse_url
+
+CONNECTIONS: Final = 16
+PATIENCE_S: Final = 40
+"""Longer than the 34 seconds after which an API server gives up a write by itself."""
+JSON: Final = "application/json"
+MERGE_PATCH: Final = "application/merge-patch+json"
+STRATEGIC_PATCH: Final = "application/strategic-merge-patch+json"
+
+
+class WriteRequest(NamedTuple):
+    """`path` has its query. `body` is sent as JSON; a PATCH is a strategic one unless `content_type` is set.
+
+    `urgent` requests go before all others. Among equals, the `lane`s take turns, and each keeps its order.
+    """
+
+    method: Literal["GET", "POST", "PATCH", "DELETE"]
+    path: str
+    body: Any = None
+    content_type: str | None = None
+    urgent: bool = False
+    lane: str = ""
+
+
+class ServerAnswer(NamedTuple):
+    """`code` is the HTTP status, or 0 if no answer came. Then `body` has the reason as `message`."""
+
+    code: int
+    body: Mapping[str, Any]
+
+    @property
+    def ok(self) -> bool:
+        return HTTPStatus.OK <= self.code < HTTPStatus.MULTIPLE_CHOICES
+
+    @property
+    def message(self) -> str:
+        """Why the request has failed, in one line."""
+        return " ".join(str(self.body.get("message") or f"status {self.code}").split())
+
+    @property
+    def version(self) -> str | None:
+        """The resourceVersion of the object in the answer."""
+        return (self.body.get("metadata") or {}).get("resourceVersion")
+
+
+class Requests(Protocol):
+    """The way to the API server."""
+
+    def send(self, request: WriteRequest) -> Future[ServerAnswer]:
+        """Never waits. Cancelling the future succeeds for as long as the request has not left."""
+
+
+def pod_path(key: str) -> str:
+    """The path of the Pod `namespace/name`."""
+    namespace, _, name = key.partition("/")
+    return f"/api/v1/namespaces/{namespace}/pods/{name}"
+
+
+def no_answer(reason: str) -> ServerAnswer:
+    return ServerAnswer(0, {"message": reason})
+
+
+_Queued = tuple[WriteRequest, Future[ServerAnswer]]
+
+
+class RequestPool:
+    """Sends requests to the API server of `access`, on up to `connections` threads.
+
+    `leads` is asked just before each request, and `wake` is called after each answer, both on those threads.
+    """
+
+    def __init__(
+        self,
+        access: Access,
+        *,
+        leads: Callable[[], bool],
+        wake: Callable[[], None],
+        connections: int = CONNECTIONS,
+        environment: Mapping[str, str] = os.environ,
+    ) -> None:
+        url = parse_url(access.cluster.server)
+        assert url is not None, "an ApiClient has refused any other"
+        self._access, self._leads, self._wake = access, leads, wake
+        self._credentials = Credentials(access, secured=url.scheme == "https")
+        proxy, name = proxy_for(url, access.cluster.proxy_url, environment), access.cluster.tls_server_name
+        self._transports = [
+            Transport(url, proxy=proxy, tls=self._context, server_name=name or None)
+            for _ in range(connections)
+        ]
+        self._changed = Condition()
+        self._urgent: OrderedDict[str, deque[_Queued]] = OrderedDict()
+        self._others: OrderedDict[str, deque[_Queued]] = OrderedDict()
+        self._is_closed = False
+        self._threads: list[Thread] = []
+
+    def send(self, request: WriteRequest) -> Future[ServerAnswer]:
+        """Never waits. Cancelling the future succeeds for as long as the request has not left."""
+        future: Future[ServerAnswer] = Future()
+        with self._changed:
+            if self._is_closed:
+                future.set_result(no_answer("the scheduler has stopped"))
+                return future
+            lanes = self._urgent if request.urgent else self._others
+            lanes.setdefault(request.lane, deque()).append((request, future))
+            if len(self._threads) < len(self._transports):
+                transport = self._transports[len(self._threads)]
+                self._threads.append(Thread(target=self._work, args=[transport], name="send", daemon=True))
+                self._threads[-1].start()
+            self._changed.notify()
+        return future
+
+    def close(self) -> None:
+        """Send nothing more. What waits or is under way gets no answer."""
+        with self._changed:
+            self._is_closed = True
+            self._changed.notify_all()
+        for transport in self._transports:
+            transport.abort()
+        for thread in self._threads:
+            thread.join()
+
+    def _context(self) -> ssl.SSLContext:
+        return tls_context(self._access.cluster, self._credentials.certificate())
+
+    def _work(self, transport: Transport) -> None:
+        while (queued := self._next()) is not None:
+            request, future = queued
+            if not future.set_running_or_notify_cancel():
+                continue
+            try:
+                future.set_result(self._answer(transport, request))
+            except Exception as error:  # raised in the loop, by `result`
+                future.set_exception(error)
+            self._wake()
+        transport.close()
+
+    def _next(self) -> _Queued | None:
+        with self._changed:
+            self._changed.wait_for(lambda: self._urgent or self._others or self._is_closed)
+            lanes = self._urgent or self._others
+            if not lanes:
+                return None
+            name, lane = lanes.popitem(last=False)
+            queued = lane.popleft()
+            if lane:
+                lanes[name] = lane
+            return queued
+
+    def _answer(self, transport: Transport, request: WriteRequest) -> ServerAnswer:
+        try:
+            answer = self._exchange(transport, request)
+            if answer.code == HTTPStatus.UNAUTHORIZED and self._credentials.renew():
+                transport.close()  # a client certificate belongs to the connection
+                answer = self._exchange(transport, request)
+        except NoAnswer as error:
+            return no_answer(f"the API server {problem_with(error.cause)}")
+        except NoWay as error:
+            return no_answer(f"the API server {error}")
+        except ClusterError as error:
+            return no_answer(str(error))
+        return answer
+
+    def _exchange(self, transport: Transport, request: WriteRequest) -> ServerAnswer:
+        kind = request.content_type or (STRATEGIC_PATCH if request.method == "PATCH" else JSON)
+        headers = [("Accept", JSON), ("Content-Type", kind), *self._credentials.headers()]
+        if self._is_closed or not self._leads():
+            return no_answer("this replica does not lead")
+        document = None if request.body is None else msgspec.json.encode(request.body)
+        patience_s = self._access.request_timeout_s or PATIENCE_S
+        response = transport.request(request.method, request.path, headers, document, patience_s=patience_s)
+        body = body_of(response)
+        try:
+            return ServerAnswer(response.status, msgspec.json.decode(body, type=dict[str, Any]))
+        except (msgspec.DecodeError, UnicodeDecodeError):
+            return ServerAnswer(response.status, {"message": body[:200].decode(errors="replace")})
