@@ -1,0 +1,1 @@
+"""The volumes and devices of the Pods that are about to be bound."""
