@@ -578,19 +578,22 @@ Keep: TypeAlias = Literal["scheduling", "all"]
 
 
 class ClusterObserved(Fact, frozen=True, kw_only=True):
-    """The log follows a cluster that another scheduler runs: the first event of such a log.
+    """The log follows a real cluster: the first event of such a log.
 
-    What comes after it was observed there, and taken as it was. `cluster` is the uid of its namespace
+    The objects after it were observed there, and taken as it was. `cluster` is the uid of its namespace
     kube-system, empty where that is not known. `source` says what was read: `objects`, `watch`, `audit` or
     `api`. `lacks` has sentences about what the source leaves out. `minor` and `minor_from` are its
-    `version`. The event is repeated when these two change.
+    `version`. ganger decides for the Pods whose `schedulerName` is in `schedules`, and with `evicts_others`
+    it may preempt other Pods, too. The event is repeated when one of these four changes.
     """
 
     cluster: str = ""
+    evicts_others: bool = False
     keep: Keep = "scheduling"
     lacks: tuple[str, ...] = ()
     minor: int = 0
     minor_from: Evidence = "notRecorded"
+    schedules: tuple[str, ...] = ()
     source: str
 
     @property
@@ -601,6 +604,18 @@ class ClusterObserved(Fact, frozen=True, kw_only=True):
         """The event which says that the cluster has `version` now; none if that is no news."""
         changed = msgspec.structs.replace(self, minor=version.minor, minor_from=version.evidence)
         return [changed] if version.minor and changed != self else []
+
+    def handed_to(
+        self, schedules: tuple[str, ...], *, evicts_others: bool = False
+    ) -> "list[ClusterObserved]":
+        """The event which says that ganger decides for `schedules` now; none if that is no news."""
+        changed = msgspec.structs.replace(self, schedules=schedules, evicts_others=evicts_others)
+        return [changed] if changed != self else []
+
+    def can_follow(self, before: "ClusterObserved") -> bool:
+        """Whether this is news about the same record as `before`."""
+        same = (self.cluster, self.keep, self.lacks, self.source)
+        return self != before and same == (before.cluster, before.keep, before.lacks, before.source)
 
 
 class PodPlaced(Fact, frozen=True, kw_only=True):
@@ -849,7 +864,7 @@ PAYLOADS: dict[str, type[Payload]] = {payload.__name__: payload for payload in g
 """Every type of event by its name on the wire."""
 
 VERSIONS: dict[str, int] = dict.fromkeys(PAYLOADS, 1) | {
-    "ClusterObserved": 3,
+    "ClusterObserved": 4,
     "GroupAttempted": 2,
     "SchedulerConfigured": 3,
 }

@@ -25,6 +25,7 @@ def _as_it_was(payload: dict[str, Any]) -> dict[str, Any]:
 UPCASTERS: dict[tuple[str, int], Upcaster] = {
     ("ClusterObserved", 1): _as_it_was,  # 2 says what is kept
     ("ClusterObserved", 2): _as_it_was,  # 3 has the version of Kubernetes
+    ("ClusterObserved", 3): _as_it_was,  # 4 says for which Pods ganger decides
     ("GroupAttempted", 1): with_facts,  # 2 has fields for facts that were only in sentences
     ("SchedulerConfigured", 1): _as_it_was,  # 2 has profiles and siblings
     ("SchedulerConfigured", 2): _as_it_was,  # 3 has plugins of other packages in profiles

@@ -121,7 +121,7 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
     attempt = _attempt(state, entity, now, found)
     evictions = tuple(_evictions(state, entity, waiting[0], found, now))
     bindings = [
-        (PodAssumed if pod.key in found.assumed else PodBound)(
+        (PodAssumed if state.schedules or pod.key in found.assumed else PodBound)(
             pod=pod.key, uid=pod.uid, group=pod.group, node=node
         )
         for pod, node in found.bindings

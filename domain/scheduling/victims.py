@@ -59,12 +59,15 @@ def units_below(state: State, priority: int) -> list[DisruptionUnit]:
     """All units that a preemptor of `priority` may evict, in any order.
 
     Pods that are being deleted are among them: they free their nodes in any case. Pods on nodes that do not
-    exist are not.
+    exist are not, nor is a unit with a Pod of another scheduler that may not be evicted.
     """
     lowest = min((*state.bound_priorities, *state.group_priorities), default=priority)
     if lowest >= priority:
         return []
-    return list(_units(state, priority))
+    units = _units(state, priority)
+    return (
+        [unit for unit in units if all(map(state.may_evict, unit.pods))] if state.schedules else list(units)
+    )
 
 
 def unit_priority(state: State, pod: Pod) -> int:

@@ -234,7 +234,10 @@ def _replace_pod(state: State, pod: Pod, updated: ev.PodUpdated, position: int, 
     if manifest.metadata.uid != pod.uid:
         raise CorruptLog(f"Pod {pod.key} has uid {pod.uid}, not {manifest.metadata.uid}")
     pod.spec = state.specs.read(manifest)
-    if pod.assumed is None or updated.node not in (None, pod.node):
+    if state.schedules:  # a node is never taken from a Pod: a manifest without one is older than the binding
+        if updated.node is not None:
+            pod.node, pod.assumed = state.name_of_node(updated.node), None
+    elif pod.assumed is None or updated.node not in (None, pod.node):
         pod.node, pod.assumed = state.name_of_node(updated.node), None
     pod.manifest = position
     pod.generation = manifest.metadata.generation
@@ -305,14 +308,24 @@ def _pod_assumed(state: State, assumed: ev.PodAssumed, position: int, at: int) -
 
 def _binding_completed(state: State, bound: ev.BindingCompleted, position: int, at: int) -> None:
     pod = _the_pod(state, bound.pod, bound.uid)
+    if state.schedules and pod.bound_to == bound.node:
+        return  # a manifest has shown the node already
     if pod.key not in state.assumed or pod.node != bound.node:
         raise CorruptLog(f"Pod {pod.key} does not wait to be bound to {bound.node}")
-    del state.assumed[pod.key]
-    pod.assumed, pod.condition, pod.revision = None, scheduled_since(at), position
+    _complete_binding(state, pod, position, at)
+
+
+def _complete_binding(state: State, pod: Pod, position: int, at: int) -> None:
+    if pod.assumed is not None:
+        state.assumed.pop(pod.key, None)
+        pod.assumed, pod.condition, pod.revision = None, scheduled_since(at), position
 
 
 def _pod_placed(state: State, placed: ev.PodPlaced, position: int, at: int) -> None:
     pod = _the_pod(state, placed.pod, placed.uid)
+    if state.schedules and pod.node == placed.node:
+        _complete_binding(state, pod, position, at)
+        return
     if pod.node is not None:
         raise CorruptLog(f"Pod {pod.key} cannot have got {placed.node}: it is on {pod.node}")
     _put_on_node(state, pod, placed.node, position, at)
@@ -355,8 +368,8 @@ def _verdict_observed(state: State, verdict: ev.VerdictObserved, position: int, 
             group.disruption = condition
         group.revision = position
         entity = state.entity_with(kind, key)
-    if entity is None or verdict.status != "False":
-        return
+    if entity is None or verdict.status != "False" or state.schedules:
+        return  # where ganger decides, only its own attempts count
     entity.attempts = max(entity.attempts, verdict.attempts)
     if entity.hold is None:
         _refused_elsewhere(state, entity, verdict, position)
@@ -786,12 +799,38 @@ def _victim_priority_changed(state: State, group: Group, position: int) -> None:
 # The rest
 
 
-def _cluster_observed(state: State, observed: ev.ClusterObserved, position: int, _: int) -> None:
-    if position != 1 and (
-        state.observed is None or observed not in state.observed.changed_to(observed.version)
-    ):
+def _cluster_observed(state: State, observed: ev.ClusterObserved, position: int, at: int) -> None:
+    before = state.observed
+    if before is None and position == 1:
+        state.follow(observed)
+    elif before is None or not observed.can_follow(before):
         raise CorruptLog("only the first event can say that the log follows a real cluster")
+    elif (before.schedules, before.evicts_others) == (observed.schedules, observed.evicts_others):
+        state.follow(observed)
+    else:
+        _hand_over(state, observed, position, at)
+
+
+def _hand_over(state: State, observed: ev.ClusterObserved, position: int, at: int) -> None:
+    """Other Pods are ganger's now. The queue begins anew, and what it will not carry out is taken back."""
+    keys = [key for key, pod in state.pods.items() if pod.bound_to is None or key in state.evicted]
+    pods = [state.pod_to_change(key) for key in keys]
+    for pod in pods:
+        state.remove_pod(pod)
+    for name in list(state.queue.entities):
+        state.queue.drop(name)
     state.follow(observed)
+    for pod in pods:
+        node = pod.node
+        if pod.assumed is not None and pod.spec.scheduler not in state.schedules:
+            pod.node, pod.assumed, pod.revision = None, None, position
+        is_victim = pod.deletion is not None and not pod.deletion_observed
+        if is_victim and not (state.schedules and state.may_evict(pod)):
+            pod.deletion, pod.disruption, pod.revision = None, None, position
+        state.add_pod(pod)
+        _mark_absence(state, node, position, at)
+    for pod in pods:
+        _update_entity(state, pod, position, at)
 
 
 def _not_understood(state: State, unread: ev.NotUnderstood, position: int, _: int) -> None:

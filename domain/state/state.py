@@ -69,7 +69,9 @@ class State:
         self.at = 0
         self.config = SchedulerConfigured()
         self.observed: ClusterObserved | None = None
-        """What the log follows if that is a cluster which another scheduler runs."""
+        """What the log follows if its objects come from a real cluster."""
+        self.schedules: tuple[str, ...] = ()
+        """The scheduler names for which ganger decides in that cluster."""
         self.listed: set[tuple[str, str]] = set()
         """The kind and the namespace of each KindListed."""
         self.pods: dict[str, Pod] = {}
@@ -107,8 +109,19 @@ class State:
 
     def follow(self, observed: ClusterObserved) -> None:
         """Be the State of an observed cluster, with the rules of its version."""
-        self.observed = observed
+        self.observed, self.schedules = observed, observed.schedules
         self.nodes.count_empty_labels(as_domain=observed.version.empty_label_is_domain)
+
+    @property
+    def others_decide(self) -> bool:
+        """Whether the log only follows what other schedulers decide."""
+        return self.observed is not None and not self.schedules
+
+    def may_evict(self, pod: Pod) -> bool:
+        """Whether the configuration allows `pod` to be a victim."""
+        if self.observed is None or not self.schedules:
+            return True
+        return self.observed.evicts_others or pod.spec.scheduler in self.schedules
 
     @property
     def volumes(self) -> VolumeObjects:
@@ -171,7 +184,7 @@ class State:
             return PodStage.ENDED
         if pod.node is not None:
             return PodStage.BOUND
-        if self.observed is not None or pod.spec.scheduler in self.config.scheduler_names:
+        if pod.spec.scheduler in (self.schedules or self.config.scheduler_names) or self.others_decide:
             return PodStage.PENDING
         return PodStage.FOREIGN
 

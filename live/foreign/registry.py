@@ -4,12 +4,13 @@ from ganger.live.foreign.adapter import Adapter
 from ganger.live.foreign.coscheduling import Coscheduling
 from ganger.live.foreign.kai import Kai
 from ganger.live.foreign.kueue import Kueue
+from ganger.live.foreign.labelled import Labelled
 from ganger.live.foreign.leaderworkerset import LeaderWorkerSet
 from ganger.live.foreign.volcano import Volcano
 from ganger.live.kept_objects import KeptEvent
 from ganger.live.verdicts import Verdict, repeated
 
-ADAPTERS: tuple[Adapter, ...] = (Volcano(), Coscheduling(), Kai(), Kueue(), LeaderWorkerSet())
+ADAPTERS: tuple[Adapter, ...] = (Volcano(), Coscheduling(), Kai(), Labelled(), Kueue(), LeaderWorkerSet())
 """A Pod that several of them know belongs to the gang of the first: it is the one that is scheduled."""
 
 _BY_KIND = {kind: adapter for adapter in ADAPTERS for kind in adapter.kinds}

@@ -1,0 +1,21 @@
+"""Gangs that two labels of their Pods declare, for which a cluster needs no CRD."""
+
+from ganger.domain.kube.gang_labels import GANG_MINIMUM, GANG_NAME, minimum_in
+from ganger.live.foreign.adapter import Adapter, ForeignGang
+from ganger.live.kept_objects import KeptPod
+
+
+class Labelled(Adapter):
+    """The Pods of a namespace with one name in their label. kube-scheduler starts them one by one."""
+
+    system = "labels"
+    schedules = False
+
+    def gang_of(self, pod: KeptPod) -> str | None:
+        """What the label says."""
+        return (pod.metadata.labels or {}).get(GANG_NAME)
+
+    def implied_by(self, pod: KeptPod) -> ForeignGang | None:
+        """The gang with the minimum in the other label; None if that is no number."""
+        minimum = minimum_in((pod.metadata.labels or {}).get(GANG_MINIMUM, ""))
+        return None if minimum is None else ForeignGang(minimum)
