@@ -139,7 +139,7 @@ def _pod_changed(payload: ev.PodAdded | ev.PodUpdated | ev.PodDeleted, changed: 
         case ev.PodDeleted():
             return f"deleted from {payload.node}"
         case ev.PodUpdated():
-            parts = []
+            parts = ["is no longer preempted"] if payload.spared else []
             if payload.object is not UNSET:
                 parts.append(f"changed ({', '.join(changed)})" if changed else "changed")
             if payload.status is not UNSET:

@@ -72,13 +72,17 @@ class PodAdded(Fact, frozen=True, kw_only=True):
 
 
 class PodUpdated(Fact, frozen=True, kw_only=True):
-    """A Pod changed: its whole `object`, or its `status` alone, or a deletion began."""
+    """A Pod changed: its whole `object`, or its `status` alone, or a deletion began.
+
+    `spared` says that its eviction was called off before a real cluster had deleted it.
+    """
 
     deletion: Deletion | None = None
     group: str | None = None
     key: str
     node: str | None = None
     object: msgspec.Raw | UnsetType = UNSET
+    spared: bool = False
     status: msgspec.Raw | UnsetType = UNSET
 
 

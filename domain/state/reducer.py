@@ -166,6 +166,9 @@ def _pod_added(state: State, added: ev.PodAdded, position: int, at: int) -> None
 def _pod_updated(state: State, updated: ev.PodUpdated, position: int, at: int) -> None:
     pod = _the_pod(state, updated.key, None)
     pod.revision = position
+    if updated.spared:
+        _pod_spared(state, pod, position)
+        return
     if state.observed is not None and updated.group != pod.group:
         _change_group(state, pod, updated.group, position, at)
     if _is_status_report(updated, pod) and updated.status is not UNSET:
@@ -244,7 +247,8 @@ def _replace_pod(state: State, pod: Pod, updated: ev.PodUpdated, position: int, 
     pod.held_back = bool(manifest.metadata.finalizers)
     pod.run_us = run_time(manifest.metadata)
     deletion = _deletion_in(manifest.metadata, at)
-    if deletion is not None and not _is_known_deletion(manifest.metadata, pod.deletion):
+    is_news = state.observed is not None or not _is_known_deletion(manifest.metadata, pod.deletion)
+    if deletion is not None and is_news:
         pod.deletion, pod.deletion_observed = deletion, True
     return manifest.status
 
@@ -423,6 +427,23 @@ def _pod_evicted(state: State, evicted: ev.PodEvicted, position: int, _: int) ->
         entity.changed = position
         state.queue.put(entity)
     hints.pod_deletion_began(state, pod.spec, position)
+
+
+def _pod_spared(state: State, pod: Pod, position: int) -> None:
+    """Undo the eviction of `pod`. A preemptor that has counted on its room must look again."""
+    if pod.disruption is None or pod.deletion_observed:
+        raise CorruptLog(f"Pod {pod.key} cannot be spared: it does not wait to be deleted")
+    state.remove_pod(pod)
+    pod.disruption, pod.deletion = None, None
+    pod.generation -= 1
+    state.add_pod(pod)
+    for group in () if pod.group is None else state.root_of(pod.group).groups:
+        if group.disruption and not any(each.disruption for each in state.bound_below(group.kind, group.key)):
+            group.disruption, group.revision = None, position
+    for key in sorted(state.nominated):
+        if (entity := state.entity_of(state.pods[key])) is not None:
+            entity.changed = position
+            state.queue.put(entity)
 
 
 def _begin_deletion(pod: Pod, deletion: ev.Deletion) -> None:

@@ -152,7 +152,7 @@ class RequestPool:
                 continue
             try:
                 future.set_result(self._answer(transport, request))
-            except Exception as error:  # raised in the loop, by `result`
+            except Exception as error:  # noqa: BLE001 — raised in the loop, by `result`
                 future.set_exception(error)
             self._wake()
         transport.close()

@@ -1,0 +1,271 @@
+"""Binds the assumed Pods of the State: those of one decision pass one barrier, or all are given up.
+
+Before the barrier, all members get their volumes and devices and pass a dry run. That reserves nothing, so a
+member can still be refused after it. Then that member alone is given up, and the gang is short.
+
+Only the watch completes a binding. A Pod keeps its room for as long as a binding of it may still arrive.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from http import HTTPStatus
+from typing import Final, TypeAlias
+
+from ganger.domain.log.events import BindingFailed, Payload, PodAssumed
+from ganger.domain.state.conditions import SCHEDULER_ERROR
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.pre_bind import BIND_TIMEOUT_US
+from ganger.domain.state.state import State
+from ganger.live.scheduling.carrier import Scene
+from ganger.live.scheduling.claims.readiness import ClaimsReady, ClaimsRefused, Readiness
+from ganger.live.scheduling.last_check import decision_about, missing_members, node_problem
+from ganger.live.scheduling.pod_requests import PodRequests
+from ganger.live.scheduling.requests import ServerAnswer
+
+POSITION_ANNOTATION: Final = "ganger.dev/log-position"
+"""On a bound Pod: the position of its PodAssumed in the log."""
+SERVER_ERRORS: Final = 3
+"""So many answers with 500 are a refusal. A webhook that cannot be reached gives them, for example."""
+
+_CHECK, _BIND, _GIVE_UP = "check the binding of", "bind", "give up"
+_PASSING: Final = (0, HTTPStatus.UNAUTHORIZED, HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
+
+Prepare: TypeAlias = Callable[[Scene, Pod], Readiness]
+
+
+class Binder:
+    """The carrier of PodAssumed. `prepare` tells whether a Pod has its volumes and devices."""
+
+    def __init__(self, prepare: Prepare) -> None:
+        self._prepare = prepare
+        self._barriers: list[_Barrier] = []
+
+    def turn(self, scene: Scene) -> Sequence[Payload]:
+        if scene.is_first:
+            self.close()
+        for barrier in self._barriers:
+            barrier.follow(scene.cluster.state)
+        self._barriers = [barrier for barrier in self._barriers if barrier.members]
+        self._barriers += self._new_barriers(scene)
+        return [failed for barrier in self._barriers for failed in barrier.turn(scene, self._prepare)]
+
+    def close(self) -> None:
+        for barrier in self._barriers:
+            for member in barrier.members:
+                member.requests.cancel()
+        self._barriers = []
+
+    def _new_barriers(self, scene: Scene) -> list["_Barrier"]:
+        state = scene.cluster.state
+        known = {member.requests.key for barrier in self._barriers for member in barrier.members}
+        decisions: dict[tuple[str, int | None], list[Pod]] = {}
+        for pod in (state.pods[key] for key in state.assumed if key not in known):
+            decisions.setdefault((state.entity_name(pod), pod.assumed), []).append(pod)
+        if not decisions:
+            return []
+        seen = () if scene.is_first else scene.events
+        positions = {each.payload.uid: each.position for each in seen if isinstance(each.payload, PodAssumed)}
+        return [_Barrier(scene, entity, pods, positions) for (entity, _), pods in decisions.items()]
+
+
+class _Member:
+    """An assumed Pod. `position` is that of its PodAssumed; None if an earlier leader may have bound it."""
+
+    def __init__(self, scene: Scene, pod: Pod, entity: str, position: int | None) -> None:
+        self.requests = PodRequests(scene, pod, entity)
+        self.node, self.assumed = str(pod.node), pod.assumed
+        self.is_ready = self.has_passed = False
+        self.failure: str | None = None
+        """Why it is given up."""
+        self.may_land = position is None
+        """Whether a binding without an answer may still succeed."""
+        self._position = position
+        self._server_errors = 0
+        self._conflict: tuple[str, str] | None = None
+        """The message of a 409 or 404 until the Pod is read, and the resourceVersion that was sent."""
+        self._sent_version = ""
+
+    @property
+    def is_bound(self) -> bool:
+        """Whether the server has said so, of whichever node."""
+        return self.requests.node is not None
+
+    @property
+    def is_open(self) -> bool:
+        return not (self.is_bound or self.requests.is_leaving)
+
+    @property
+    def can_be_given_up(self) -> bool:
+        return not self.may_land and self.requests.under_way != _BIND
+
+    def fail(self, reason: str) -> None:
+        if self.failure is None:
+            self.failure = reason
+            self.requests.cancel()
+
+    def take_answer(self, now: int) -> None:
+        if (taken := self.requests.answer(now)) is None:
+            return
+        purpose, answer = taken
+        if purpose in (_CHECK, _BIND):
+            self._binding_answered(answer, is_dry=purpose == _CHECK)
+        elif purpose == _GIVE_UP:
+            self.may_land &= not answer.ok
+        elif self.requests.version and self._conflict is not None:
+            (message, sent), self._conflict = self._conflict, None
+            if self.is_open and sent in ("", self.requests.version):  # no change of the Pod explains it
+                self.fail(message)
+        if not self.is_open:
+            self.requests.await_watch(now)
+
+    def ask(self, scene: Scene, *, is_dry: bool) -> None:
+        """Send the next request, if one is due."""
+        requests = self.requests
+        if not requests.may_ask(scene.now):
+            return
+        if not self.is_open:
+            requests.read(scene)
+        elif self.failure is not None:
+            if self.may_land:
+                self._void_bindings(scene, self.failure)
+        elif self._conflict is not None or not (requests.version or is_dry):
+            requests.read(scene)
+        elif not (is_dry and self.has_passed):
+            self._bind(scene, is_dry=is_dry)
+
+    def _void_bindings(self, scene: Scene, message: str) -> None:
+        if not self.requests.version:
+            self.requests.read(scene)
+            return
+        condition = {"type": "PodScheduled", "status": "False", "reason": SCHEDULER_ERROR, "message": message}
+        self.requests.void_earlier(scene, _GIVE_UP, condition)
+
+    def _bind(self, scene: Scene, *, is_dry: bool) -> None:
+        requests = self.requests
+        if self._position is None:
+            decided = decision_about(scene.cluster, scene.cluster.state.pods[requests.key], PodAssumed)
+            self._position = 0 if decided is None else decided.position
+        self._sent_version = "" if is_dry else requests.version
+        metadata = {
+            "name": requests.key.partition("/")[2],
+            "uid": requests.uid,
+            "resourceVersion": self._sent_version,
+            "annotations": {POSITION_ANNOTATION: str(self._position)} if self._position else {},
+        }
+        target = {"kind": "Node", "name": self.node}
+        binding = {"apiVersion": "v1", "kind": "Binding", "metadata": metadata, "target": target}
+        purpose, below = (_CHECK, "/binding?dryRun=All") if is_dry else (_BIND, "/binding")
+        requests.ask(scene, purpose, "POST", below, binding)
+
+    def _binding_answered(self, answer: ServerAnswer, *, is_dry: bool) -> None:
+        if answer.ok:
+            self.has_passed = True
+            self.requests.node = None if is_dry else self.node
+            return
+        message = f"binding of Pod {self.requests.key} to node {self.node} was refused: {answer.message}"
+        if answer.code in (HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND):
+            self._conflict = message, self._sent_version
+        elif answer.code in _PASSING or answer.code >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            self.may_land |= not is_dry
+            self._server_errors += answer.code == HTTPStatus.INTERNAL_SERVER_ERROR
+            if self._server_errors >= SERVER_ERRORS:
+                self.fail(message)
+        else:
+            self.fail(message)
+
+
+class _Barrier:
+    """The Pods that one decision has assumed, for as long as they are."""
+
+    def __init__(self, scene: Scene, entity: str, pods: Sequence[Pod], positions: dict[str, int]) -> None:
+        self.members = [_Member(scene, pod, entity, positions.get(pod.uid)) for pod in pods]
+        self._is_passed = False
+        self._deadline = scene.now + BIND_TIMEOUT_US
+        self._failure: str | None = None
+        if any(member.may_land for member in self.members):
+            self._failure = missing_members(scene.cluster.state, pods)
+
+    def follow(self, state: State) -> None:
+        """Drop the members that are not assumed any more."""
+        left = []
+        for member in self.members:
+            key = member.requests.key
+            pod = state.pods.get(key)
+            if pod is None or pod.uid != member.requests.uid:
+                self._failure = self._failure or f"Pod {key} was deleted before it was bound"
+            elif (pod.node, pod.assumed) == (member.node, member.assumed):
+                left.append(member)
+                continue
+            elif pod.bound_to is None:
+                self._failure = self._failure or f"Pod {key} has lost its node before it was bound"
+            member.requests.cancel()
+        self.members = left
+
+    def turn(self, scene: Scene, prepare: Prepare) -> list[BindingFailed]:
+        state = scene.cluster.state
+        for member in self.members:
+            member.take_answer(scene.now)
+            is_tried = member.is_open and member.failure is None
+            if is_tried and (problem := self._problem(scene, member, prepare)):
+                member.fail(problem)
+        if not self._is_passed:
+            self._judge(state)
+        if self._is_passed or self._failure or all(each.is_ready or each.is_bound for each in self.members):
+            for member in self.members:
+                member.ask(scene, is_dry=not self._is_passed)
+        return list(self._given_up(state))
+
+    def _problem(self, scene: Scene, member: _Member, prepare: Prepare) -> str | None:
+        """Why `member` is not to be bound, as far as the State tells."""
+        state = scene.cluster.state
+        pod = state.pods[member.requests.key]
+        if pod.deletion is not None:
+            return f"Pod {pod.key} is being deleted"
+        if not member.is_ready and self._failure is None:
+            prepared = prepare(scene, pod)
+            if isinstance(prepared, ClaimsRefused):
+                return prepared.reason
+            member.is_ready = isinstance(prepared, ClaimsReady)
+        if scene.now >= self._deadline and (
+            self._is_passed or not member.is_ready or member.requests.failures
+        ):
+            lacks = "an answer of the API server" if member.is_ready else "its volumes or devices"
+            return f"Pod {pod.key} has timed out waiting for {lacks}"
+        is_due = member.requests.may_ask(scene.now) and (self._is_passed or not member.has_passed)
+        return node_problem(state, pod) if is_due else None
+
+    def _judge(self, state: State) -> None:
+        """Pass the barrier, fail all members, or go on waiting."""
+        for member in self.members:
+            if member.requests.is_leaving:
+                self._failure = self._failure or f"Pod {member.requests.key} is being deleted"
+            elif not member.is_bound:
+                self._failure = self._failure or member.failure
+        unbound = [member for member in self.members if not member.is_bound]
+        if self._failure is None and all(member.has_passed for member in unbound):
+            problems = (node_problem(state, state.pods[member.requests.key]) for member in unbound)
+            self._failure = next(filter(None, problems), None)
+            self._is_passed = self._failure is None
+        if self._failure is not None:
+            for member in self.members:
+                member.fail(self._failure)
+
+    def _given_up(self, state: State) -> Iterator[BindingFailed]:
+        """The members that are pending again. Before the barrier, they all are at once."""
+        failed = []
+        for member in self.members:
+            pod = state.pods[member.requests.key]
+            if pod.deletion is not None:
+                # The server binds no Pod that is being deleted. A victim keeps its room until it is.
+                if pod.deletion_observed and not member.is_bound:
+                    failed.append((member, pod))
+            elif member.failure is not None and member.is_open:
+                if member.can_be_given_up:
+                    failed.append((member, pod))
+                elif not self._is_passed:
+                    return
+        for member, pod in failed:
+            message = member.failure or f"Pod {pod.key} is being deleted"
+            yield BindingFailed(group=pod.group, message=message, node=member.node, pod=pod.key, uid=pod.uid)
+            member.requests.cancel()
+        gone = {member for member, _ in failed}
+        self.members = [member for member in self.members if member not in gone]

@@ -1,0 +1,63 @@
+"""Whether a decision still holds when it is carried out. The API server checks none of this."""
+
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import Final
+
+from ganger.domain.kube.resources import PODS
+from ganger.domain.log.events import Event, PodAssumed, PodEvicted
+from ganger.domain.nodes.plugins.plugin import NodeFilter
+from ganger.domain.nodes.plugins.registry import filter_named
+from ganger.domain.state.objects import COMPOSITE, Group, Pod
+from ganger.domain.state.state import State
+from ganger.worker.cluster import Cluster
+
+_NODE_FILTERS: Final = ("NodeUnschedulable", "TaintToleration", "NodeAffinity")
+
+
+def node_problem(state: State, pod: Pod) -> str | None:
+    """Why the node of the assumed `pod` cannot take it any more; None if it can."""
+    name = str(pod.node)
+    if name not in state.nodes:
+        return f'node "{name}" not found'
+    node, shape, profile = state.nodes.facts(name), pod.spec.shape, state.profile_for([pod])
+    for plugin in map(filter_named, filter(profile.filters_by, _NODE_FILTERS)):
+        if isinstance(plugin, NodeFilter) and plugin.rules_out(node, shape):
+            return f"node {name} no longer takes Pod {pod.key}: {plugin.reason}"
+    if profile.filters_by("NodeResourcesFit"):
+        used = state.nodes.used(name)
+        from_devices = {request.resource for request in state.served_by_devices(pod.spec)}
+        for resource in (PODS, *(resource for resource, _ in shape.requests)):
+            allocatable = int(node.allocatable.get(resource, 0))
+            if used[resource] > allocatable and (allocatable or resource not in from_devices):
+                return f"node {name} no longer takes Pod {pod.key}: Insufficient {resource}"
+    return None
+
+
+def missing_members(state: State, pods: Sequence[Pod]) -> str | None:
+    """Which group of the assumed `pods` would stay below its minimum; None if none would."""
+    leaves = dict.fromkeys(pod.group for pod in pods if pod.group is not None)
+    groups = {(group.kind, group.key): group for leaf in leaves for group in state.root_of(leaf).groups}
+    for group in groups.values():
+        if not _has_minimum(state, group):
+            return f"{group.kind} {group.key} has lost members before they were bound"
+    return None
+
+
+def _has_minimum(state: State, group: Group) -> bool:
+    if group.kind != COMPOSITE:
+        return len(state.members_of(group.key).bound) >= group.min_count
+    chains = (state.root_of(leaf).groups for leaf in state.leaves_of(group.kind, group.key))
+    children = {
+        (child.kind, child.key): child
+        for chain in chains
+        for child, parent in pairwise(chain)
+        if (parent.kind, parent.key) == (group.kind, group.key)
+    }
+    return sum(_has_minimum(state, child) for child in children.values()) >= group.min_count
+
+
+def decision_about(cluster: Cluster, pod: Pod, kind: type[PodAssumed | PodEvicted]) -> Event | None:
+    """The newest event of this `kind` about `pod`; None if the log was cut after it."""
+    history = cluster.log.history(pod.subject, newest_first=True)
+    return next((cluster.event(each.position) for each in history if each.type == kind.__name__), None)

@@ -1,0 +1,116 @@
+"""Requests about one Pod, one at a time, each with the resourceVersion that it is meant for.
+
+The lease fences the log, not the API server, so a request can arrive long after its sender was replaced.
+With uid and resourceVersion it can only succeed on the Pod as its sender knew it. Any change of the Pod
+therefore voids all requests that are still on their way.
+"""
+
+import logging
+from collections.abc import Mapping
+from concurrent.futures import Future
+from http import HTTPStatus
+from typing import Any, Final, Literal
+
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.state.objects import Pod
+from ganger.live.scheduling.carrier import Scene
+from ganger.live.scheduling.requests import ServerAnswer, WriteRequest, pod_path
+
+FIRST_PAUSE_US: Final = SECOND // 10
+LONGEST_PAUSE_US: Final = 10 * SECOND
+WATCH_PATIENCE_US: Final = 30 * SECOND
+"""If the watch does not show within this time what the server has answered, the Pod is read again."""
+
+log = logging.getLogger("ganger.scheduler")
+
+
+class PodRequests:
+    """What was asked about `pod`, and what the answers have shown of it."""
+
+    def __init__(self, scene: Scene, pod: Pod, lane: str) -> None:
+        self.key, self.uid = pod.key, pod.uid
+        self.version = scene.version_of("Pod", pod.key)
+        """Empty if the Pod must be read first."""
+        self.node: str | None = None
+        """Its `spec.nodeName`, if an answer has had one."""
+        self.is_leaving = False
+        """Whether an answer has shown that it is gone or being deleted."""
+        self.failures = 0
+        self._lane = lane
+        self._asked: tuple[str, Future[ServerAnswer]] | None = None
+        self._not_before = 0
+
+    @property
+    def under_way(self) -> str | None:
+        """The purpose of the request whose answer was not taken yet."""
+        return None if self._asked is None else self._asked[0]
+
+    def may_ask(self, now: int) -> bool:
+        return self._asked is None and now >= self._not_before
+
+    def ask(
+        self,
+        scene: Scene,
+        purpose: str,
+        method: Literal["GET", "POST", "PATCH", "DELETE"],
+        below: str = "",
+        body: Any = None,
+    ) -> None:
+        """Send a request to the path of the Pod, followed by `below`. `answer` returns `purpose` with it."""
+        request = WriteRequest(method, pod_path(self.key) + below, body, urgent=True, lane=self._lane)
+        self._asked = purpose, scene.requests.send(request)
+
+    def read(self, scene: Scene) -> None:
+        self.ask(scene, "read", "GET")
+
+    def set_condition(self, scene: Scene, purpose: str, condition: Mapping[str, str]) -> None:
+        metadata = {"uid": self.uid, "resourceVersion": self.version}
+        dated = {**condition, "lastTransitionTime": rfc3339(scene.now)}
+        self.ask(
+            scene, purpose, "PATCH", "/status", {"metadata": metadata, "status": {"conditions": [dated]}}
+        )
+
+    def void_earlier(self, scene: Scene, purpose: str, condition: Mapping[str, str]) -> None:
+        """Set `condition`, so that no earlier request can succeed any more."""
+        # A patch that changes nothing keeps the resourceVersion. The Pod cannot have this message already.
+        message = f"{condition['message']} (at resourceVersion {self.version})"
+        self.set_condition(scene, purpose, {**condition, "message": message})
+
+    def answer(self, now: int) -> tuple[str, ServerAnswer] | None:
+        """The purpose and the answer of the last request, once. After a failure, the next one must wait."""
+        if self._asked is None or not self._asked[1].done():
+            return None
+        (purpose, future), self._asked = self._asked, None
+        answer = future.result()
+        if answer.ok and answer.body.get("kind") == "Pod":
+            self._see(answer)
+        elif purpose == "read" and answer.code == HTTPStatus.NOT_FOUND:
+            self.is_leaving = True
+        elif not answer.ok or purpose == "read":
+            self._failed(purpose, answer, now)
+        return purpose, answer
+
+    def await_watch(self, now: int) -> None:
+        self.version, self._not_before = "", now + WATCH_PATIENCE_US
+
+    def cancel(self) -> None:
+        """Take the request back, if it has not left yet."""
+        if self._asked is not None and self._asked[1].cancel():
+            self._asked = None
+
+    def _see(self, answer: ServerAnswer) -> None:
+        metadata = answer.body["metadata"]
+        is_same = metadata.get("uid") == self.uid
+        self.is_leaving = not is_same or bool(metadata.get("deletionTimestamp"))
+        self.node = answer.body["spec"].get("nodeName") if is_same else None
+        self.version = answer.version or ""
+
+    def _failed(self, purpose: str, answer: ServerAnswer, now: int) -> None:
+        # A patch with another uid is refused as invalid.
+        if answer.code in (HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND, HTTPStatus.UNPROCESSABLE_ENTITY):
+            self.version = ""
+        if self.failures or answer.code != HTTPStatus.CONFLICT:
+            self._not_before = now + min(FIRST_PAUSE_US << self.failures, LONGEST_PAUSE_US)
+        self.failures += 1
+        if self.failures == 5:
+            log.warning("cannot %s Pod %s: %s; the scheduler keeps trying", purpose, self.key, answer.message)
