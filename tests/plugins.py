@@ -7,6 +7,9 @@ Loaded by `-p plugins` (pyproject.toml). The profile is `ci` where the variable 
 
 import gc
 import os
+from collections import defaultdict
+from collections.abc import Iterator
+from itertools import count
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -68,5 +71,22 @@ def pytest_collection_finish() -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     gc.set_threshold(50_000)  # as the command and the server do
+    config.addinivalue_line("markers", "sampled(every): outside CI, run the first case and one in `every`")
     if IN_CI:
         config.pluginmanager.register(NeededMustRun(), "needed-must-run")
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Leave out cases of the tests that are marked `sampled`, unless CI runs or tests were asked for."""
+    is_chosen = config.getoption("keyword") or any("::" in word for word in config.args)
+    if IN_CI or is_chosen or config.getoption("--rewrite-golden", default=False):
+        return
+    numbers: defaultdict[str, Iterator[int]] = defaultdict(count)
+    kept, left_out = [], []
+    for item in items:
+        mark = item.get_closest_marker("sampled")
+        number = next(numbers[item.nodeid.partition("[")[0]])
+        (left_out if mark and number % mark.kwargs["every"] else kept).append(item)
+    config.hook.pytest_deselected(items=left_out)
+    items[:] = kept

@@ -1,4 +1,7 @@
-"""CI does not let a test of PostgreSQL or in a browser be skipped; at one's own desk it may be."""
+"""CI does not let a test of PostgreSQL or in a browser be skipped; at one's own desk it may be.
+
+CI also runs every case of a test that is marked `sampled`.
+"""
 
 import os
 import subprocess
@@ -16,6 +19,28 @@ def test_store(store):
     if store == "{skipped}":
         pytest.skip("no server here")
 """
+SAMPLED = """
+import pytest
+
+@pytest.mark.sampled(every=3)
+@pytest.mark.parametrize("number", range(6))
+def test_few(number): ...
+
+@pytest.mark.parametrize("number", range(2))
+def test_all(number): ...
+"""
+
+
+def _pytest(folder: Path, tests: str, ci: str, *words: str) -> subprocess.CompletedProcess[str]:
+    (folder / "test_store.py").write_text(tests)
+    config = ["-c", str(REPO / "pyproject.toml"), "--rootdir", str(folder), "-p", "no:cacheprovider"]
+    return subprocess.run(
+        [sys.executable, "-m", "pytest", *config, *words, folder],
+        env=os.environ | {"CI": ci, "PYTHONPATH": str(REPO / "tests"), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
 
 
 @pytest.mark.parametrize(
@@ -29,14 +54,16 @@ def test_store(store):
     ],
 )
 def test_what_may_be_skipped(ci: str, skipped: str, expected: int, tmp_path: Path) -> None:
-    (tmp_path / "test_store.py").write_text(SKIPPING.format(skipped=skipped))
-    config = ["-c", str(REPO / "pyproject.toml"), "--rootdir", str(tmp_path), "-p", "no:cacheprovider"]
-    run = subprocess.run(
-        [sys.executable, "-m", "pytest", *config, tmp_path],
-        env=os.environ | {"CI": ci, "PYTHONPATH": str(REPO / "tests")},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
+    run = _pytest(tmp_path, SKIPPING.format(skipped=skipped), ci)
     assert run.returncode == expected, run.stdout + run.stderr
     assert "1 passed, 1 skipped" in run.stdout
+
+
+@pytest.mark.parametrize(
+    ("ci", "words", "expected"),
+    [("true", (), "8 passed in"), ("", (), "4 passed, 4 deselected"), ("", ("-k", "few"), "6 passed")],
+)
+def test_only_a_plain_run_outside_ci_is_sampled(
+    ci: str, words: tuple[str, ...], expected: str, tmp_path: Path
+) -> None:
+    assert expected in _pytest(tmp_path, SAMPLED, ci, *words).stdout
