@@ -10,9 +10,9 @@ from typing import NamedTuple
 import pytest
 
 from build import START, Manifest, group, node, pod
+from empty_store import open_new_store
 from ganger.cli.main import run
 from ganger.domain.kube.times import SECOND
-from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
@@ -68,7 +68,7 @@ class MemoryCluster:
 
     def __init__(self, folder: Path) -> None:
         uids = count(1)
-        self.store = open_store(str(folder / "ganger.db"), create=True, durable=False)
+        self.store = open_new_store(folder / "ganger.db")
         self.clock = VirtualClock(START)
         self.cluster = Cluster.open(
             self.store, "default", clock=self.clock, new_uid=lambda: f"uid-{next(uids)}"

@@ -7,9 +7,9 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any, NamedTuple
 
+from empty_store import open_new_store
 from ganger.live.files import Tally, opened_source
 from ganger.live.following import follow
-from ganger.store.engine import open_store
 from ganger.store.files.compression import open_archive
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -70,7 +70,7 @@ def observed(folder: Path, changes: Iterable[Change], *, listed: bool = False) -
     file = folder / "observed.json"
     file.write_text(json.dumps(as_listed(changes)) if listed else "\n".join(map(json.dumps, changes)))
     clock = VirtualClock(0)
-    with closing(open_store(str(folder / "log.db"), create=True, durable=False)) as store:
+    with closing(open_new_store(folder / "log.db")) as store:
         cluster = Cluster.open(store, "observed", clock=clock)
         with opened_source(file, file.name, Tally()) as source:
             assert follow(cluster, clock, [source]) == []

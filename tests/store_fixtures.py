@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from empty_store import empty_store
 from ganger.store.engine import Store, open_store, upgrade_store
 from ganger.store.log import EventLog
 from postgres import Postgres
@@ -60,7 +61,7 @@ def bare_postgres_url(postgres: Postgres) -> Iterator[str]:
 def sqlite_template(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """An empty store, to copy."""
     path = tmp_path_factory.mktemp("sqlite") / "template.db"
-    open_store(str(path), create=True).close()
+    path.write_bytes(empty_store())
     return path
 
 

@@ -4,6 +4,7 @@ from contextlib import closing
 from copy import deepcopy
 from functools import reduce
 from operator import getitem
+from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
@@ -15,13 +16,14 @@ import devices
 import volumes
 from advising import Advising
 from build import Manifest, node, pod
+from empty_store import open_new_store
 from ganger.cli.text.whatif import render_whatif
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.queries.trials.unknown_room import shortage_in_all
 from ganger.queries.waiting.queue import queue_of
 from ganger.queries.why import why
 from ganger.replay.comparing.whatif import whatif
-from ganger.store.engine import Store, open_store
+from ganger.store.engine import Store
 from ganger.testing.manifests import priority_class
 from odd_input import paths
 
@@ -214,7 +216,7 @@ def test_any_template_gets_an_answer(way: tuple[Any, ...], value: Any) -> None:
     reduce(getitem, way[:-1], pod_set)[way[-1]] = value
     with (
         TemporaryDirectory() as folder,
-        closing(open_store(f"{folder}/log.db", create=True, durable=False)) as store,
+        closing(open_new_store(Path(folder, "log.db"))) as store,
     ):
         cluster = Advising(store, *NODES, *DEVICES, TEMPLATE, DEFAULT_CLASS, _kueue(**pod_set)).cluster
         held = whatif(cluster, lambda _: []).held
