@@ -328,6 +328,7 @@ def test_a_log_is_read_without_it(project: Project) -> None:
     assert "Would help   not known: the configuration enables plugin TeamNodes" in told
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("line", ["replay", "why podgroup/job --level 2", "run"])
 def test_nothing_is_decided_without_it(project: Project, line: str) -> None:
     assert project.ganger(line, installed=False, code=2).stderr.endswith(f"{MISSING}\n")

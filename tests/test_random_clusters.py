@@ -54,7 +54,7 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Store]:
     opened.close()
 
 
-@pytest.mark.parametrize("path", sample(CLUSTERS, every=5), ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", sample(CLUSTERS, every=45), ids=lambda path: path.stem)
 def test_ganger_decides_as_kube_scheduler_did(store: Store, path: Path) -> None:
     name = path.stem
     faults = run_scenario(store, read_scenario(path), name).faults

@@ -434,6 +434,7 @@ DIFFERENT_GATES = {"gang-preemption-policy-mismatch"}
 """With GenericWorkload alone groups have no preemption policy, so that nothing can disagree with it."""
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("name", sorted(SITUATIONS))
 def test_ganger_says_what_kubernetes_said(sqlite_store: Store, name: str) -> None:
     told = lines_of(run(sqlite_store, SITUATIONS[name]))

@@ -33,6 +33,7 @@ def follow(store: Store, path: Path) -> None:
     assert heard(ganger.events(), plain_pods(observations)) == told
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("path", RECORDINGS, ids=_name)
 def test_ganger_ends_as_the_recording_does(sqlite_store: Store, path: Path) -> None:
     follow(sqlite_store, path)

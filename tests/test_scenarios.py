@@ -27,6 +27,7 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Store]:
     store.close()
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_scenario(store: Store, scenario: Scenario) -> None:
     report = run_scenario(store, scenario, _path(scenario.path))

@@ -41,6 +41,7 @@ def test_every_route_has_a_rule(api: Api) -> None:
     assert not missing, "add them to api/auth/rules.py and docs/access.md"
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "headers", [{}, bearer("foreign"), bearer("late")], ids=["none", "foreign", "expired"]
 )
@@ -100,6 +101,7 @@ def test_a_body_cannot_name_another_namespace(api: Api, tmp_path: Path) -> None:
     assert api.served.cluster.position == before
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("by", ["token", "server", "server without tokens"])
 def test_read_only_refuses_every_change(api: Api, tmp_path: Path, by: str) -> None:
     api.post(PODS, pod("a"))

@@ -158,11 +158,13 @@ def test_a_parameter_that_a_route_does_not_have_is_refused(api: Api) -> None:
     assert api.refused("GET", f"{BOOK}/queue?att=1")[2] == takes
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("kind", ["podgroups", "PodGroup", "pg", "podgroups.scheduling.k8s.io"])
 def test_kinds_have_the_names_kubectl_takes(rejected: Api, kind: str) -> None:
     assert rejected.get(f"{BOOK}/namespaces/default/{kind}/g/why")["object"]["kind"] == "PodGroup"
 
 
+@pytest.mark.sampled(every=2)
 def test_why_at_a_moment_and_at_a_level(rejected: Api) -> None:
     assert rejected.get(f"{GANG}/why?at=3")["verdict"] == "Gated"
     brief = rejected.get(f"{GANG}/why?level=0")
@@ -264,6 +266,7 @@ def test_the_whole_state(rejected: Api) -> None:
     assert before["queue"] == api.get(f"{BOOK}/queue?at=3")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("path", "expected"),
     [

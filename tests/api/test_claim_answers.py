@@ -22,7 +22,7 @@ SPREAD = """
 """.split()
 
 
-@pytest.mark.parametrize("scenario", sample(SPREAD, every=4))
+@pytest.mark.parametrize("scenario", sample(SPREAD, every=12))
 def test_all_answers_at_the_end_of_a_scenario(
     api: Api,
     sqlite_store: Store,

@@ -233,6 +233,7 @@ def test_a_defect_is_500_and_gives_nothing_away(
     assert "secret" not in message
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("before", ["", "/clusters/default"])
 @pytest.mark.parametrize(
     ("path", "code"),

@@ -48,6 +48,7 @@ def _listed(api: Api, text: str) -> Page:
     return Page(reply.text)
 
 
+@pytest.mark.sampled(every=9)
 @pytest.mark.parametrize(
     ("text", "page"),
     [

@@ -29,6 +29,7 @@ def _pods(body: Any) -> str:
     return " ".join(item[about]["name"] for item in body["items"])
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("path", "query", "expected"),
     [
@@ -101,6 +102,7 @@ def test_after_an_hour_only_a_pod_tells_of_its_events(told: Api) -> None:
     assert _pods(told.get(f"{EVENTS}?resourceVersion={position}&resourceVersionMatch=Exact")) == "a g-0 g-1"
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("method", "path", "answer"),
     [

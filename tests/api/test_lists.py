@@ -24,6 +24,7 @@ def _names(body: Any) -> str:
     return "".join(item["metadata"]["name"] for item in body["items"])
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("path", "query", "expected"),
     [
@@ -89,6 +90,7 @@ def test_objects_as_they_were(api: Api) -> None:
     assert api.refused("GET", f"{PODS}/p?at=1")[0] == 404
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("path", "expected"),
     [

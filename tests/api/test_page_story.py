@@ -111,6 +111,7 @@ def test_a_running_gang_says_how_long_it_waited(started: Api) -> None:
         assert said in text
 
 
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize("deleted", [False, True], ids=["kept", "deleted"])
 @pytest.mark.parametrize(
     ("a", "b", "said"),

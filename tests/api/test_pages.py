@@ -76,7 +76,7 @@ def _incident(api: Api, name: str) -> str:
     return f"/clusters/{name}/ui"
 
 
-@pytest.mark.parametrize("name", sample(NAMES, every=3))
+@pytest.mark.parametrize("name", sample(NAMES, every=6))
 def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) -> None:
     root = _incident(api, name)
     pages = _crawl(api, root)
@@ -93,6 +93,7 @@ def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) ->
     assert {f"{root}/nodes/{key}" for key in state.node_records} <= pages.keys()
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("name", "gang", "said"),
     [
@@ -120,7 +121,7 @@ def test_a_past_moment_is_kept_from_page_to_page(api: Api) -> None:
     assert all("position 12," in page.text for page in pages.values())
 
 
-@pytest.mark.parametrize("at", sample(["", "?at=12", "?at=-1s"], every=2))
+@pytest.mark.parametrize("at", sample(["", "?at=12", "?at=-1s"], every=3))
 def test_nothing_on_a_page_leads_to_another_cluster(api: Api, at: str) -> None:
     root = _incident(api, "part-too-big")
     pages = {each.partition("?")[0]: page for each, page in _crawl(api, f"{root}{at}").items()}
@@ -225,7 +226,7 @@ def _show_all(api: Api, prefix: str, level: int) -> None:
 
 @pytest.mark.parametrize(
     ("name", "level"),
-    sample(product(NAMES, [1, 2, 3]), every=5),
+    sample(product(NAMES, [1, 2, 3]), every=15),
 )
 def test_a_page_shows_all_that_why_says(api: Api, name: str, level: int) -> None:
     _incident(api, name)

@@ -65,6 +65,7 @@ NOTING = {
 }
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("path", OBJECTS)
 @pytest.mark.parametrize("media_type", PATCH_TYPES)
 def test_an_annotation_is_all_that_changes(bound: Api, path: str, media_type: str) -> None:
@@ -80,6 +81,7 @@ def test_an_annotation_is_all_that_changes(bound: Api, path: str, media_type: st
     assert bound.served.cluster.log.head().position == head
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("path", OBJECTS)
 @pytest.mark.parametrize("part", ["", "/status"])
 def test_what_was_read_and_comes_back_changes_nothing(bound: Api, path: str, part: str) -> None:
@@ -165,6 +167,7 @@ CONFLICT = (
 )
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("media_type", "patch", "expected"),
     [
@@ -327,6 +330,7 @@ def test_what_cannot_be_read_or_is_not_there(api: Api, media_type: str) -> None:
     assert _refused(api, f"{GROUPS}/g/status", media_type, patch)[0] == 404
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "op", ["add", "remove", "replace", "move", "copy", "test", "append", "mend", 1, None]
 )

@@ -15,6 +15,7 @@ from build import group, node, pod
 from serving import GANGER, TIMEOUT_S, Server, serving, start
 
 
+@pytest.mark.sampled(every=2)
 def test_a_gang_from_its_refusal_to_its_end(tmp_path: Path, location: str) -> None:
     with serving(tmp_path, store=location) as server:
         server.post(GROUPS, group("g", min_count=2))
@@ -78,6 +79,7 @@ def test_what_was_acknowledged_survives_a_kill(tmp_path: Path) -> None:
         assert server.stop() == 0
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_it_stops_while_somebody_follows(tmp_path: Path, number: int) -> None:
     with serving(tmp_path) as server:

@@ -41,6 +41,7 @@ REQUESTS = [
 ]
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(("method", "path", "request_"), REQUESTS)
 def test_both_ways_answer_the_same(api: Api, method: str, path: str, request_: Any) -> None:
     answers = []

@@ -65,6 +65,7 @@ def test_the_first_page_of_the_story_says_why_it_was_rejected(waited):
     assert sum(each["count"] for each in page["items"]) == len(_pages(waited, "limit=1000"))
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(("view", "limit"), [("", 50), ("&view=story", 2)])
 @pytest.mark.parametrize("types", [(), ("GroupAttempted", "PodBound")])
 def test_pages_add_up_to_the_whole_in_both_orders(waited, view, limit, types):

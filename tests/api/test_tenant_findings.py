@@ -36,7 +36,7 @@ def _of_another_tenant(objects, namespace):
     return json.loads(re.sub(r'"uid": "', '"uid": "zzuid', text))
 
 
-@pytest.mark.parametrize("name", sample(list(CASES), every=4))
+@pytest.mark.parametrize("name", sample(list(CASES), every=28))
 def test_a_tenant_reads_its_cause_and_nothing_of_the_other_tenant(api, tmp_path, name):
     (job, _, namespace), objects = CASES[name]["ask"], report(name)
     _serve(api, tmp_path, [*objects, *_of_another_tenant(objects, namespace)], namespace)

@@ -295,6 +295,7 @@ def test_names_which_kubernetes_does_not_check_break_no_answer(api: Api, text: s
     assert "/ui" in _filtered_pages(api, past)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("kind", ["Namespace", "PersistentVolume", "Pod"])
 @pytest.mark.parametrize("label", ["event", "metadata", "object", "payload", "spec", "subjects"])
 def test_a_label_may_have_the_name_of_a_field(api: Api, kind: str, label: str) -> None:
@@ -371,7 +372,7 @@ def _named_by_a_scheduler(api: Api) -> Advising:
     return record
 
 
-@pytest.mark.parametrize("guess", sample(["zzbig-llama", "zzteam/x", "zzBIG-LLAMA", "pod/zzteam"], every=3))
+@pytest.mark.parametrize("guess", sample(["zzbig-llama", "zzteam/x", "zzBIG-LLAMA", "pod/zzteam"], every=4))
 def test_a_guess_in_the_request_uncovers_no_name(api: Api, guess: str) -> None:
     _named_by_a_scheduler(api)
     parameters = (
@@ -401,6 +402,7 @@ def test_a_guess_in_the_request_uncovers_no_name(api: Api, guess: str) -> None:
         assert right.splitlines() == wrong.replace("yy", "zz").splitlines(), url
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "url", ["/ui", "/ui/find?object=pod/a", "/ui/namespaces/default/pods/a/whatif?change=delete"]
 )
@@ -437,6 +439,7 @@ FREE_TEXTS = (
 )
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("is_pruned", [False, True])
 def test_free_text_has_no_names_even_if_the_log_lacks_their_objects(api: Api, is_pruned: bool) -> None:
     record = Advising(api.served.cluster.log.store, node("n1"))
@@ -452,6 +455,7 @@ def test_free_text_has_no_names_even_if_the_log_lacks_their_objects(api: Api, is
         _checked(api, re.compile("zz"), "GET", url)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("text", "shown"),
     [

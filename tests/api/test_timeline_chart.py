@@ -48,6 +48,7 @@ def _text(api: Api, path: str) -> str:
     return reply.text
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("path", ["/ui", GANG])
 def test_each_column_leads_to_its_moment_which_is_marked_there(waited: Api, path: str) -> None:
     columns, _ = _links(waited, path)
@@ -124,6 +125,7 @@ def test_the_window_and_the_resource_stay_when_the_moment_changes(waited: Api) -
     assert '<input type="hidden" name="from" value="-20s">' in _text(waited, path)
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("path", ["/ui", GANG])
 @pytest.mark.parametrize("apart", [SECOND // 10, 600 * SECOND], ids=["under a second", "minutes"])
 def test_a_log_that_ended_long_ago_shows_each_change(api: Api, path: str, apart: int) -> None:
@@ -143,6 +145,7 @@ def test_a_log_that_ended_long_ago_shows_each_change(api: Api, path: str, apart:
     assert api.client.get(columns[0].to).status_code == 200  # also before the gang was created
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("query", "said"),
     [

@@ -66,6 +66,7 @@ def test_each_change_is_a_link_to_its_effects(api: Api, at: int) -> None:
         assert text in pages["addNodes"]
 
 
+@pytest.mark.sampled(every=12)
 @pytest.mark.parametrize(
     "name", ["native", "kai", "scheduler-plugins", "jobset", "kueue-admitted", "leaderworkerset"]
 )

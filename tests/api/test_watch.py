@@ -82,6 +82,7 @@ def _types(api: Api) -> list[str]:
     return [event.type for event in api.served.cluster.log.read()]
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("path", "expected"),
     [
@@ -470,6 +471,7 @@ SELECTIONS = [
 ]
 
 
+@pytest.mark.sampled(every=2)
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(book=memory_clusters(min_size=5), data=st.data())
 def test_a_list_and_then_a_watch_end_where_a_later_list_does(

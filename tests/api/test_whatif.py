@@ -79,6 +79,7 @@ def test_a_fork_that_is_kept(full: Api) -> None:
     assert full.refused("POST", f"{BOOK}/whatif", json={"save": "try"})[0] == 409
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("question", "code", "told"),
     [

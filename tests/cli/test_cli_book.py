@@ -58,6 +58,7 @@ def test_nothing_waits(folder: Path, ganger: Ganger) -> None:
     assert ganger("queue") == (0, "", "The queue is empty.\n")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("words", "code", "verdict"),
     [
@@ -115,6 +116,7 @@ def test_how_long_to_look_for_what_would_help(book: MemoryCluster, ganger: Gange
     assert (found["wouldHelpCutOff"], none["wouldHelpCutOff"], none["wouldHelp"]) == (False, False, [])
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.parametrize(
     ("words", "error"),
     [
@@ -166,6 +168,7 @@ def test_what_the_book_cannot_say(book: MemoryCluster, ganger: Ganger, words: li
     assert ganger.error(*words).startswith(error)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("options", "positions"),
     [

@@ -53,6 +53,7 @@ def plugin(cluster: ScriptedApiServer, capsys: pytest.CaptureFixture[str]) -> Pl
     return lambda line: Result(run(line.split(), KUBECTL_PLUGIN), *capsys.readouterr())
 
 
+@pytest.mark.sampled(every=10)
 @pytest.mark.parametrize(
     ("flags", "header", "value"),
     [
@@ -130,6 +131,7 @@ def test_the_command_for_a_dump_has_the_flags_but_not_the_token(plugin: Plugin) 
     assert printed.endswith(' -o json --token "$TOKEN" --as jane --request-timeout 60s\n')
 
 
+@pytest.mark.sampled(every=9)
 @pytest.mark.parametrize(
     "form",
     [

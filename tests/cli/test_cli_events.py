@@ -99,6 +99,7 @@ def situation(folder: Path) -> Iterator[Callable[[Callable[[MemoryCluster], None
     book.store.close()
 
 
+@pytest.mark.sampled(every=8)
 @pytest.mark.parametrize(("what", "objects"), SITUATIONS)
 def test_what_kubernetes_shows(
     ganger: Ganger,

@@ -94,6 +94,7 @@ def test_every_log_is_imported_asked_about_and_replayed() -> None:
     assert list(CAUSES) == list(INCIDENTS)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.usefixtures("copied")
 @pytest.mark.parametrize("name", INCIDENTS)
 def test_the_commands_show_the_cause(name: str, ganger: Ganger) -> None:

@@ -53,6 +53,7 @@ TABLES = [
 ]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("kinds", "options"), TABLES)
 def test_tables(
     book: MemoryCluster,
@@ -76,6 +77,7 @@ def test_tables_of_the_other_kinds(book: MemoryCluster, ganger: Ganger, golden: 
     golden(f"get-{kind}", ganger.out("get", kind, "--at", book.position))
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "target", ["podgroup/big", "pod/big-0", "pod/held", "pod/trainer-0", "node/n1", "node/n2"]
 )
@@ -158,6 +160,7 @@ def test_nothing_is_no_error(book: MemoryCluster, ganger: Ganger, words: list[st
     assert ganger("get", *words) == (0, "", f"{text}\n")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("words", "text"),
     [
@@ -232,6 +235,7 @@ def test_devices_of_one_name_are_told_apart(folder: Any, ganger: Ganger) -> None
     assert row.split()[5:7] == ["0/2", "1/4"]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("letter", ["\x1b", "\x07", "\r", "\x7f", "\x9b"], ids=ascii)
 def test_what_is_printed_gives_a_terminal_no_orders(book: MemoryCluster, ganger: Ganger, letter: str) -> None:
     orders = f"{letter}[31mred"

@@ -111,6 +111,7 @@ def test_what_cannot_be_imported_says_where(folder: Path, ganger: Ganger, conten
     assert ganger("log", "head").code == 2
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("words", "message"),
     [

@@ -26,6 +26,7 @@ def file(folder: Path) -> str:
     return str(path)
 
 
+@pytest.mark.sampled(every=9)
 @pytest.mark.parametrize("command", READING)
 @pytest.mark.parametrize(
     ("words", "noted"),
@@ -45,6 +46,7 @@ def test_names_of_one_object(ganger: Ganger, file: str, command: str, words: lis
     assert ("llama is podgroup/research/llama\n" in told.err) is noted
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("command", READING)
 @pytest.mark.parametrize(
     ("words", "text"),

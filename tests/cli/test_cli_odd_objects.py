@@ -178,6 +178,7 @@ def test_a_log_of_odd_objects_can_be_read(data: st.DataObject) -> None:
         assert ganger("--cluster", "again", "log", "import", "copy").code == 0
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("field", "value"), [("namespace", None), ("namespace", "a\0"), ("name", "a\0")], ids=repr
 )

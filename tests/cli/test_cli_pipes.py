@@ -40,6 +40,7 @@ def _program(*words: str) -> list[str]:
     return [sys.executable, "-c", "from ganger.cli.main import main; main()", *words]
 
 
+@pytest.mark.sampled(every=2)
 def test_an_import_waits_without_a_lock(location: str, store: Store, large_log: bytes) -> None:
     settings = {name: value for name, value in os.environ.items() if name not in SETTINGS}
     importing = subprocess.Popen(

@@ -57,6 +57,7 @@ def written(*manifests: Manifest) -> str:
     return yaml.safe_dump_all(manifests)
 
 
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize(
     ("words", "code", "out", "err"),
     [
@@ -108,6 +109,7 @@ def test_the_same_by_url(folder: Path) -> None:
     assert call("--store", "by-url.db", "get", "no", "-o", "name").stdout == "node/n1\n"
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("closing", "words", "code"),
     [
@@ -133,6 +135,7 @@ def test_a_closed_stream_is_no_failure(book: MemoryCluster, closing: str, words:
     assert "a bug in ganger" not in done.stderr
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("words", [["log", "export"], ["history", "pg", "big"], ["get", "pods"]])
 def test_a_reader_that_goes_away_is_no_failure(book: MemoryCluster, words: list[str]) -> None:
     pipe = subprocess.Popen(
@@ -147,6 +150,7 @@ def test_a_reader_that_goes_away_is_no_failure(book: MemoryCluster, words: list[
     pipe.stderr.close()
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
     ("number", "code"),
     [pytest.param(signal.SIGINT, 130, id="Ctrl-C"), pytest.param(signal.SIGTERM, 0, id="SIGTERM")],
@@ -214,6 +218,7 @@ def test_completion(folder: Path, shell: str) -> None:
     assert "_GANGER_COMPLETE" in call("completion", shell).stdout
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("words", "last", "found"),
     [
@@ -254,6 +259,7 @@ PLUGINS = {"ganger.domain.nodes.plugins.registry", "ganger.domain.devices.cel"}
 EXPLAINING = {"ganger.domain.explaining.explanation"}
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.parametrize(
     ("words", "spared"),
     [

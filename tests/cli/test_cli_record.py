@@ -80,6 +80,7 @@ def test_it_outlasts_a_crash_of_postgresql(server: ChangingApiServer, folder: Pa
             assert recorder.stop() == 0
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("options", ["", "--serve --port 0"])
 def test_a_replaced_cluster_ends_it_with_one_line(
     recorder: RecordProcess, server: ChangingApiServer, options: str

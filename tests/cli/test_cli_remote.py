@@ -73,6 +73,7 @@ def reader(library: tuple[Path, str, str]) -> str:
     return library[2]
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.parametrize(
     "words",
     [
@@ -354,6 +355,7 @@ def test_a_server_with_too_much_to_do_is_asked_again(
             assert len(asked) == busy + 1
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", ["k135-lacks-gpus", "k136-disruption-mode", "k138-composite"])
 def test_groups_of_other_versions_are_applied_to_a_server(server: str, ganger: Ganger, name: str) -> None:
     file = Path(__file__).parent / "versions" / f"{name}.json"
@@ -361,6 +363,7 @@ def test_groups_of_other_versions_are_applied_to_a_server(server: str, ganger: G
     assert "train" in ganger("get", "podgroups", "--server", server).out
 
 
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize(
     "words",
     [

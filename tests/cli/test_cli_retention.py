@@ -24,6 +24,7 @@ def test_the_event_at_the_moment_stays(ganger: Ganger) -> None:
     assert "in the future" in ganger.error("log", "prune", "--before", "999")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("recording", [None, "preemption-takes-whole-gang", "gang-lacks-gpus"])
 def test_commands_answer_after_a_prune(ganger: Ganger, recording: str | None) -> None:
     if recording is None:

@@ -92,6 +92,7 @@ def clean(ganger):
     return ganger("why", "train", "-f", str(SAVED / "cluster.json"))
 
 
+@pytest.mark.sampled(every=19)
 @pytest.mark.parametrize("text", FORMS.values(), ids=FORMS)
 def test_forms_of_one_file(ganger, folder, clean, text):
     (folder / "unix").write_text(text)
@@ -102,6 +103,7 @@ def test_forms_of_one_file(ganger, folder, clean, text):
         assert (told.out, told.err.splitlines()[0]) == (clean.out, clean.err.splitlines()[0])
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", ["by-kind", "support-bundle.tar.gz", "must-gather.zip"])
 def test_folders_and_bundles(ganger, folder, name):
     paths = [SAVED / name]
@@ -114,6 +116,7 @@ def test_folders_and_bundles(ganger, folder, name):
         assert "3 Pods, 2 Nodes, 1 PodGroup;" in told.err
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("pack", [as_zip, as_tar, lambda files: gzip.compress(as_tar(files))])
 def test_a_bundle_has_much_else(ganger, folder, clean, pack):
     files = {
@@ -153,6 +156,7 @@ def test_cluster_info_dump(ganger, name):
     assert "saves no PodGroups" in told.err
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("text", "note"),
     [

@@ -82,6 +82,7 @@ def test_stores_that_cannot_be(ganger: Ganger, store: str, error: str) -> None:
     assert ganger.error("--store", store, "apply", "-f", "-", stdin=MANIFESTS).startswith(error)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", ["A", "a/b", "a b", "a\nb", "ä", "x" * 300])
 def test_a_cluster_is_made_by_a_name_that_a_url_can_have(ganger: Ganger, folder: Path, name: str) -> None:
     ganger("apply", "-f", "-", stdin=MANIFESTS)

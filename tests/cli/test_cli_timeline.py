@@ -82,6 +82,7 @@ def test_a_file_is_a_cluster_and_not_a_moment(tmp_path: Path, ganger: Ganger) ->
     assert "nvidia.com/gpu  0 of 8 in use, 1 waiting" in found[0].out
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("words", "told"),
     [

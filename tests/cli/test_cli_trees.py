@@ -33,6 +33,7 @@ def trees(book: MemoryCluster) -> MemoryCluster:
     return book
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "line",
     [

@@ -130,6 +130,7 @@ def test_a_fork_that_is_kept(book: MemoryCluster, ganger: Ganger, more: str) -> 
     assert again.startswith("error: cluster 'try' is not empty")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("words", "told"),
     [

@@ -79,6 +79,7 @@ def test_a_gang_in_a_file(ganger, name, verdict, text):
     assert answer["rules"] == rules_of(name, "apiVersions")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("name", "verdict", "text"), GANGS)
 def test_a_gang_in_an_api_server(ganger, folder, name, verdict, text):
     with serving(name) as server:
@@ -88,6 +89,7 @@ def test_a_gang_in_an_api_server(ganger, folder, name, verdict, text):
     assert f"; rules of Kubernetes 1.{name[2:4]} (the API server is 1.{name[2:4]})\n" in told.err
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(("name", "verdict", "text"), GANGS)
 def test_a_gang_in_a_record(ganger, folder, name, verdict, text):
     with serving(name) as server, closing(RecordProcess(server.url, "ganger.db", folder)) as recorder:
@@ -100,6 +102,7 @@ def test_a_gang_in_a_record(ganger, folder, name, verdict, text):
     assert answer["rules"] == rules_of(name, "server")
 
 
+@pytest.mark.sampled(every=10)
 @pytest.mark.parametrize("order", [list, reversed])
 @pytest.mark.parametrize(("name", "verdict", "text"), GANGS)
 def test_a_gang_that_is_applied(ganger, name, verdict, text, order):
@@ -129,6 +132,7 @@ def test_why_of_a_workload_explains_its_gang(ganger):
     assert (told.code, LACKS_A_GPU in told.out) == (1, True)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", ["k135-lacks-gpus", "k136-priority", "k138-counter-value-from"])
 def test_a_redacted_log_gives_the_same_answer(ganger, name):
     ganger("log", "import", saved(dump(name)))

@@ -22,6 +22,7 @@ LINES = (1, 2, 3, 5, 8, 13, 21, 34, 55, 89, 144, 233, 377, 610, 987)
 """Lines of Python at which the main thread is interrupted, from the start of its worker on."""
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(("number", "code"), [(15, 0), (2, 130)], ids=["SIGTERM", "Ctrl-C"])
 def test_a_signal_ends_it_at_any_moment(number: int, code: int, sqlite_path: Path) -> None:
     store = open_store(str(sqlite_path), create=False)

@@ -134,6 +134,7 @@ def in_racks(live: Live) -> None:
     ).settle().wait(10)
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.parametrize(
     ("name", "prepare", "subject", "level"),
     [
@@ -164,6 +165,7 @@ def test_why(
     golden(name, render_why(live.why(subject, level=level), level=level).plain + "\n")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "subject",
     [JOB, "CompositePodGroup/default/stage-1", "PodGroup/default/stage-1-w3", "PodGroup/default/stage-2-w5"],

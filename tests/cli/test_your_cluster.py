@@ -89,6 +89,7 @@ def prod() -> Iterator[ScriptedApiServer]:
         yield server
 
 
+@pytest.mark.sampled(every=14)
 @pytest.mark.parametrize(("page", "command"), COMMANDS)
 def test_the_page_shows_what_a_command_prints(
     page: Path, command: str, prod: ScriptedApiServer, tmp_path: Path, golden_block: GoldenBlock

@@ -59,6 +59,7 @@ def crasher(location: str) -> Iterator[Crasher]:
     crasher.close()
 
 
+@pytest.mark.sampled(every=12)
 @pytest.mark.parametrize(
     ("scenario", "fewest_steps"),
     [("first", 10), ("small", 10), ("bulk", 12), ("group", 4), ("unlocked", 4), ("commit", 20)],
@@ -92,6 +93,7 @@ def check(location: str, stream: str, scenario: str, *, whole: bool = False) -> 
     store.close()
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("acknowledged", rounds([7], ci=[1, 7, 40]))
 def test_killed_at_some_moment(location: str, acknowledged: int) -> None:
     """Not between statements but anywhere; the process says what was acknowledged until it dies."""

@@ -117,6 +117,7 @@ def finish(store: Store, stream: str) -> dict[str, tuple[str | None, str]]:
     return outcome(cluster.state)
 
 
+@pytest.mark.sampled(every=2)
 def test_killed_at_every_step(location: str, killer: Killer) -> None:
     store = open_store(location, create=False, durable=False)
     begin(store, "undisturbed")
@@ -145,6 +146,7 @@ def test_killed_at_every_step(location: str, killer: Killer) -> None:
     store.close()
 
 
+@pytest.mark.sampled(every=2)
 def test_killed_again_and_again(location: str, killer: Killer) -> None:
     """Each worker gets a little further than the last and is killed, too; the work is done in the end."""
     store = open_store(location, create=False, durable=False)

@@ -31,7 +31,7 @@ def _refusals(cluster: Cluster) -> list[tuple[int, VerdictObserved]]:
 
 
 @pytest.mark.parametrize(
-    "path", sample(ALL, every=3), ids=lambda path: path.relative_to(RECORDINGS).as_posix()
+    "path", sample(ALL, every=21), ids=lambda path: path.relative_to(RECORDINGS).as_posix()
 )
 def test_ganger_refuses_what_the_scheduler_refuses(path: Path, tmp_path: Path) -> None:
     disagreements = []

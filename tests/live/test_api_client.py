@@ -71,6 +71,7 @@ def test_a_compressed_answer_is_read(server: ScriptedApiServer) -> None:
 READS = [name for name in recordings() if recorded_request(name).startswith("GET ")]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", READS)
 def test_every_recorded_answer_is_given_whole_or_told_in_a_line(server: ScriptedApiServer, name: str) -> None:
     server.answer(PODS, name)

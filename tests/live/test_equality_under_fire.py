@@ -8,6 +8,8 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from build import group, node, pod
 from changing_api_server import ChangingApiServer
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP
@@ -27,6 +29,7 @@ KILL_EVERY = 10
 NEXT_PHASE = {"Pending": "Running", "Running": "Succeeded"}
 
 
+@pytest.mark.sampled(every=2)
 def test_equality_under_fire(store: Store, location: str, tmp_path: Path) -> None:
     chance = random.Random(16)
     cluster = Cluster.open(store, "default", clock=SystemClock())

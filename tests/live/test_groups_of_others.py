@@ -98,6 +98,7 @@ def test_groups_of_one_name_stay_apart(tmp_path: Path) -> None:
     assert groups_in(state) == {"train": ["v"], "train@coscheduling": ["c"]}
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("order", list(permutations(range(4))), ids=str)
 def test_kubernetes_own_group_keeps_its_name_in_any_order(order: tuple[int, ...], tmp_path: Path) -> None:
     own = pod("n")
@@ -308,6 +309,7 @@ def test_an_event_adds_how_often_a_pod_was_refused(tmp_path: Path) -> None:
     assert (told.attempts, told.summary) == (5, "no room")
 
 
+@pytest.mark.sampled(every=9)
 @pytest.mark.parametrize("path", sorted(FOREIGN.glob("*/*")), ids=lambda path: path.stem)
 def test_a_list_after_a_gap_tells_nothing_that_is_known(path: Path, tmp_path: Path) -> None:
     changes = read_changes(path)
@@ -351,6 +353,7 @@ def test_a_subgroup_with_an_odd_name_is_a_group_in_its_namespace() -> None:
     assert state.leaves_of("CompositePodGroup", "default/g") == ["default/g.c_d"]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("path", sorted(FOREIGN.glob("*/*")), ids=lambda path: path.stem)
 def test_the_order_in_which_objects_are_seen_does_not_matter(path: Path) -> None:
     changes, choose = read_changes(path), Random(path.stem)

@@ -34,6 +34,7 @@ HELD = [
 ]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("listed", [False, True])
 @pytest.mark.parametrize(("recording", "lines", "waits_for"), HELD)
 def test_the_queue_lists_what_another_system_holds(

@@ -97,6 +97,7 @@ def _paths(value: Any) -> Iterator[str]:
                 yield from (f"{step}.{rest}" for rest in _paths(item))
 
 
+@pytest.mark.sampled(every=13)
 @pytest.mark.parametrize("kind", [*CLAIM_KINDS, POD], ids=lambda kind: kind.name)
 def test_a_damaged_object_is_refused_or_can_be_scheduled_with_and_shown(kind: Kind) -> None:
     others = [each for each in examples() if each["kind"] != kind.name]

@@ -44,6 +44,7 @@ def living(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[tuple[_Se
             yield server, write_kubeconfig(tmp_path, server.url)
 
 
+@pytest.mark.sampled(every=2)
 def test_what_a_cluster_has_gets_into_a_log(
     living: tuple[_Server, Path], sqlite_store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:

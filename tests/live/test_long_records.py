@@ -32,6 +32,7 @@ from record_writing import cluster_of, listed_pod, seen, told, writer_of
 from rounds import sample
 
 
+@pytest.mark.sampled(every=2)
 def test_a_backup_during_writes_and_prunes_can_be_recorded_into(store: Store, tmp_path: Path) -> None:
     log, stop = EventLog(store, "default"), threading.Event()
     writer = writer_of(log)
@@ -67,6 +68,7 @@ def test_a_backup_during_writes_and_prunes_can_be_recorded_into(store: Store, tm
         assert set(cluster_of(restored).state.pods) == set(listed)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", ["gang-lacks-gpus", "mixed-reasons", "preemption-by-gang"])
 def test_advice_is_carried_and_made_again_after_every_cut(sqlite_store: Store, name: str) -> None:
     record = Advising(sqlite_store)

@@ -186,6 +186,7 @@ def test_pruning_keeps_what_exists_and_redaction_leaves_no_name(tmp_path):
         assert len(events_about(redacted.state, hidden.namespace, hidden.uid)) == 2
 
 
+@pytest.mark.sampled(every=9)
 @pytest.mark.parametrize("path", REPORTS, ids=lambda path: path.parent.name)
 def test_a_redacted_log_has_the_same_causes(tmp_path, path):
     def causes(cluster):

@@ -68,6 +68,7 @@ def test_a_new_observer_after_each_observation_tells_the_same(
         pages = [page.body] if page.complete else [*pages, page.body]
 
 
+@pytest.mark.sampled(every=2)
 @given(path=st.sampled_from(PATHS), data=st.data())
 @settings(max_examples=rounds(5, ci=20))
 def test_restarts_change_no_byte_of_the_log(

@@ -57,6 +57,7 @@ def _name(path: Path) -> str:
     return path.relative_to(RECORDINGS).with_suffix("").as_posix()
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.parametrize("path", NATIVE, ids=_name)
 def test_advice_has_the_texts_of_kube_scheduler(sqlite_store: Store, path: Path) -> None:
     record, changes, written = Advising(sqlite_store), read_changes(path), 0

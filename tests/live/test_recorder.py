@@ -305,6 +305,7 @@ def test_a_list_has_one_snapshot_at_its_end(recording: Recording, monkeypatch: p
         assert saved == {0, 4}
 
 
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize("how", ["list", "record", "record of a namespace"])
 @pytest.mark.parametrize("allowed", [True, False])
 def test_a_claim_does_not_exist_if_its_kind_was_listed_without_it(

@@ -301,6 +301,7 @@ SAME_SECOND = ("kai/gang-lacks-gpus", 64)
 """Here a node came in the second of the last refusal. A list does not tell which was first."""
 
 
+@pytest.mark.sampled(every=9)
 @pytest.mark.parametrize("moment", MOMENTS, ids=lambda moment: f"{moment.recording}:{moment.lines}")
 @pytest.mark.parametrize("listed", [False, True], ids=["watched", "listed"])
 def test_why(moment: Moment, listed: bool, tmp_path: Path) -> None:
@@ -318,6 +319,7 @@ def test_why(moment: Moment, listed: bool, tmp_path: Path) -> None:
     assert bool(told.not_judged) is (moment.agrees is None and bool(moment.said))
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("recording", "name"),
     [

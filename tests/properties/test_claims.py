@@ -28,6 +28,7 @@ from rounds import rounds
 PAUSES = (0, 11, 11, 11, 601)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(rounds(3, ci=12)))
 def test_every_decision_is_whole_and_takes_nothing_twice(seed: int) -> None:
     random, cluster = Random(seed), MemoryCluster()

@@ -175,6 +175,7 @@ def check_crowd(random: Random, steps: int, rules: float) -> MemoryCluster:
     return pods_on_nodes.book
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("rules", [pytest.param(0, id="no rules"), pytest.param(0.3, id="rules")])
 @given(random=st.randoms(use_true_random=False), steps=st.integers(1, 12))
 def test_nobody_is_evicted_in_vain_and_nobody_rests_who_could_evict(

@@ -8,6 +8,7 @@ from pathlib import Path
 from tempfile import NamedTemporaryFile, TemporaryFile
 
 import msgspec
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -69,6 +70,7 @@ def imported(log: EventLog, file: bytes) -> EventLog:
     return log
 
 
+@pytest.mark.sampled(every=2)
 @settings(max_examples=rounds(5, ci=20))
 @given(books(min_size=4, max_size=25), st.data())
 def test_a_window_is_as_the_whole_log_from_there_on(

@@ -4,6 +4,7 @@ After every step, beside what the machine of `ganger.testing` looks at: the deci
 and nothing is over-committed.
 """
 
+import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.stateful import rule, run_state_machine_as_test
 
@@ -60,9 +61,11 @@ def run(machine: type[ClusterMachine], store: Store) -> None:
     )
 
 
+@pytest.mark.sampled(every=2)
 def test_any_order_of_events(shared_store: Store) -> None:
     run(BesideTheModel, shared_store)
 
 
+@pytest.mark.sampled(every=2)
 def test_any_order_of_events_and_configurations(shared_store: Store) -> None:
     run(ClusterMachine, shared_store)

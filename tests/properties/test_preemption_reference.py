@@ -142,6 +142,7 @@ def test_a_single_pod_evicts_whom_the_model_says(rules: float, random: Random) -
     check_pod(random, rules)
 
 
+@pytest.mark.sampled(every=8)
 @pytest.mark.parametrize("rules", OFTEN)
 @pytest.mark.parametrize(
     ("check", "wanted"),

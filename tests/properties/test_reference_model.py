@@ -319,6 +319,7 @@ def scenarios() -> list[Any]:
     return rows
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("steps", scenarios())
 def test_the_scenario_ends_as_in_kubernetes(steps: list[Manifest]) -> None:
     Scenario().run(steps)

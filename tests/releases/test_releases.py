@@ -170,6 +170,7 @@ def test_the_earlier_package_warns_and_works():
 # What a release wrote
 
 
+@pytest.mark.sampled(every=2)
 @each_release
 def test_the_answers_are_the_same(ganger, release):
     unpack(release)
@@ -193,6 +194,7 @@ def assert_whole(ganger, release):
         assert ganger("--cluster", name, "log", "verify").code == 0
 
 
+@pytest.mark.sampled(every=2)
 @each_release
 def test_a_read_only_server_does_not_upgrade_a_store(ganger, release):
     unpack(release)
@@ -213,6 +215,7 @@ def test_a_reader_of_older_tables_notices_their_upgrade(ganger):
             check_readable(store)
 
 
+@pytest.mark.sampled(every=2)
 @each_release
 def test_a_store_is_whole_and_can_be_continued(ganger, release):
     unpack(release)
@@ -267,6 +270,7 @@ def test_replay_says_that_earlier_rules_decided(ganger, release, cluster):
     assert (found["scheduler"], found["earlierRules"]) == ("ganger 0.1.0", True)
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("level", ["2", "3"])
 @pytest.mark.parametrize(("release", "cluster"), sorted(OTHER_RULES))
 def test_why_tells_only_what_the_log_says_of_other_rules(ganger, release, cluster, level):

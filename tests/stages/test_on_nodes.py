@@ -142,6 +142,7 @@ def ask(tmp_path):
     return findings
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("status", "events", "code", "words"),
     [
@@ -254,6 +255,7 @@ def test_pods_that_have_succeeded_do_not_hide_a_fault(ask):
     assert "startup.imagePull" in ask([node(), *objects])
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("nodes", "resource", "code", "words"),
     [

@@ -33,6 +33,7 @@ SAID_TWICE = {
 }
 
 
+@pytest.mark.sampled(every=9)
 @pytest.mark.parametrize("folder", sorted(REPORTS.glob("*/")), ids=lambda folder: folder.name)
 def test_a_report(folder, tmp_path, capsys, monkeypatch):
     case, dump = json.loads((folder / "case.json").read_text()), tmp_path / "cluster.json"

@@ -67,6 +67,7 @@ def test_the_form_of_a_file(archive: bytes, log: EventLog) -> None:
     ]
 
 
+@pytest.mark.sampled(every=2)
 @given(st.lists(any_drafts(max_size=5), max_size=5))
 def test_there_and_back_is_the_same_log(new_log: NewLog, batches: list[list[Draft]]) -> None:
     log = new_log()

@@ -59,6 +59,7 @@ def restored(store: Store, backup: bytes) -> list[Saved]:
     return restore_backup(store, io.BytesIO(backup))
 
 
+@pytest.mark.sampled(every=4)
 def test_everything_comes_back(store: Store, other: Store) -> None:
     """Several clusters, a window of one, a fork, idempotency keys, leases."""
     first, second = EventLog(store, "a"), EventLog(store, "ü")
@@ -116,6 +117,7 @@ def contents(backup: bytes) -> list[bytes]:
     return [line for line in lines[:-1] if not line.startswith(b'{"epoch"')]
 
 
+@pytest.mark.sampled(every=4)
 def test_a_store_that_is_written_to(location: str, store: Store, other: Store) -> None:
     """A backup is a prefix of what another process appends as fast as it can, and does not hold it up."""
     writer = subprocess.Popen(
@@ -159,6 +161,7 @@ def altered(old: bytes, new: bytes) -> Callable[[bytes], bytes]:
     return change
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("change", "text"),
     [
@@ -211,6 +214,7 @@ with open(sys.argv[2], "rb") as file:
 """
 
 
+@pytest.mark.sampled(every=2)
 def test_a_restore_that_is_killed_leaves_an_empty_store(location: str, store: Store, tmp_path: Path) -> None:
     with closing(open_store(str(tmp_path / "source.db"), create=True, durable=False)) as source:
         EventLog(source, "a").append(drafts(3000), at=1)

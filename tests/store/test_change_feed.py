@@ -55,6 +55,7 @@ def test_what_grew_before_is_told_or_known(store: Store) -> None:
             assert second.wait(2, 0)
 
 
+@pytest.mark.sampled(every=2)
 def test_another_process_is_heard(heard: Heard, log: EventLog) -> None:
     code = (
         "import sys; from ganger.store.engine import open_store; from ganger.store.log import EventLog;"

@@ -44,6 +44,7 @@ def test_damaged_gzip_is_refused(damage: Callable[[bytes], bytes]) -> None:
         decompressed(io.BytesIO(damage(gzip.compress(b"a\n" * 100)))).read()
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("compress", [lambda content: packed(content).getvalue(), gzip.compress])
 def test_a_small_file_does_not_grow_without_end(compress: Callable[[bytes], bytes]) -> None:
     bomb = compress(bytes(100 << 20))

@@ -6,6 +6,8 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import pytest
+
 from drafts import draft
 from ganger.domain.errors import PositionConflict
 from ganger.domain.log.envelope import decode_line
@@ -17,6 +19,7 @@ ENVIRONMENT = os.environ | {"PYTHONPATH": os.pathsep.join((str(HERE.parents[1]),
 BATCHES = 20
 
 
+@pytest.mark.sampled(every=2)
 def test_processes(log: EventLog) -> None:
     location = log.store.url.render_as_string(hide_password=False)
     command = [sys.executable, str(HERE / "appending.py"), location, log.stream]

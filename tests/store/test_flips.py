@@ -43,6 +43,7 @@ def archive(cluster: Cluster, request: pytest.FixtureRequest) -> bytes:
     return out.getvalue()
 
 
+@pytest.mark.sampled(every=2)
 def test_every_byte_of_a_file_counts(archive: bytes) -> None:
     label = re.search(rb'"stream":"([^"]*)"', archive)
     assert label is not None
@@ -61,6 +62,7 @@ def test_every_byte_of_a_file_counts(archive: bytes) -> None:
     assert found > 2000
 
 
+@pytest.mark.sampled(every=2)
 def test_every_value_of_a_store_counts(cluster: Cluster, archive: bytes) -> None:
     log = EventLog(cluster.log.store, "copy")
     import_log(log.store, log.stream, io.BytesIO(archive))

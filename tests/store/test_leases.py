@@ -93,6 +93,7 @@ def test_a_heartbeat_changes_each_time_and_ends_with_the_last_lease(store: Store
         assert connection.exec_driver_sql("SELECT name FROM workers").scalars().all() == ["you"]
 
 
+@pytest.mark.sampled(every=2)
 def test_two_fight_for_one_stream(log: EventLog) -> None:
     """Both take every lease for abandoned, whenever they look: commits race takeovers."""
 

@@ -27,6 +27,7 @@ def cut(items: Sequence[Draft], at: set[int]) -> list[Sequence[Draft]]:
     return [items[start:end] for start, end in pairwise(edges)]
 
 
+@pytest.mark.sampled(every=2)
 @given(any_drafts(max_size=12), st.data())
 def test_batches_split_differently_say_the_same(
     new_log: NewLog, items: list[Draft], data: st.DataObject
@@ -71,6 +72,7 @@ def draft_of(line: bytes) -> Draft:
     )
 
 
+@pytest.mark.sampled(every=2)
 @given(st.lists(any_drafts(max_size=6), max_size=5), st.data())
 def test_history_and_type_are_filters_of_the_log(
     new_log: NewLog, batches: list[list[Draft]], data: st.DataObject

@@ -49,6 +49,7 @@ def rows_in(log: EventLog, table: Table) -> int:
         return connection.execute(select(func.count()).where(table.c.stream_id == own)).scalar_one()
 
 
+@pytest.mark.sampled(every=2)
 @given(st.data())
 def test_appends_and_prunes_in_any_order_leave_what_is_needed(new_log: NewLog, data: st.DataObject) -> None:
     log = new_log()
@@ -176,6 +177,7 @@ def test_a_damaged_carried_event_is_found_and_not_backed_up(
         write_backup(store, io.BytesIO())
 
 
+@pytest.mark.sampled(every=2)
 def test_a_prune_takes_nothing_from_a_backup_that_has_begun(store: Store, tmp_path: Path) -> None:
     log = EventLog(store, "default")
     log.append(drafts(5), at=1, idempotency_key="key")

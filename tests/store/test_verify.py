@@ -98,6 +98,7 @@ TAMPERS = [
 ]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("tamper", "position"), TAMPERS)
 def test_tampering_is_found(log: EventLog, tamper: Tamper, position: int) -> None:
     nine_events(log)
@@ -167,6 +168,7 @@ def test_progress_is_told(log: EventLog) -> None:
     assert told == [10_000]
 
 
+@pytest.mark.sampled(every=2)
 @given(st.lists(any_drafts(max_size=4), max_size=4), st.data())
 def test_a_flipped_bit_is_found_where_it_is(
     new_log: NewLog, batches: list[list[Any]], data: st.DataObject

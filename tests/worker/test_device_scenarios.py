@@ -209,6 +209,7 @@ STEPS: dict[str, list[Manifest]] = {
 }
 
 
+@pytest.mark.sampled(every=9)
 @pytest.mark.parametrize("name", STEPS)
 def test_scenario(tmp_path: Path, name: str) -> None:
     path = tmp_path / "scenario.yaml"

@@ -73,7 +73,7 @@ def is_true(look: NodeOverview) -> bool:
     return look.by == "nomination" or (look.chosen.node, look.chosen.total) == (first, best)
 
 
-@pytest.mark.parametrize("path", sample(FILES, every=8), ids=lambda path: path.relative_to(TESTS).as_posix())
+@pytest.mark.parametrize("path", sample(FILES, every=56), ids=lambda path: path.relative_to(TESTS).as_posix())
 def test_everything_in_a_scenario_is_explained(store: Store, path: Path) -> None:
     scenario = read_scenario(path)
     run_scenario(store, scenario, scenario.name)

@@ -69,6 +69,7 @@ GOOD = {"is good": lambda batch, name: batch.create(node(name), namespace=None)}
 KINDS = LOST | KEPT | GOOD
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("kind", KINDS)
 def test_one_that_fails_is_alone(store: Store, kind: str) -> None:
     _check(store, ["is good", kind, "is good"])

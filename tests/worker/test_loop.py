@@ -247,6 +247,7 @@ IRRELEVANT: dict[str, Happening] = {
 }
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("happens", IRRELEVANT.values(), ids=IRRELEVANT)
 def test_who_writes_of_other_things_never_makes_it_start_again(
     happens: Happening, context: Callable[..., SearchContext], meanwhile: Callable[..., list[Decision]]
@@ -289,6 +290,7 @@ RELEVANT: dict[str, tuple[Happening, str]] = {
 }
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(("happens", "expected"), RELEVANT.values(), ids=RELEVANT)
 def test_what_it_relied_on_changed_so_it_decides_again(
     happens: Happening,

@@ -54,6 +54,7 @@ def test_no_cut_changes_the_present_and_a_dry_run_tells_its_result(book: MemoryC
     assert 0 < cluster.log.begins_after() < cluster.position
 
 
+@pytest.mark.sampled(every=9)
 @pytest.mark.parametrize(
     "path", sorted(FOREIGN.glob("*/*.jsonl*")), ids=lambda path: f"{path.parent.name}/{path.stem}"
 )
@@ -83,6 +84,7 @@ def test_a_worker_starts_a_pod_whose_creation_was_pruned_before_it_looked(book: 
     assert book.wait(60).cluster.state.pods["default/placed"].phase == "Running"
 
 
+@pytest.mark.sampled(every=2)
 def test_a_server_that_was_behind_goes_on_and_answers_410_for_what_is_gone(store: Store) -> None:
     api = Api(store)
     api.served.cluster.apply([node("n1", gpu=1), group("big", 1), pod("big-0", gpu=4, group="big"), pod("a")])

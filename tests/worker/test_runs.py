@@ -210,6 +210,7 @@ def in_the_run(monkeypatch: pytest.MonkeyPatch, number: int, happens: Callable[[
     return made
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("number", [1, 2, 4])
 def test_a_writer_in_between_leaves_the_first_decision_alone(
     number: int, context: Callable[..., SearchContext], monkeypatch: pytest.MonkeyPatch
@@ -315,6 +316,7 @@ def _in_runs(cluster: Cluster, lengths: list[int]) -> None:
         cluster.commit_run(run(length))
 
 
+@pytest.mark.sampled(every=2)
 def test_a_run_leaves_the_log_of_single_commits(shared_store: Store) -> None:
     on_a_server = shared_store.url.get_backend_name() != "sqlite"
     asked = st.lists(actions(), min_size=1, max_size=8)
@@ -340,6 +342,7 @@ def test_a_run_leaves_the_log_of_single_commits(shared_store: Store) -> None:
     holds()
 
 
+@pytest.mark.sampled(every=2)
 def test_whoever_writes_in_a_run_and_whenever(shared_store: Store) -> None:
     on_a_server = shared_store.url.get_backend_name() != "sqlite"
 

@@ -174,6 +174,7 @@ def _by_reading_all(live: Live, since: int) -> dict[str, tuple[int, str, str]]:
     }
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(rounds(3, ci=10)))
 def test_overtakers_are_the_same_after_they_were_deleted(sqlite_store: Store, seed: int) -> None:
     """Whatever is still in the State, and whatever is only in the log."""

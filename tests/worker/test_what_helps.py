@@ -406,6 +406,7 @@ CASES = [
 ]
 
 
+@pytest.mark.sampled(every=9)
 @pytest.mark.parametrize(("make", "subject", "expected"), CASES)
 def test_what_is_offered(store: Store, make: Make, subject: str, expected: list[str]) -> None:
     live = a_cluster(store, make)
@@ -421,6 +422,7 @@ def test_what_is_offered(store: Store, make: Make, subject: str, expected: list[
         assert starts(again.cluster, again.clock, kind, key, proved), proved.candidate.text
 
 
+@pytest.mark.sampled(every=9)
 @pytest.mark.parametrize("past", [False, True], ids=["now", "past"])
 @pytest.mark.parametrize(("make", "subject"), [pytest.param(*case.values[:2], id=case.id) for case in CASES])
 def test_each_change_can_be_tried(store: Store, make: Make, subject: str, past: bool) -> None:

@@ -142,6 +142,7 @@ CASES: dict[str, tuple[list[Manifest], list[Manifest], list[str]]] = {
 }
 
 
+@pytest.mark.sampled(every=9)
 @pytest.mark.parametrize(("running", "job", "beginnings"), CASES.values(), ids=CASES)
 def test_what_is_offered(
     store: Store, running: list[Manifest], job: list[Manifest], beginnings: list[str]

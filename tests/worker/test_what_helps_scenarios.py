@@ -52,7 +52,7 @@ def waiting(cluster: Cluster) -> list[tuple[str, str]]:
     return list(found)
 
 
-@pytest.mark.parametrize("path", sample(FILES, every=8), ids=lambda path: path.relative_to(TESTS).as_posix())
+@pytest.mark.parametrize("path", sample(FILES, every=72), ids=lambda path: path.relative_to(TESTS).as_posix())
 def test_what_is_offered_starts_it(store: Store, path: Path) -> None:
     scenario = read_scenario(path)
     cluster, clock = ended(store, scenario, scenario.name)

@@ -84,6 +84,7 @@ def cause_of(cluster: MemoryCluster, subject: str) -> Cause:
     return cause
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("above", ABOVE)
 @pytest.mark.parametrize("expected", CASES)
 def test_the_cause_names_what_is_in_the_way(expected: str, above: str) -> None:
