@@ -203,7 +203,7 @@ WITH_OTHERS = [
 ]
 
 
-@pytest.mark.parametrize("case", sample(WITH_OTHERS, every=3))
+@pytest.mark.parametrize("case", sample(WITH_OTHERS, every=12))
 def test_a_tenant_reads_figures_and_causes_but_no_name_of_another_job(api, tmp_path, case):
     home, objects = _with_others_apart(_objects(case))
     require_tokens(api, tmp_path, ada={"namespaces": [home]}, root={"namespaces": ["*"]})

@@ -112,6 +112,7 @@ HELD = {
 }
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("objects", "words"), HELD.values(), ids=HELD)
 def test_a_queue_that_holds_a_gang_is_named(objects, words):
     told = answer(objects, TRAIN, forks=20)

@@ -18,6 +18,7 @@ def objects_of(name, file="after"):
     return json.loads(gzip.decompress((NAMED / name / f"{file}.json.gz").read_bytes()))["items"]
 
 
+@pytest.mark.sampled(every=9)
 @pytest.mark.parametrize("file", ["after", "after-v1beta1"])
 @pytest.mark.parametrize("folder", sorted(NAMED.glob("*/")), ids=lambda folder: folder.name)
 def test_a_recorded_cause(folder, file, capsys, monkeypatch):

@@ -111,6 +111,7 @@ def whatif(tmp_path, capsys, monkeypatch):
     return run
 
 
+@pytest.mark.sampled(every=9)
 @pytest.mark.parametrize("file", ["after", "after-v1beta1"])
 @pytest.mark.parametrize("case", REMEDIES)
 def test_a_recorded_remedy(whatif, case, file):

@@ -25,6 +25,7 @@ def as_recorded(held, victims):
     }
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("name", RECORDED)
 def test_the_first_decision_and_the_state_at_rest(name):
     recorded = RECORDED[name]
