@@ -190,12 +190,12 @@ def notes(findings: GroupAttempted) -> Iterator[tuple[str, str]]:
             yield key, message
 
 
-def cut(note: str) -> str:
-    """`note`, shortened to NOTE_BYTES bytes."""
+def cut(note: str, size: int = NOTE_BYTES) -> str:
+    """`note`, shortened to `size` bytes."""
     encoded = note.encode()
-    if len(encoded) <= NOTE_BYTES:
+    if len(encoded) <= size:
         return note
-    return encoded[: NOTE_BYTES - len(_CUT)].decode(errors="ignore") + _CUT
+    return encoded[: size - len(_CUT)].decode(errors="ignore") + _CUT
 
 
 class Recorder:

@@ -1,0 +1,62 @@
+"""What `ganger schedule` adds to the metrics of a cluster. Source: kube-scheduler 1.37, its metrics."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from prometheus_client import Counter, Histogram
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.registry import Collector
+
+from ganger.api.metrics import Metrics
+from ganger.domain.log.events import BindingCompleted, BindingFailed, Event, GroupAttempted
+from ganger.domain.state.state import State
+from ganger.live.scheduling.figures import SchedulerFigures
+
+_VICTIMS: Final = [2**i for i in range(7)]
+
+
+def add_scheduler(metrics: Metrics, figures: SchedulerFigures) -> None:
+    """Have `metrics`, which watch the cluster already, tell of the scheduler with `figures`, too."""
+    cluster, registry, name = figures.cluster, metrics.registry, figures.cluster.log.stream
+    preemptions = Counter(
+        "scheduler_preemption_attempts", "Attempts that looked for victims", ["cluster"], registry=registry
+    ).labels(name)
+    victims = Histogram(
+        "scheduler_preemption_victims", "Victims of one", ["cluster"], registry=registry, buckets=_VICTIMS
+    ).labels(name)
+    bindings = Counter("ganger_scheduler_bindings", "Bindings", ["cluster", "result"], registry=registry)
+    by_type = {BindingCompleted: bindings.labels(name, "bound"), BindingFailed: bindings.labels(name, "failed")}
+
+    def count(_: State, events: Sequence[Event]) -> None:
+        for event in events if figures.leads else ():
+            if isinstance(payload := event.payload, BindingCompleted | BindingFailed):
+                by_type[type(payload)].inc()
+            elif isinstance(payload, GroupAttempted) and (found := payload.preemption) is not None:
+                preemptions.inc(found.answer in ("victims", "none"))
+                if found.answer == "victims":
+                    victims.observe(len(payload.victims))
+
+    cluster.listen(count)
+    figures.timers.append(metrics.timer(cluster))
+    registry.register(_OfTheLoop(figures))
+
+
+class _OfTheLoop(Collector):
+    def __init__(self, figures: SchedulerFigures) -> None:
+        self._figures = figures
+
+    def collect(self) -> Iterator[Metric]:
+        figures, cluster = self._figures, self._figures.cluster.log.stream
+        leads = GaugeMetricFamily(
+            "leader_election_master_status", "1 if this replica leads, else 0", labels=["cluster", "name"]
+        )
+        leads.add_metric([cluster, "ganger"], figures.leads)
+        yield leads
+        for family, name, text, value in (
+            (GaugeMetricFamily, "short_gangs", "Gangs bound in part", figures.short_gangs * figures.leads),
+            (CounterMetricFamily, "status_failures", "Failed requests for a status", figures.status_failures),
+            (CounterMetricFamily, "dropped_events", "Events that were not written", figures.dropped_events),
+        ):
+            metric = family(f"ganger_scheduler_{name}", text, labels=["cluster"])
+            metric.add_metric([cluster], value)
+            yield metric

@@ -1,0 +1,24 @@
+"""The figures of a running scheduler that its log does not have."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from ganger.domain.log.events import GroupAttempted
+from ganger.worker.cluster import Cluster
+
+
+@dataclass
+class SchedulerFigures:
+    """Only the loop writes the numbers. Any thread reads them, and adds `timers`."""
+
+    cluster: Cluster
+    leads: bool = False
+    short_gangs: int = 0
+    status_failures: int = 0
+    dropped_events: int = 0
+    timers: list[Callable[[GroupAttempted, float], None]] = field(default_factory=list)
+
+    def timed(self, attempt: GroupAttempted, seconds: float) -> None:
+        """`attempt` took so long until it was committed."""
+        for timer in self.timers:
+            timer(attempt, seconds)

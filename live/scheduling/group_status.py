@@ -1,0 +1,59 @@
+"""What a PodGroup or a CompositePodGroup of Kubernetes' own should say. Source: KEP-4671, KEP-6012."""
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from ganger.domain.kube.kinds import kind_named
+from ganger.domain.state.objects import DISRUPTION_TARGET, Condition, Group
+from ganger.domain.state.state import State
+from ganger.live.scheduling.status_patches import changed_conditions, condition_in
+
+
+class WantedOfGroup(NamedTuple):
+    """`scheduled` is the condition PodGroupInitiallyScheduled, or that of a composite."""
+
+    kind: str
+    key: str
+    uid: str
+    scheduled: Condition | None
+    disruption: Condition | None
+
+    @property
+    def paths(self) -> list[str]:
+        kind, (namespace, _, name) = kind_named(self.kind), self.key.partition("/")
+        return [
+            f"/apis/{kind.group}/{version}/namespaces/{namespace}/{kind.plural}/{name}"
+            for version in (*kind.versions, *kind.converted)
+        ]
+
+    def changes(self, found: Mapping[str, Any]) -> dict[str, Any]:
+        wanted, scheduled = {}, f"{self.kind}InitiallyScheduled"
+        if self.scheduled is not None and condition_in(found, scheduled).get("status") != "True":
+            wanted[scheduled] = self.scheduled  # once it is True, it stays so
+        if self.disruption is not None:
+            wanted[DISRUPTION_TARGET] = self.disruption
+        conditions = changed_conditions(found, wanted)
+        return {"conditions": conditions} if conditions else {}
+
+
+def wanted_of_group(state: State, group: Group) -> WantedOfGroup | None:
+    """None if `group` has nothing to say, or no such object is on the server.
+
+    The State calls a group scheduled from the decision on. The server is told when its bindings are done.
+    """
+    if group.foreign or (group.alpha is not None and group.alpha.version == "v1alpha1"):
+        return None
+    scheduled = group.condition
+    if scheduled is not None and scheduled.status == "True" and not _is_bound(state, group):
+        scheduled = None
+    if scheduled is None and group.disruption is None:
+        return None
+    return WantedOfGroup(group.kind, group.key, group.uid, scheduled, group.disruption)
+
+
+def _is_bound(state: State, group: Group) -> bool:
+    """Whether the quorum of `group` is on nodes."""
+    if group.kind == "PodGroup":
+        return sum(key not in state.assumed for key in state.members_of(group.key).bound) >= group.min_count
+    children = state.forest.tree(group).children
+    return sum(_is_bound(state, child.group) for child in children) >= group.min_count

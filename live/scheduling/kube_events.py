@@ -1,0 +1,140 @@
+"""Writes Kubernetes Events about Pods, with a series for repeats, at a bounded rate.
+
+Events are a courtesy: they are in memory alone, and some are dropped if the API server does not take them.
+Source: client-go, tools/events.
+"""
+
+import logging
+import socket
+from collections import OrderedDict
+from concurrent.futures import Future
+from dataclasses import dataclass
+from http import HTTPStatus
+from typing import Any, Final
+
+from ganger.domain.explaining.kube_events import What, cut
+from ganger.domain.kube.times import SECOND, rfc3339_micro
+from ganger.domain.state.objects import Pod
+from ganger.live.scheduling.requests import MERGE_PATCH, Requests, ServerAnswer, WriteRequest
+from ganger.live.scheduling.status_patches import pause_after
+
+EVERY_US: Final = SECOND // 50
+BURST: Final = 100
+"""With EVERY_US, the rate of kube-scheduler's own client."""
+SERIES_EVERY_US: Final = 60 * SECOND
+"""The second occurrence is written at once. After that, the count is written so often at most."""
+MOST_SERIES: Final = 20_000
+MOST_IN_FLIGHT: Final = 4
+MOST_TRIES: Final = 6
+
+log = logging.getLogger("ganger.scheduler")
+
+
+@dataclass(eq=False)
+class _EventSeries:
+    """`told` is the count that the server has, 0 if it lacks the Event."""
+
+    event: dict[str, Any]
+    last_us: int
+    count: int = 1
+    told: int = 0
+    due_us: int = 0
+    failures: int = 0
+
+    def request(self) -> WriteRequest:
+        metadata = self.event["metadata"]
+        path = f"/apis/events.k8s.io/v1/namespaces/{metadata['namespace']}/events"
+        series = {"series": {"count": self.count, "lastObservedTime": rfc3339_micro(self.last_us)}}
+        if self.told:
+            return WriteRequest("PATCH", f"{path}/{metadata['name']}", series, MERGE_PATCH, lane="Events")
+        return WriteRequest("POST", path, self.event | series if self.count > 1 else self.event, lane="Events")
+
+
+class EventWriter:
+    """Has one Event for each Pod and reason. Another note replaces it, also if it is not written yet."""
+
+    def __init__(self) -> None:
+        self.dropped = 0
+        self._instance = socket.gethostname()
+        self._series: OrderedDict[tuple[str, str], _EventSeries] = OrderedDict()
+        self._waiting: dict[_EventSeries, None] = {}
+        self._in_flight: dict[_EventSeries, tuple[Future[ServerAnswer], int]] = {}
+        self._spent_until_us = 0
+        self._named_us = 0
+        self._problem: int | None = None
+
+    def add(self, pod: Pod, what: What, note: str, now: int, *, by: str = "") -> None:
+        """Something has happened to `pod`. It is reported `by` its own scheduler, unless another is given."""
+        key, note = (pod.uid, what.reason), cut(note)
+        series = self._series.pop(key, None)
+        if series is not None and series.event["note"] == note:
+            series.count, series.last_us = series.count + 1, now
+        else:
+            if series is not None:
+                self._waiting.pop(series, None)
+            series = _EventSeries(self._event(pod, what, note, now, by or pod.spec.scheduler), now)
+        self._series[key] = series
+        if series not in self._in_flight:
+            self._waiting[series] = None
+        if len(self._series) > MOST_SERIES and (oldest := self._series.popitem(last=False)[1]) in self._waiting:
+            del self._waiting[oldest]
+            self.dropped += 1
+
+    def advance(self, requests: Requests, now: int) -> None:
+        """Read the answers, and send what is next."""
+        for series, (future, count) in list(self._in_flight.items()):
+            if future.done():
+                del self._in_flight[series]
+                self._answered(series, count, future.result(), now)
+        self._spent_until_us = max(self._spent_until_us, now - BURST * EVERY_US)
+        room = min(MOST_IN_FLIGHT - len(self._in_flight), (now - self._spent_until_us) // EVERY_US)
+        due: list[_EventSeries] = []
+        for series in self._waiting:
+            if len(due) >= room:
+                break
+            if series.due_us <= now:
+                due.append(series)
+        for series in due:
+            del self._waiting[series]
+            self._in_flight[series] = requests.send(series.request()), series.count
+            self._spent_until_us += EVERY_US
+
+    def _answered(self, series: _EventSeries, count: int, answer: ServerAnswer, now: int) -> None:
+        if answer.ok:
+            series.told, series.failures, self._problem = count, 0, None
+            series.due_us = now + SERIES_EVERY_US if count > 1 else now
+        elif answer.code == HTTPStatus.CONFLICT and not series.told:  # an earlier answer was lost
+            series.told = 1
+        elif answer.code == HTTPStatus.NOT_FOUND and series.told:  # the server keeps Events for an hour
+            series.told = 0
+        elif _may_pass(answer) and series.failures + 1 < MOST_TRIES:
+            series.due_us = now + pause_after(series.failures)
+            series.failures += 1
+        else:
+            self.dropped += 1
+            if self._problem != answer.code:
+                self._problem = answer.code
+                log.warning("cannot write Events: %s", answer.message)
+            return
+        if series.count > series.told:
+            self._waiting[series] = None
+
+    def _event(self, pod: Pod, what: What, note: str, now: int, by: str) -> dict[str, Any]:
+        self._named_us = max(self._named_us + 1, now)
+        name = f"{pod.name[:230].rstrip('.-')}.{self._named_us * 1000:x}"
+        regarding = {"apiVersion": "v1", "kind": "Pod", "namespace": pod.namespace, "name": pod.name}
+        return {
+            "apiVersion": "events.k8s.io/v1",
+            "kind": "Event",
+            "metadata": {"name": name, "namespace": pod.namespace},
+            "eventTime": rfc3339_micro(now),
+            "reportingController": by,
+            "reportingInstance": f"{by}-{self._instance}"[:128],
+            "regarding": regarding | {"uid": pod.uid},
+            "note": note,
+            **what._asdict(),
+        }
+
+
+def _may_pass(answer: ServerAnswer) -> bool:
+    return answer.code in (0, HTTPStatus.TOO_MANY_REQUESTS) or answer.code >= HTTPStatus.INTERNAL_SERVER_ERROR

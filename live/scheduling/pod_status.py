@@ -1,0 +1,65 @@
+"""What a pending Pod should say: its condition PodScheduled, and its nominated node."""
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from ganger.domain.state.conditions import UNSCHEDULABLE
+from ganger.domain.state.objects import POD_GROUP, POD_SCHEDULED, Condition, Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+from ganger.live.scheduling.requests import pod_path
+from ganger.live.scheduling.status_patches import changed_conditions
+from ganger.live.verdicts import GATED
+
+
+class WantedOfPod(NamedTuple):
+    """`condition` is None if the Pod has not been tried: then the one on the server stays."""
+
+    key: str
+    uid: str
+    condition: Condition | None
+    nominated: str | None
+
+    @property
+    def paths(self) -> tuple[str]:
+        return (pod_path(self.key),)
+
+    def changes(self, found: Mapping[str, Any]) -> dict[str, Any]:
+        if found["spec"].get("nodeName"):  # the watch has not shown that yet
+            return {}
+        status: dict[str, Any] = {}
+        wanted = {} if self.condition is None else {POD_SCHEDULED: self.condition}
+        if conditions := changed_conditions(found, wanted):
+            status["conditions"] = conditions
+        if ((found.get("status") or {}).get("nominatedNodeName") or None) != self.nominated:
+            status["nominatedNodeName"] = self.nominated
+        return status
+
+
+def wanted_of(state: State, entity: Entity, pod: Pod, short: str = "") -> WantedOfPod | None:
+    """None if `pod` has nothing to say. `short` is the sentence for a gang that is bound in part.
+
+    The API server itself writes the condition of a Pod with scheduling gates.
+    """
+    if pod.spec.gates or pod.deletion is not None:
+        return None
+    condition = pod.condition
+    if entity.hold is not None:
+        condition = Condition("False", UNSCHEDULABLE, _why_held(state, entity), entity.timestamp)
+    elif condition is None or condition.reason == GATED:
+        return None if pod.nominated is None else WantedOfPod(pod.key, pod.uid, None, pod.nominated)
+    if short:
+        condition = Condition("False", condition.reason, f"{short}; {condition.message}", condition.since)
+    return WantedOfPod(pod.key, pod.uid, condition, pod.nominated)
+
+
+def _why_held(state: State, entity: Entity) -> str:
+    assert entity.hold is not None
+    group = None if entity.is_pod else state.group_of(entity.name)
+    if group is None:
+        return entity.hold.text
+    if state.waiting_pods(entity.name).gated:
+        return f"another Pod of its gang is {entity.hold.text}"
+    if group.kind == POD_GROUP and not state.forest.ready(group):
+        return f"{entity.hold.text}: {state.members_of(group.key).created} of {group.min_count} exist"
+    return entity.hold.text

@@ -1,0 +1,161 @@
+"""Brings the status of objects on the API server to what is wanted: read, compare, patch.
+
+The log has no echo of what ganger writes, so only the server knows whether a status differs. Each patch has
+the uid and the resourceVersion of what was compared. So it cannot reach an object that has changed since,
+such as a Pod that was bound, or another one with the same name.
+"""
+
+import logging
+from collections.abc import Mapping, Sequence
+from concurrent.futures import Future
+from dataclasses import dataclass
+from http import HTTPStatus
+from typing import Any, Final, Protocol
+
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.state.objects import Condition
+from ganger.live.scheduling.requests import Requests, ServerAnswer, WriteRequest
+
+MOST_IN_FLIGHT: Final = 8
+"""Half of the connections, so that a binding finds a free one."""
+FIRST_PAUSE_US: Final = SECOND // 4
+LONGEST_PAUSE_US: Final = 60 * SECOND
+
+log = logging.getLogger("ganger.scheduler")
+
+
+class WantedStatus(Protocol):
+    """What the status of one object should say. Equal values say the same."""
+
+    @property
+    def uid(self) -> str: ...
+
+    @property
+    def paths(self) -> Sequence[str]:
+        """The path of the object, in each version in which it may be served."""
+
+    def changes(self, found: Mapping[str, Any]) -> dict[str, Any]:
+        """The fields of the status to patch in the object `found`; empty if there are none."""
+
+
+@dataclass
+class _StatusWrite:
+    wanted: WantedStatus
+    path: int = 0
+    """Which of the paths is tried."""
+    failures: int = 0
+    due_us: int = 0
+    future: Future[ServerAnswer] | None = None
+    is_patch: bool = False
+
+
+class StatusPatches:
+    """The statuses of `what`, such as `Pods`, by any key. `failures` counts refused and lost requests."""
+
+    def __init__(self, what: str) -> None:
+        self.failures = 0
+        self._what = what
+        self._wanted: dict[str, WantedStatus] = {}
+        self._waiting: dict[str, _StatusWrite] = {}
+        self._in_flight: dict[str, _StatusWrite] = {}
+        self._problems: set[int] = set()
+
+    def want(self, key: str, wanted: WantedStatus) -> None:
+        """Write `wanted`, unless that is done or under way."""
+        if self._wanted.get(key) != wanted:
+            self._wanted[key] = wanted
+            if (write := self._in_flight.get(key) or self._waiting.get(key)) is None:
+                self._waiting[key] = _StatusWrite(wanted)
+            elif not write.is_patch:
+                write.wanted = wanted
+
+    def forget(self, key: str) -> None:
+        """Send nothing more about `key`."""
+        self._wanted.pop(key, None)
+        self._waiting.pop(key, None)
+        if (write := self._in_flight.pop(key, None)) is not None and write.future is not None:
+            write.future.cancel()
+
+    def clear(self) -> None:
+        """`forget` all."""
+        for key in list(self._wanted):
+            self.forget(key)
+
+    def advance(self, requests: Requests, now: int) -> None:
+        """Read the answers, and send what is next."""
+        for key, write in list(self._in_flight.items()):
+            if write.future is not None and write.future.done():
+                del self._in_flight[key]
+                self._answered(key, write, write.future.result(), requests, now)
+        due = []
+        for key, write in self._waiting.items():
+            if len(self._in_flight) + len(due) >= MOST_IN_FLIGHT:
+                break
+            if write.due_us <= now:
+                due.append(key)
+        for key in due:
+            write = self._in_flight[key] = self._waiting.pop(key)
+            write.future = requests.send(WriteRequest("GET", write.wanted.paths[write.path], lane=self._what))
+
+    def _answered(
+        self, key: str, write: _StatusWrite, answer: ServerAnswer, requests: Requests, now: int
+    ) -> None:
+        sent, was_patch = write.wanted, write.is_patch
+        write.wanted, write.is_patch = self._wanted[key], False
+        if answer.code == HTTPStatus.NOT_FOUND:
+            if write.path + 1 < len(sent.paths):
+                write.path += 1
+                self._waiting[key] = write
+        elif not answer.ok:
+            self._failed(answer)
+            write.due_us = now + pause_after(write.failures)
+            write.failures += 1
+            self._waiting[key] = write
+        elif was_patch:
+            self._problems.clear()
+            if write.wanted != sent:
+                self._waiting[key] = write
+        elif answer.body["metadata"].get("uid") == sent.uid and (status := sent.changes(answer.body)):
+            patch = {"metadata": {"uid": sent.uid, "resourceVersion": answer.version}, "status": status}
+            path = f"{sent.paths[write.path]}/status"
+            write.future = requests.send(WriteRequest("PATCH", path, patch, lane=self._what))
+            write.is_patch = True
+            self._in_flight[key] = write
+
+    def _failed(self, answer: ServerAnswer) -> None:
+        if answer.code == HTTPStatus.CONFLICT:  # the object has changed, which is no fault
+            return
+        self.failures += 1
+        if answer.code not in self._problems:
+            self._problems.add(answer.code)
+            log.warning("cannot write the status of %s: %s; ganger keeps trying", self._what, answer.message)
+
+
+def pause_after(failures: int) -> int:
+    """Microseconds until a request is sent again that has failed so often before."""
+    return min(FIRST_PAUSE_US << min(failures, 16), LONGEST_PAUSE_US)
+
+
+def changed_conditions(found: Mapping[str, Any], wanted: Mapping[str, Condition]) -> list[dict[str, Any]]:
+    """Those of the conditions `wanted`, by type, that the object `found` lacks.
+
+    As in kube-scheduler, lastTransitionTime changes only with the status.
+    """
+    changed = []
+    for kind, condition in wanted.items():
+        before = condition_in(found, kind)
+        words = {"status": condition.status, "reason": condition.reason, "message": condition.message}
+        if any(before.get(field, "") != value for field, value in words.items()):
+            since = before.get("lastTransitionTime") if before.get("status") == condition.status else None
+            whole: dict[str, Any] = {"type": kind, **words}
+            whole["lastTransitionTime"] = since or rfc3339(condition.since)
+            if generation := found["metadata"].get("generation"):
+                whole["observedGeneration"] = generation
+            changed.append(whole)
+    return changed
+
+
+def condition_in(found: Mapping[str, Any], kind: str) -> Mapping[str, Any]:
+    """The condition of the object `found` with the type `kind`; empty if it has none."""
+    conditions = (found.get("status") or {}).get("conditions") or ()
+    return next((each for each in conditions if each.get("type") == kind), {})

@@ -1,0 +1,211 @@
+"""The carrier that tells the cluster what the log has: conditions, nominated nodes and Events.
+
+Conditions follow from the State, so a new leader writes what the last one left out. Events follow from the
+events of the log. A Pod that is assumed belongs to the binder: nothing is written to it.
+"""
+
+import logging
+import time
+from collections.abc import Callable, Iterable, Sequence
+from typing import Final, TypeAlias
+
+from ganger.domain.explaining.kube_events import FAILED, NOTE_BYTES, PREEMPTED, SCHEDULED, What, cut
+from ganger.domain.kube.messages import preempted_by, successfully_assigned
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log import events as ev
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+from ganger.live.scheduling.carrier import Scene
+from ganger.live.scheduling.figures import SchedulerFigures
+from ganger.live.scheduling.group_status import wanted_of_group
+from ganger.live.scheduling.kube_events import EventWriter
+from ganger.live.scheduling.pod_status import wanted_of
+from ganger.live.scheduling.short_gangs import ShortGangs
+from ganger.live.scheduling.status_patches import StatusPatches
+from ganger.worker.cluster import Cluster
+
+SHORT: Final = What("GangShort", "Warning", "Binding")
+SETTLE_US: Final = 2 * SECOND
+"""How long a gang is held before its Pods say so. Mostly, the missing members are just being created."""
+EXPLAINING_SHARE: Final = 10
+"""Finding causes takes at most one part in so many of the loop's time."""
+
+Because: TypeAlias = Callable[[Cluster, str, int], str]
+"""Why a subject waits at a time in microseconds, for a reader of its namespace; empty if that is unknown."""
+
+log = logging.getLogger("ganger.scheduler")
+
+
+class Teller:
+    """A Carrier. It never returns a fact."""
+
+    def __init__(self, figures: SchedulerFigures, because: Because) -> None:
+        self._figures, self._because = figures, because
+        self._pods, self._groups = StatusPatches("Pods"), StatusPatches("groups")
+        self._events = EventWriter()
+        self._short = ShortGangs()
+        self._seen: dict[str, object] = {}
+        """What each entity was like when it was last looked at."""
+        self._due_us: dict[str, int] = {}
+        """When the Pods of each changed entity get their status."""
+        self._refused: dict[str, None] = {}
+        """Entities whose Pods wait for their Event."""
+        self._causes: dict[str, tuple[int, str]] = {}
+        """The position of the findings of each refused entity, and their cause."""
+        self._explains_from_s = 0.0
+
+    def turn(self, scene: Scene) -> Sequence[ev.Payload]:
+        state, now = scene.cluster.state, scene.now
+        groups = self._begin(state) if scene.is_first else {}
+        for event in scene.events:
+            groups.update(dict.fromkeys(self._note(state, event.payload, now)))
+        self._tell_groups(state, groups, now)
+        if scene.events or scene.is_first:
+            self._find_changes(state, now)
+        for name in self._short.changes(state, now):
+            self._tell_short(state, name, now)
+        for name in [name for name, due_us in self._due_us.items() if due_us <= now]:
+            del self._due_us[name]
+            self._tell_pods(state, state.queue.entities[name], now)
+        self._tell_refusals(scene)
+        for writer in (self._pods, self._groups, self._events):
+            writer.advance(scene.requests, now)
+        self._figures.short_gangs = len(self._short.sentences)
+        self._figures.status_failures = self._pods.failures + self._groups.failures
+        self._figures.dropped_events = self._events.dropped
+        return ()
+
+    def close(self) -> None:
+        self._pods.clear()
+        self._groups.clear()
+
+    def _begin(self, state: State) -> dict[str, None]:
+        """Another replica may have written meanwhile. Returns the keys of all PodGroups."""
+        self.close()
+        self._seen, self._due_us, self._refused, self._causes = {}, {}, {}, {}
+        self._short = ShortGangs()
+        return dict.fromkeys(state.groups)
+
+    def _note(self, state: State, payload: ev.Payload, now: int) -> Iterable[str]:
+        """Add the Event for `payload`. Returns the keys of the PodGroups that it concerns."""
+        match payload:
+            case ev.GroupAttempted(entity=name):
+                if payload.outcome != "scheduled":
+                    self._refused[name] = None
+                return state.leaves_of(*name.split("/", 1)) if payload.groups else ()
+            case ev.PodGroupAdded() | ev.PodGroupUpdated() | ev.PodGroupDeleted():
+                self._groups.forget(f"PodGroup/{payload.key}")
+                return (payload.key,)
+            case ev.CompositePodGroupDeleted():
+                self._groups.forget(f"CompositePodGroup/{payload.key}")
+                return ()
+            case ev.PodAdded(key=key) | ev.PodUpdated(key=key) | ev.PodDeleted(key=key):
+                pod = state.pods.get(key)
+            case ev.PodAssumed() | ev.PodBound() | ev.PodPlaced() | ev.BindingFailed() | ev.PodEvicted():
+                key = payload.pod
+                self._pods.forget(key)
+                if (pod := state.pods.get(key)) is not None and pod.uid == payload.uid:
+                    self._add_event(state, pod, payload, now)
+            case _:
+                return ()
+        if pod is None or pod.deletion is not None or state.entity_of(pod) is None:
+            self._pods.forget(key)
+        return () if payload.group is None else (payload.group,)
+
+    def _add_event(self, state: State, pod: Pod, payload: ev.Payload, now: int) -> None:
+        match payload:
+            case ev.BindingCompleted(node=node):
+                self._events.add(pod, SCHEDULED, successfully_assigned(pod.key, node), now)
+            case ev.BindingFailed(message=message) if pod.node is None:
+                self._events.add(pod, FAILED, message, now)
+            case ev.PodEvicted(node=node, preemptor=subject):
+                kind, _, key = subject.partition("/")
+                if (by := state.pods.get(key) if kind == "Pod" else state.group_of(subject)) is not None:
+                    note = preempted_by(kind.lower(), by.uid, node if kind == "Pod" else "cluster")
+                    self._events.add(pod, PREEMPTED, note, now, by=state.schedules[0])
+
+    def _tell_groups(self, state: State, keys: Iterable[str], now: int) -> None:
+        """Look at the PodGroups `keys`, and at the composites above them."""
+        groups: dict[str, Group] = {}
+        for key in keys:
+            self._short.suspect(state, key, now)
+            members = state.members_of(key)
+            if members.pending or any(_is_ours(state, state.pods[pod]) for pod in members.bound):
+                groups |= {group.subject: group for group in state.root_of(key).groups}
+        for subject, group in groups.items():
+            if (wanted := wanted_of_group(state, group)) is not None:
+                self._groups.want(subject, wanted)
+
+    def _find_changes(self, state: State, now: int) -> None:
+        entities = state.queue.entities
+        for name in (self._seen.keys() | self._refused.keys()) - entities.keys():
+            for by_entity in (self._seen, self._due_us, self._refused, self._causes):
+                by_entity.pop(name, None)
+        for name, entity in entities.items():
+            seen = entity.changed, entity.last_attempt, entity.errors, entity.hold
+            if self._seen.get(name) != seen:
+                self._seen[name] = seen
+                self._due_us[name] = now if entity.hold is None else self._due_us.get(name, now + SETTLE_US)
+
+    def _tell_short(self, state: State, name: str, now: int) -> None:
+        """The gang `name` has become short, or is not short any more."""
+        if name in state.queue.entities:
+            self._due_us[name] = now
+        if sentence := self._short.sentences.get(name):
+            log.warning("%s: %s", name, sentence)
+            kind, _, key = name.partition("/")
+            for pod in state.bound_below(kind, key):
+                if _is_ours(state, pod):
+                    self._events.add(pod, SHORT, sentence, now)
+
+    def _tell_pods(self, state: State, entity: Entity, now: int) -> None:
+        short = self._short.sentences.get(entity.name, "")
+        for pod in state.pending_of(entity):
+            wanted = wanted_of(state, entity, pod, short)
+            if wanted is not None:
+                self._pods.want(pod.key, wanted)
+                if entity.hold is not None and wanted.condition is not None:
+                    self._events.add(pod, FAILED, wanted.condition.message, now)
+
+    def _tell_refusals(self, scene: Scene) -> None:
+        state = scene.cluster.state
+        for name in list(self._refused):
+            entity = state.queue.entities[name]
+            cause = "" if entity.hold is not None else self._cause_of(scene, entity)
+            if cause is None:
+                continue
+            del self._refused[name]
+            for pod in state.pending_of(entity) if entity.hold is None else ():
+                if pod.condition is not None and pod.deletion is None and pod.arrival <= entity.snapshot:
+                    self._events.add(pod, FAILED, with_cause(pod.condition.message, cause), scene.now)
+
+    def _cause_of(self, scene: Scene, entity: Entity) -> str | None:
+        """The cause of the last refusal of a gang; None if there is no time to find it now."""
+        if entity.is_pod or not entity.rejected:
+            return ""
+        position, cause = self._causes.get(entity.name, (None, ""))
+        if position == entity.findings_at:
+            return cause
+        if (began := time.monotonic()) < self._explains_from_s:
+            return None
+        try:
+            cause = self._because(scene.cluster, entity.name, scene.now)
+        except Exception:  # scheduling goes on, and the Event has the scheduler's message
+            log.exception("cannot find the cause for %s", entity.name)
+            cause = ""
+        self._explains_from_s = began + min(time.monotonic() - began, 1) * EXPLAINING_SHARE
+        self._causes[entity.name] = entity.findings_at, cause
+        return cause
+
+
+def with_cause(message: str, cause: str) -> str:
+    """The note of an Event. If both do not fit, each gets at least half of it."""
+    if not cause:
+        return message
+    because = cut(f" Because: {cause}", max(NOTE_BYTES // 2, NOTE_BYTES - len(message.encode())))
+    return cut(message, NOTE_BYTES - len(because.encode())) + because
+
+
+def _is_ours(state: State, pod: Pod) -> bool:
+    return pod.spec.scheduler in state.schedules
