@@ -44,10 +44,10 @@ class Metrics:
     """The metrics of all clusters of one server.
 
     They are measured at most every `fresh_s` seconds, and a request waits for that at most `patience_s`
-    seconds.
+    seconds. With `refresh`, each cluster first reads what is new in its log.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *, refresh: bool = True) -> None:
         self.fresh_s = 1.0
         self.patience_s = 0.5
         self._newest: bytes | None = None
@@ -60,7 +60,7 @@ class Metrics:
         self._group_seconds = histogram("podgroup_scheduling_attempt", "pod groups", self.registry)
         self._pod_seconds = histogram("scheduling_attempt", "single Pods", self.registry)
         self._clusters: list[Cluster] = []
-        self.registry.register(_Waiting(self._clusters))
+        self.registry.register(_Waiting(self._clusters, refresh=refresh))
 
     async def text(self) -> bytes:
         """The newest metrics in Prometheus' text format. Raises ServiceUnavailable if there are none yet."""
@@ -110,8 +110,9 @@ class Metrics:
 class _Waiting(Collector):
     """Metrics that are computed from the States of `clusters` at each request."""
 
-    def __init__(self, clusters: Sequence[Cluster]) -> None:
+    def __init__(self, clusters: Sequence[Cluster], *, refresh: bool) -> None:
         self._clusters = clusters
+        self._refresh = refresh
 
     def collect(self) -> Iterator[Metric]:
         pods = GaugeMetricFamily(
@@ -130,8 +131,9 @@ class _Waiting(Collector):
         for cluster in self._clusters:
             name = cluster.log.stream
             with cluster.lock:
-                with suppress(StoreError):  # `/readyz` reports that the store is away
-                    cluster.refresh()
+                if self._refresh:
+                    with suppress(StoreError):  # `/readyz` reports that the store is away
+                        cluster.refresh()
                 state = cluster.state
                 waiting = _count(state, cluster.clock.now())
                 cache.add_metric([name, "nodes"], len(state.node_records))
@@ -167,7 +169,7 @@ def _result(attempt: GroupAttempted) -> str:
 
 
 def _profile(state: State) -> str:
-    return state.config.scheduler_names[0]
+    return (state.schedules or state.config.scheduler_names)[0]
 
 
 def _attempts(name: str, of: str, registry: CollectorRegistry) -> Counter:

@@ -23,7 +23,9 @@ from ganger.api.clusters import Clusters
 from ganger.api.idle_connections import Connection, Idle
 from ganger.api.listening import listen, url_of
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
+from ganger.api.monitoring.scheduler_metrics import add_scheduler
 from ganger.live.recording.progress import RecorderProgress
+from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.store.engine import open_store
 from ganger.worker.clocks import SystemClock
 
@@ -64,8 +66,9 @@ def serve(
     *,
     worker: bool,
     recorder: RecorderProgress | None = None,
+    scheduler: SchedulerFigures | None = None,
 ) -> int:
-    """Serve until SIGTERM or SIGINT, and return the exit code 0. The metrics include those of `recorder`.
+    """Serve until SIGTERM or SIGINT, and return 0. The metrics include those of `recorder` and `scheduler`.
 
     First the whole log of `cluster_name` is checked: raises CorruptLog with the position of the first damaged
     event, and StoreError. It logs its URL.
@@ -77,6 +80,8 @@ def serve(
         with _stoppable(), closing(clusters):
             if recorder is not None:
                 clusters.metrics.registry.register(RecorderMetrics(cluster_name, recorder))
+            if scheduler is not None:
+                add_scheduler(clusters.metrics, scheduler)
             url = url_of(listener, tls=options.tls_cert is not None)
             log.info("serving cluster %s of %s at %s", cluster_name, store.where, url)
             server = _Server(clusters, options, policy)

@@ -14,21 +14,34 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
+from ganger.api.errors import ServiceUnavailable
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.recorder_probes import why_not_live, why_not_ready
+from ganger.api.monitoring.scheduler_metrics import metrics_of
 from ganger.live.recording.progress import Figures, RecorderProgress
+from ganger.live.scheduling.figures import SchedulerFigures
 
 
 def metrics_app(
-    cluster: str, progress: RecorderProgress, steady_s: Callable[[], float] = time.monotonic
+    cluster: str,
+    progress: RecorderProgress,
+    steady_s: Callable[[], float] = time.monotonic,
+    scheduler: SchedulerFigures | None = None,
 ) -> Starlette:
-    """Answers `/metrics`, `/livez` and `/readyz`."""
+    """Answers `/metrics`, `/livez` and `/readyz`. The metrics include those of `scheduler`."""
     registry = CollectorRegistry()
     registry.register(RecorderMetrics(cluster, progress, steady_s))
     ProcessCollector(registry=registry)
+    of_scheduler = None if scheduler is None else metrics_of(scheduler)
 
     async def metrics(_: Request) -> Response:
-        return Response(generate_latest(registry), headers={"Content-Type": CONTENT_TYPE_LATEST})
+        text = generate_latest(registry)
+        if of_scheduler is not None:
+            try:
+                text += await of_scheduler.text()
+            except ServiceUnavailable as error:
+                return PlainTextResponse(str(error), 503)
+        return Response(text, headers={"Content-Type": CONTENT_TYPE_LATEST})
 
     async def probe(check: Callable[[Figures, float], list[str]], code: int, _: Request) -> Response:
         problems = "\n".join(f"[-]{problem}" for problem in check(progress.figures(), steady_s()))

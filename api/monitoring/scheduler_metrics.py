@@ -15,6 +15,14 @@ from ganger.live.scheduling.figures import SchedulerFigures
 _VICTIMS: Final = [2**i for i in range(7)]
 
 
+def metrics_of(figures: SchedulerFigures) -> Metrics:
+    """All metrics of a scheduler that has no server. Only its loop reads the store."""
+    metrics = Metrics(refresh=False)
+    metrics.watch(figures.cluster)
+    add_scheduler(metrics, figures)
+    return metrics
+
+
 def add_scheduler(metrics: Metrics, figures: SchedulerFigures) -> None:
     """Have `metrics`, which watch the cluster already, tell of the scheduler with `figures`, too."""
     cluster, registry, name = figures.cluster, metrics.registry, figures.cluster.log.stream
@@ -22,9 +30,9 @@ def add_scheduler(metrics: Metrics, figures: SchedulerFigures) -> None:
         "scheduler_preemption_attempts", "Attempts that looked for victims", ["cluster"], registry=registry
     ).labels(name)
     victims = Histogram(
-        "scheduler_preemption_victims", "Victims of one", ["cluster"], registry=registry, buckets=_VICTIMS
+        "scheduler_preemption_victims", "Victims of a preemption", ["cluster"], registry=registry, buckets=_VICTIMS
     ).labels(name)
-    bindings = Counter("ganger_scheduler_bindings", "Bindings", ["cluster", "result"], registry=registry)
+    bindings = Counter("ganger_scheduler_bindings", "Bindings of Pods, by result", ["cluster", "result"], registry=registry)
     by_type = {BindingCompleted: bindings.labels(name, "bound"), BindingFailed: bindings.labels(name, "failed")}
 
     def count(_: State, events: Sequence[Event]) -> None:

@@ -18,6 +18,9 @@ rules:
   - apiGroups: [""] # conditions and nominated nodes
     resources: [pods/status]
     verbs: [patch]
+  - apiGroups: [scheduling.k8s.io] # a status is written only if it differs
+    resources: [compositepodgroups, podgroups]
+    verbs: [get]
   - apiGroups: [scheduling.k8s.io]
     resources: [compositepodgroups/status, podgroups/status]
     verbs: [patch]

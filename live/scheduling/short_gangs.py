@@ -1,0 +1,62 @@
+"""Finds the gangs that are short: some members are bound, but fewer than the minimum.
+
+Members that have succeeded count. A gang is not judged while members are being bound or deleted.
+"""
+
+from collections import Counter
+from typing import Final
+
+from ganger.domain.kube.times import SECOND
+from ganger.domain.state.group_forest import Tree
+from ganger.domain.state.objects import POD_GROUP
+from ganger.domain.state.state import State
+
+LOOK_AFTER_US: Final = SECOND
+"""Changes are collected for so long, since counting the Pods that have succeeded looks at all Pods."""
+
+
+class ShortGangs:
+    """`sentences` has one for each short gang, by the subject of its root."""
+
+    def __init__(self) -> None:
+        self.sentences: dict[str, str] = {}
+        self._suspects: dict[str, None] = {}
+        self._due_us = 0
+
+    def suspect(self, state: State, group: str, now: int) -> None:
+        """The PodGroup `group`, or one of its members, has changed."""
+        if not self._suspects:
+            self._due_us = now + LOOK_AFTER_US
+        self._suspects[state.forest.entity_name(group)] = None
+
+    def changes(self, state: State, now: int) -> list[str]:
+        """The gangs whose sentence is new or gone."""
+        if not self._suspects or now < self._due_us:
+            return []
+        names, self._suspects = list(self._suspects | dict.fromkeys(self.sentences)), {}
+        succeeded: Counter[str | None] | None = None
+        changed = []
+        for name in names:
+            root, sentence = state.group_of(name), ""
+            pods = [] if root is None or root.parent else state.bound_below(root.kind, root.key)
+            if any(pod.assumed is not None or pod.deletion is not None for pod in pods):
+                continue
+            if root is not None and any(pod.spec.scheduler in state.schedules for pod in pods):
+                tree = state.forest.tree(root)
+                if succeeded is None and _count(state, tree, Counter()) < root.min_count:
+                    succeeded = Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
+                if (count := _count(state, tree, succeeded or Counter())) < root.min_count:
+                    parts = "Pods" if root.kind == POD_GROUP else "groups"
+                    sentence = f"the gang is short: {count} of {root.min_count} {parts} are bound"
+            if sentence != self.sentences.pop(name, ""):
+                changed.append(name)
+            if sentence:
+                self.sentences[name] = sentence
+        return changed
+
+
+def _count(state: State, tree: Tree, succeeded: Counter[str | None]) -> int:
+    """How many members, or groups right below, count toward the minimum of `tree`."""
+    if tree.group.kind == POD_GROUP:
+        return len(state.members_of(tree.group.key).bound) + succeeded[tree.group.key]
+    return sum(_count(state, child, succeeded) >= child.group.min_count for child in tree.children)
