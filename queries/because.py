@@ -14,7 +14,9 @@ def because(cluster: Cluster, subject: str, now: int) -> str:
     searches for no remedy. Only for the thread that writes to `cluster`.
     """
     ref = Ref.of(subject)
-    headline = next((each for each in findings_of(Case(cluster, cluster.state, now, ref)) if each.holds), None)
+    headline = next(
+        (each for each in findings_of(Case(cluster, cluster.state, now, ref)) if each.holds), None
+    )
     if headline is None:
         return ""
     audience = Audience(ref.namespace, lambda other: Ref.of(other).namespace in ("", ref.namespace))

@@ -30,10 +30,19 @@ def add_scheduler(metrics: Metrics, figures: SchedulerFigures) -> None:
         "scheduler_preemption_attempts", "Attempts that looked for victims", ["cluster"], registry=registry
     ).labels(name)
     victims = Histogram(
-        "scheduler_preemption_victims", "Victims of a preemption", ["cluster"], registry=registry, buckets=_VICTIMS
+        "scheduler_preemption_victims",
+        "Victims of a preemption",
+        ["cluster"],
+        registry=registry,
+        buckets=_VICTIMS,
     ).labels(name)
-    bindings = Counter("ganger_scheduler_bindings", "Bindings of Pods, by result", ["cluster", "result"], registry=registry)
-    by_type = {BindingCompleted: bindings.labels(name, "bound"), BindingFailed: bindings.labels(name, "failed")}
+    bindings = Counter(
+        "ganger_scheduler_bindings", "Bindings of Pods, by result", ["cluster", "result"], registry=registry
+    )
+    by_type = {
+        BindingCompleted: bindings.labels(name, "bound"),
+        BindingFailed: bindings.labels(name, "failed"),
+    }
 
     def count(_: State, events: Sequence[Event]) -> None:
         for event in events if figures.leads else ():

@@ -47,7 +47,9 @@ class _EventSeries:
         series = {"series": {"count": self.count, "lastObservedTime": rfc3339_micro(self.last_us)}}
         if self.told:
             return WriteRequest("PATCH", f"{path}/{metadata['name']}", series, MERGE_PATCH, lane="Events")
-        return WriteRequest("POST", path, self.event | series if self.count > 1 else self.event, lane="Events")
+        return WriteRequest(
+            "POST", path, self.event | series if self.count > 1 else self.event, lane="Events"
+        )
 
 
 class EventWriter:
@@ -76,7 +78,10 @@ class EventWriter:
         self._series[key] = series
         if series not in self._in_flight:
             self._waiting[series] = None
-        if len(self._series) > MOST_SERIES and (oldest := self._series.popitem(last=False)[1]) in self._waiting:
+        if (
+            len(self._series) > MOST_SERIES
+            and (oldest := self._series.popitem(last=False)[1]) in self._waiting
+        ):
             del self._waiting[oldest]
             self.dropped += 1
 

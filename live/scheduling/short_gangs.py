@@ -1,9 +1,11 @@
 """Finds the gangs that are short: some members are bound, but fewer than the minimum.
 
-Members that have succeeded count. A gang is not judged while members are being bound or deleted.
+If no member is pending, those that have succeeded count. A gang is not judged while members are being bound
+or deleted.
 """
 
 from collections import Counter
+from functools import cache
 from typing import Final
 
 from ganger.domain.kube.times import SECOND
@@ -34,7 +36,9 @@ class ShortGangs:
         if not self._suspects or now < self._due_us:
             return []
         names, self._suspects = list(self._suspects | dict.fromkeys(self.sentences)), {}
-        succeeded: Counter[str | None] | None = None
+        succeeded = cache(
+            lambda: Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
+        )
         changed = []
         for name in names:
             root, sentence = state.group_of(name), ""
@@ -43,9 +47,10 @@ class ShortGangs:
                 continue
             if root is not None and any(pod.spec.scheduler in state.schedules for pod in pods):
                 tree = state.forest.tree(root)
-                if succeeded is None and _count(state, tree, Counter()) < root.min_count:
-                    succeeded = Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
-                if (count := _count(state, tree, succeeded or Counter())) < root.min_count:
+                count = _count(state, tree, Counter())
+                if count < root.min_count and name not in state.queue.entities:  # it may be finishing
+                    count = _count(state, tree, succeeded())
+                if count < root.min_count:
                     parts = "Pods" if root.kind == POD_GROUP else "groups"
                     sentence = f"the gang is short: {count} of {root.min_count} {parts} are bound"
             if sentence != self.sentences.pop(name, ""):
