@@ -61,6 +61,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
     },
     "Running clusters": {
         "record": "Record a running cluster, so that you can ask about its past.",
+        "schedule": "Schedule the gangs of a running cluster, and record it.",
         "disagreements": "Print where ganger and the scheduler of a cluster decide differently.",
         "dump-command": "Print the kubectl command that saves all that an answer needs.",
     },

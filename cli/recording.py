@@ -1,4 +1,4 @@
-"""The threads of `ganger record`: the recorder, its reports, and a server beside it."""
+"""The threads of `ganger record` and `ganger schedule`: the recorder, its reports, and a server beside it."""
 
 import os
 import signal
@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from threading import Event
-from typing import Final
+from typing import Final, Protocol
 
 import click
 
@@ -17,15 +17,24 @@ from ganger.cli.settings import Settings
 from ganger.cli.stop_signals import Ending
 from ganger.domain.kube.times import rfc3339
 from ganger.live.recording.progress import RecorderProgress
-from ganger.live.recording.recorder import Recorder
 from ganger.worker.clocks import wall_us
 
 REPORT_EVERY_S: Final = 60
 PROGRESS_EVERY_S: Final = 2
 
 
+class Follower(Protocol):
+    """A recorder, or a scheduler, which records too."""
+
+    progress: RecorderProgress
+
+    def run(self) -> None: ...
+
+    def stop(self) -> None: ...
+
+
 @contextmanager
-def recording(recorder: Recorder, ending: Ending) -> Iterator[None]:
+def recording(recorder: Follower, ending: Ending) -> Iterator[None]:
     """`recorder` runs and reports in the context. Its error ends `ending`, and is raised afterwards."""
     ending.working = True
     done = Event()

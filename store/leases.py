@@ -15,8 +15,8 @@ from random import getrandbits
 from sqlalchemy import Connection, bindparam, delete, exists, select, text, update
 
 from ganger.store.engine import Store
-from ganger.store.errors import LeaseHeld
-from ganger.store.tables import streams, workers
+from ganger.store.errors import LeaseHeld, StaleEpoch
+from ganger.store.tables import recorder_pages, streams, workers
 
 UNSETTLED = 0
 """Instead of a position: the stream is not settled."""
@@ -33,8 +33,7 @@ class Lease:
 
 @dataclass(frozen=True, slots=True)
 class LeaseStanding:
-    """A stream that is not settled: its head, the epoch of its lease, and the process that holds it, if
-    any."""
+    """A stream with its head, the epoch of its lease, and the process that holds it, if any."""
 
     stream: str
     position: int
@@ -54,21 +53,27 @@ _GIVE_BACK = (
 )
 
 
+_STANDINGS = select(
+    streams.c.name, streams.c.position, streams.c.lease_epoch, streams.c.lease_holder, workers.c.beat
+).join_from(streams, workers, workers.c.name == streams.c.lease_holder, isouter=True)
+
+
 def unsettled(store: Store) -> list[LeaseStanding]:
-    """The streams with events after the position where they were last settled."""
-    query = (
-        select(
-            streams.c.name,
-            streams.c.position,
-            streams.c.lease_epoch,
-            streams.c.lease_holder,
-            workers.c.beat,
-        )
-        .join_from(streams, workers, workers.c.name == streams.c.lease_holder, isouter=True)
-        .where(streams.c.position != streams.c.settled)
-    )
+    """The streams with events after the position where they were last settled.
+
+    Those of a recorder are left out: their lease is for the scheduler of the real cluster.
+    """
+    is_recorded = exists().where(recorder_pages.c.stream_id == streams.c.id)
+    query = _STANDINGS.where(streams.c.position != streams.c.settled, ~is_recorded)
     with store.reading() as connection:
         return [LeaseStanding(*row) for row in connection.execute(query)]
+
+
+def standing_of(store: Store, stream: str) -> LeaseStanding | None:
+    """How the lease of `stream` stands; None if there is no such stream."""
+    with store.reading() as connection:
+        row = connection.execute(_STANDINGS.where(streams.c.name == stream)).one_or_none()
+    return None if row is None else LeaseStanding(*row)
 
 
 def acquire(store: Store, stream: str, holder: str, *, abandoned: int | None = None) -> Lease:
@@ -97,6 +102,15 @@ def beat(store: Store, holder: str) -> None:
     """Write the heartbeat of the process `holder`."""
     with store.writing() as connection:
         _beat(connection, holder)
+
+
+def renew(store: Store, lease: Lease) -> None:
+    """Write the heartbeat of the holder of `lease`. Raises StaleEpoch if it has lost the lease."""
+    with store.writing() as connection:
+        current = store.backend.lock_stream(connection, lease.stream).lease_epoch
+        if current != lease.epoch:
+            raise StaleEpoch(lease.stream, epoch=lease.epoch, current=current)
+        _beat(connection, lease.holder)
 
 
 def release(store: Store, leases: Mapping[Lease, int]) -> None:

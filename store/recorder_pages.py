@@ -2,6 +2,7 @@
 
 The pages also fence. A recorder takes over by adding an empty page, whose number is its epoch from then on.
 It may write only while the newest page has its epoch. So a restart never waits for a lease to run out.
+A recorder that also schedules holds the lease of the stream, and may write only while that has its epoch, too.
 """
 
 from collections.abc import Iterator
@@ -12,6 +13,7 @@ from sqlalchemy import Connection, bindparam, delete, insert, select
 
 from ganger.domain.errors import Forbidden
 from ganger.store.engine import Store
+from ganger.store.errors import StaleEpoch
 from ganger.store.tables import recorder_pages as pages
 from ganger.store.tables import streams
 
@@ -35,9 +37,13 @@ def recorded_until(store: Store, stream: str) -> int | None:
 
 
 class RecorderPages:
-    """The pages of `stream`, for one recorder. Raises Forbidden once another one has taken over."""
+    """The pages of `stream`, for one recorder. Raises Forbidden once another one has taken over.
 
-    def __init__(self, store: Store, stream: str) -> None:
+    With a `lease_epoch`, raises StaleEpoch once the lease has another.
+    """
+
+    def __init__(self, store: Store, stream: str, lease_epoch: int | None = None) -> None:
+        self._lease_epoch = lease_epoch
         self._store = store
         self._stream = stream
         self._stream_id = 0
@@ -73,13 +79,18 @@ class RecorderPages:
 
     def add(self, connection: Connection, *, body: bytes, complete: bool, at: int) -> None:
         """Add a page while `connection` has locked the stream. A `complete` one replaces all others."""
+        if self._lease_epoch is not None:
+            self._lock(connection)
         number = self._next_number(connection)
         if complete:
             connection.execute(delete(pages).where(_OF_STREAM), {"stream": self._stream_id})
         self._insert(connection, number, at, self._compress(body))
 
     def _lock(self, connection: Connection) -> None:
-        self._stream_id = self._store.backend.lock_stream(connection, self._stream).id
+        row = self._store.backend.lock_stream(connection, self._stream)
+        if self._lease_epoch is not None and self._lease_epoch != row.lease_epoch:
+            raise StaleEpoch(self._stream, epoch=self._lease_epoch, current=row.lease_epoch)
+        self._stream_id = row.id
 
     def _next_number(self, connection: Connection) -> int:
         newest = connection.execute(_NEWEST, {"stream": self._stream_id}).one()

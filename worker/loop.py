@@ -45,12 +45,75 @@ PATIENCE: Final = 64
 run is slower than a few syncs of the disk."""
 
 
-class Worker:
-    """Schedules one cluster, but for one that another scheduler runs. `epoch` fences its commits (None if no
-    other worker can exist).
+class Decider:
+    """Decides for a cluster and commits, be it simulated or real. The caller holds the cluster's lock.
 
-    `limits` are those of a run of decisions. Without `pod_gc`, Pods on a deleted node stay there. `timed` is
-    called for each attempt with the seconds from the decision to the commit.
+    `epoch` fences the commits (None if no other decider can exist). `limits` are those of a run of decisions.
+    `timed` is called for each attempt with the seconds from the decision to the commit.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        *,
+        epoch: int | None = None,
+        limits: Limits = UNHURRIED,
+        timed: Callable[[GroupAttempted, float], None] | None = None,
+    ) -> None:
+        self.cluster = cluster
+        self.epoch = epoch
+        self.limits = limits
+        self.behind = False
+        """Whether the last run ended at a limit, so that more may be due."""
+        self._timed = timed
+        self._one_by_one = 0
+
+    def next_decision(self) -> int | None:
+        """The next moment at which an entity is due to be scheduled; None: never."""
+        queue = self.cluster.state.queue
+        return earliest(queue.next_due(), queue.next_incomplete_report(self.cluster.clock.now()))
+
+    def decide_due(self) -> bool:
+        """Decide and commit; False if nothing was due."""
+        began = time.perf_counter()
+        self.behind = False
+        first = decide(self.cluster.state, self.cluster.clock.now())
+        if first is None:
+            self.cluster.state.nodes.arrange()  # now, since nothing else is due
+            return False
+        if self._one_by_one or self.limits.decisions == 1 or not self.cluster.state.queue.several_due:
+            self._one_by_one = max(self._one_by_one - 1, 0)
+            self._commit(first, began)
+            return True
+        run = _Run(self.cluster, first, began, self.limits)
+        try:
+            self.cluster.commit_run(run, epoch=self.epoch)
+        except PositionConflict:
+            self._one_by_one = PATIENCE
+            self._commit(first, began)
+        else:
+            self.behind = not run.exhausted
+            self._tell(run.made)
+        return True
+
+    def _commit(self, decision: Decision, began: float) -> None:
+        try:
+            self.cluster.commit(decision, epoch=self.epoch)
+        except CommitConflict:
+            return  # the next step reads the new events and decides again
+        self._tell([(decision, began)])
+
+    def _tell(self, made: Sequence[tuple[Decision, float]]) -> None:
+        if self._timed is not None:
+            now = time.perf_counter()
+            for decision, began in made:
+                self._timed(decision.attempt, now - began)
+
+
+class Worker(Decider):
+    """Schedules a simulated cluster, and plays its kubelets and controllers.
+
+    Without `pod_gc`, Pods on a deleted node stay there.
     """
 
     def __init__(
@@ -62,13 +125,7 @@ class Worker:
         pod_gc: bool = True,
         timed: Callable[[GroupAttempted, float], None] | None = None,
     ) -> None:
-        self.cluster = cluster
-        self.epoch = epoch
-        self.limits = limits
-        self.behind = False
-        """Whether the last run ended at a limit, so that more may be due."""
-        self._timed = timed
-        self._one_by_one = 0
+        super().__init__(cluster, epoch=epoch, limits=limits, timed=timed)
         self._kubelet = kubelet.Kubelet(cluster.state)
         self._controllers = manager.ControllerManager(cluster.state)
         self._jumps = cluster.jumps
@@ -85,7 +142,7 @@ class Worker:
             self._refresh()
             if self.cluster.is_observed:  # a recorder can begin an empty log at any time
                 return False
-            return self._let_nodes_act() or (self.limits.decisions > 0 and self._decide())
+            return self._let_nodes_act() or (self.limits.decisions > 0 and self.decide_due())
 
     def let_nodes_act(self) -> None:
         """Let nodes and controllers do all that is due by now, without scheduling."""
@@ -106,11 +163,6 @@ class Worker:
             return 0
         acts, ends = self._kubelet.next_due(self.cluster.state), self._next_collection()
         return earliest(acts, ends, self.next_decision() if self.limits.decisions else None)
-
-    def next_decision(self) -> int | None:
-        """The next moment at which an entity is due to be scheduled; None: never."""
-        queue = self.cluster.state.queue
-        return earliest(queue.next_due(), queue.next_incomplete_report(self.cluster.clock.now()))
 
     def advance(self, clock: VirtualClock, until: int) -> None:
         """Do everything that is due up to `until`, and set the clock to `until`."""
@@ -195,42 +247,6 @@ class Worker:
 
     def _next_collection(self) -> int | None:
         return None if self._pod_gc is None else self._pod_gc.next_due(self.cluster.state)
-
-    def _decide(self) -> bool:
-        """Decide and commit; False if nothing was due."""
-        began = time.perf_counter()
-        self.behind = False
-        first = decide(self.cluster.state, self.cluster.clock.now())
-        if first is None:
-            self.cluster.state.nodes.arrange()  # now, since nothing else is due
-            return False
-        if self._one_by_one or self.limits.decisions == 1 or not self.cluster.state.queue.several_due:
-            self._one_by_one = max(self._one_by_one - 1, 0)
-            self._commit(first, began)
-            return True
-        run = _Run(self.cluster, first, began, self.limits)
-        try:
-            self.cluster.commit_run(run, epoch=self.epoch)
-        except PositionConflict:
-            self._one_by_one = PATIENCE
-            self._commit(first, began)
-        else:
-            self.behind = not run.exhausted
-            self._tell(run.made)
-        return True
-
-    def _commit(self, decision: Decision, began: float) -> None:
-        try:
-            self.cluster.commit(decision, epoch=self.epoch)
-        except CommitConflict:
-            return  # the next step reads the new events and decides again
-        self._tell([(decision, began)])
-
-    def _tell(self, made: Sequence[tuple[Decision, float]]) -> None:
-        if self._timed is not None:
-            now = time.perf_counter()
-            for decision, began in made:
-                self._timed(decision.attempt, now - began)
 
 
 def earliest(*moments: int | None) -> int | None:

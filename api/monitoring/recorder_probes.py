@@ -16,7 +16,7 @@ def why_not_live(figures: Figures, steady_s: float) -> list[str]:
 
 def why_not_ready(figures: Figures, steady_s: float) -> list[str]:
     """Fails while a kind is not watched, or its changes do not reach the log."""
-    problems = [] if figures.kinds else ["no kind is listed yet"]
+    problems = [] if figures.kinds or figures.stands_by else ["no kind is listed yet"]
     for resource, kind in sorted(figures.kinds.items()):
         behind_s = figures.behind_at(kind, steady_s)
         if not kind.watched:

@@ -1,4 +1,4 @@
-"""When a recorder asks for advice: only while its log has the whole cluster."""
+"""When a recorder asks for advice or decides: only while its log has the whole cluster."""
 
 import logging
 from collections.abc import Iterable
@@ -28,12 +28,12 @@ class RecorderAdvice:
         self._adviser = Adviser(cluster)
         self._now = cluster.clock.now
         self._gaps = gaps
-        self._unlisted = {scope for scope in unlisted if _counts(scope)}
+        self._unlisted = {scope for scope in unlisted if is_decided_on(scope)}
         self._paused_until = 0
 
     def note(self, arrival: Arrival) -> None:
         """Take note of an arrival before it is written."""
-        if not _counts(arrival.scope):
+        if not is_decided_on(arrival.scope):
             return
         match arrival:
             case ListPart():
@@ -43,6 +43,10 @@ class RecorderAdvice:
                 self._adviser.pause()
             case WatchBroke() if arrival.problem and arrival.scope.resource not in _NEEDED:
                 self._unlisted.discard(arrival.scope)
+
+    def is_current(self) -> bool:
+        """Whether the log is new enough to act on. Advice bears a short gap, and a binding does not."""
+        return not self._unlisted and all(map(self._gaps.is_caught_up, _NEEDED))
 
     def due(self) -> list[Advised]:
         """The advice that the log must get now. An error is logged and pauses advice, but not recording."""
@@ -59,6 +63,6 @@ class RecorderAdvice:
             return []
 
 
-def _counts(scope: Scope) -> bool:
-    """Whether advice depends on the objects of `scope`."""
+def is_decided_on(scope: Scope) -> bool:
+    """Whether advice and decisions depend on the objects of `scope`."""
     return scope.kind != EVENT.name and not is_only_read(scope.api_group, scope.kind)

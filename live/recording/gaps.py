@@ -89,6 +89,13 @@ class Gaps:
         is_between_watches = gap.cause == "unreachable" and not gap.problem and not gap.is_written
         return None if is_between_watches else gap.since
 
+    def is_caught_up(self, resource: str) -> bool:
+        """Whether `resource` is watched, and what a gap has held back has had time to arrive."""
+        gap = self._gaps.get(resource)
+        if gap is None or gap.until is None:
+            return self.since(resource) is None
+        return bool(gap.listed_at) or not _is_notable(gap, gap.until)
+
     def problems(self) -> set[str]:
         """What keeps the gaps in the log from ending."""
         return {gap.problem for gap in self._gaps.values() if gap.is_written and gap.problem}

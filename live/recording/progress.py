@@ -53,7 +53,15 @@ class Figures:
     """Advice, by how it compares with what the cluster's scheduler said."""
     counted_at: float = field(default_factory=time.monotonic)
     """When the loop has last set `behind_s`, by the monotonic clock."""
+    stands_by: bool = False
+    """Whether this is a replica of a scheduler which waits for the lease, and so reads nothing."""
     _objects: Counter[Scope] = field(default_factory=Counter)
+
+    def stand_by(self) -> None:
+        """Follow no kind, and be alive all the same."""
+        self.kinds.clear()
+        self._objects.clear()
+        self.stands_by, self.counted_at = True, time.monotonic()
 
     def add_objects(self, scope: Scope, more: int) -> None:
         """Count `more` objects, or fewer. After a restart, Events can be deleted that were never counted."""
@@ -90,6 +98,8 @@ class Figures:
 
     def line(self, before: "Figures", seconds: float, steady_s: float) -> str:
         """A report at `steady_s` on the `seconds` since the figures were as `before`."""
+        if self.stands_by:
+            return "waiting for the lease"
         kinds = self.kinds
         behind_s = max((self.behind_at(kind, steady_s) for kind in kinds.values() if kind.watched), default=0)
         parts = [

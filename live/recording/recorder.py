@@ -7,6 +7,7 @@ next one goes on where the log ends. While the store is away, the loop waits, an
 import logging
 import time
 from collections.abc import Callable, Sequence
+from functools import partial
 from http import HTTPStatus
 from threading import Event as Flag
 from typing import Final
@@ -15,7 +16,7 @@ from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.versions.rules import ClusterVersion
-from ganger.domain.log.events import ClusterObserved, Event, GapCause, KindListed, NotUnderstood, NotWatched
+from ganger.domain.log.events import Event, GapCause, KindListed, NotUnderstood, NotWatched, Payload
 from ganger.live.advising.unread_objects import SOME_NAMESPACES
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import RequestRefused
@@ -24,7 +25,7 @@ from ganger.live.api_server.lists import Collection
 from ganger.live.api_server.watches import newest_version
 from ganger.live.needed_kinds import DECLARED, listed_as, optional_among
 from ganger.live.observer import Observation
-from ganger.live.recording.advising import RecorderAdvice
+from ganger.live.recording.advising import RecorderAdvice, is_decided_on
 from ganger.live.recording.arrivals import (
     Arrival,
     Changed,
@@ -35,7 +36,8 @@ from ganger.live.recording.arrivals import (
     WatchBegan,
     WatchBroke,
 )
-from ganger.live.recording.gaps import SHORTEST_US, Gaps
+from ganger.live.recording.gaps import SETTLE_US, SHORTEST_US, Gaps
+from ganger.live.recording.handover import Steering, handed_over, refuse_while_scheduled
 from ganger.live.recording.logged_gaps import gaps_by_kind
 from ganger.live.recording.progress import RecorderProgress
 from ganger.live.recording.reflector import missing_rule
@@ -55,7 +57,7 @@ BUSY_TICK_S: Final = 0.1
 """After a turn with BUSY arrivals, the next one collects for so long: a commit costs as much as they do."""
 RETRY_S: Final = 0.5
 
-_OUTAGES: Final = (ClockWrong, StoreFull, StoreLocked, StoreReadOnly, StoreUnavailable)
+OUTAGES: Final = (ClockWrong, StoreFull, StoreLocked, StoreReadOnly, StoreUnavailable)
 
 log = logging.getLogger("ganger.recorder")
 
@@ -67,6 +69,7 @@ class OtherNamespaces(GangerError):
 class Recorder:
     """Records the cluster that `client` asks into `cluster`: its `namespaces`, or all without any.
 
+    With `steering`, that has a part in each turn in place of the advice.
     Raises ClusterError if the Pods cannot be listed, and another GangerError if the log is not for them.
     """
 
@@ -77,8 +80,11 @@ class Recorder:
         *,
         namespaces: Sequence[str] = (),
         keep: Keep = "scheduling",
+        steering: Steering | None = None,
+        progress: RecorderProgress | None = None,
     ) -> None:
-        self.progress = RecorderProgress()
+        self.progress = progress or RecorderProgress()
+        self._steering = steering
         self._cluster = cluster
         self._now = cluster.clock.now
         self._collections = collections_of(client, namespaces)
@@ -86,9 +92,14 @@ class Recorder:
             if collection.kind.name == POD.name:
                 _check_allowed(client, collection)
         identity, minor = uid_of_cluster(client), minor_of_cluster(client)
-        self._writer = RecordWriter(
-            cluster, identity, keep, lacks=[SOME_NAMESPACES] if namespaces else [], minor=minor
+        writer = partial(
+            RecordWriter, cluster, identity, keep, lacks=[SOME_NAMESPACES] if namespaces else [], minor=minor
         )
+        if steering is None:
+            refuse_while_scheduled(cluster)
+            self._writer = writer()
+        else:
+            self._writer = writer(epoch=steering.epoch, reconciler=steering.reconciler)
         versions = {Scope.named(name): version for name, version in self._writer.versions().items()}
         _check_namespaces([scope.namespace for scope in versions if scope.kind == POD.name], namespaces)
         with self.progress.changing() as figures:
@@ -115,12 +126,15 @@ class Recorder:
         self._seen: list[Observation] = []
         self._has_list_part = False
         self._versions: dict[Scope, str] = {}
-        self._facts: list[NotWatched | ClusterObserved] = []
+        self._facts: list[Payload] = []
         self._problems: set[str] = set()
         self._committed_at = self._awake_at = self._now()
+        self._caught_up_at = 0
 
     def run(self, discover_every_s: float = DISCOVER_EVERY_S) -> None:
         """Record until `stop`. Raises ClusterReplaced, and errors of the store that do not pass."""
+        if facts := handed_over(self._cluster.state, None if self._steering is None else self._steering.role):
+            self.add(facts)
         self._reflectors.start(self._collections, discover_every_s)
         try:
             while not self._stopped.is_set() and self._reflectors.failure is None:
@@ -128,6 +142,7 @@ class Recorder:
         finally:
             self._sorter.close()
             self._reflectors.stop()
+            self._stopped.set()
         self._turn()
         self._facts += self._gaps.stop(self._resources, self._now())
         self._flush()
@@ -138,8 +153,21 @@ class Recorder:
         """Have `run` write what has arrived, and return. For any thread."""
         self._stopped.set()
 
+    def wake(self) -> None:
+        """Have the next turn begin now. For any thread."""
+        self._sorter.wake()
+
+    def add(self, facts: Sequence[Payload]) -> None:
+        """Commit `facts` as one batch, if need be after an outage. For the thread of `run`."""
+        self._commit(lambda: self._writer.write((), {}, facts))
+
     def _is_outdated(self, scope: Scope) -> bool:
-        """Whether a list is needed. A gang of another system may have become a declared kind, too."""
+        """Whether a list is needed. A gang of another system may have become a declared kind, too.
+
+        A scheduler begins with lists: a watch does not tell when it has caught up.
+        """
+        if self._steering is not None and is_decided_on(scope):
+            return True
         is_declared = (scope.api_group, scope.kind) in DECLARED
         return self._writer.is_outdated(scope.name) or (is_declared and bool(self._newly_listed(scope)))
 
@@ -167,7 +195,10 @@ class Recorder:
             self._facts += observed.changed_to(ClusterVersion(self._reflectors.minor, "server"))
         if self._seen or self._versions or self._facts or self._now() - self._committed_at >= HEARTBEAT_US:
             self._flush()
-        self._advise()
+        if self._steering is None:
+            self._advise()
+        else:
+            self._steer(self._steering, arrivals)
         self._count(arrivals, oldest)
         self._warn()
 
@@ -217,15 +248,24 @@ class Recorder:
 
     def _advise(self) -> None:
         if advice := self._advice.due():
-            self._commit(lambda: self._writer.write((), {}, advice))
+            self.add(advice)
             with self.progress.changing() as figures:
                 figures.agreements.update(each.agreement for each in advice)
+
+    def _steer(self, steering: Steering, arrivals: Sequence[Arrival]) -> None:
+        steering.note(arrivals)
+        if self._stopped.is_set() or not self._advice.is_current() or self._now() < self._caught_up_at:
+            return
+        try:
+            self._tick_s = min(self._tick_s, steering.turn(self.add))
+        except OUTAGES:
+            self.add(())  # waits for the store, and reads a decision whose answer was lost
 
     def _commit(self, write: Callable[[], list[Event]]) -> None:
         position = self._cluster.position
         try:
             events = write()
-        except _OUTAGES as error:
+        except OUTAGES as error:
             log.warning("%s; the recorder waits for the store", error)
             events = self._after_outage(lambda: self._committed_after(position) or write())
             log.warning("the store can be written again")
@@ -248,7 +288,7 @@ class Recorder:
             is_last = self._stopped.wait(RETRY_S)
             try:
                 return write()
-            except _OUTAGES:
+            except OUTAGES:
                 if is_last:
                     raise
             self._count((), dict.fromkeys(self._resources, began))
@@ -259,6 +299,7 @@ class Recorder:
         if self._awake_at - since >= shortest_us:
             kinds = tuple(sorted(self._resources))
             self._facts.append(NotWatched(cause=cause, kinds=kinds, since=since, until=self._awake_at))
+            self._caught_up_at = self._awake_at + SETTLE_US
 
     def _count(self, arrivals: Sequence[Arrival], oldest: dict[str, float]) -> None:
         now, steady = self._now(), time.monotonic()

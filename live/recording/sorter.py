@@ -56,6 +56,7 @@ class Sorter:
         self._shown: dict[Scope, int] = {}
         self._bytes = 0
         self._closed = False
+        self._is_woken = False
 
     def put(self, arrival: Arrival) -> None:
         """Add an arrival; waits while the sorter is full. After `close` it is dropped."""
@@ -74,7 +75,9 @@ class Sorter:
         Everything is due at once if the sorter is full or closed.
         """
         with self._changed:
-            if self._changed.wait_for(lambda: self._is_full() or self._closed, wait_s):
+            self._changed.wait_for(lambda: self._is_full() or self._closed or self._is_woken, wait_s)
+            self._is_woken = False
+            if self._is_full() or self._closed:
                 self._release()
             else:
                 old = self._now_s() - HOLD_S
@@ -85,6 +88,12 @@ class Sorter:
             self._changed.notify_all()
         oldest = {each.arrival.scope.resource: each.since_s for each in reversed(taken)}
         return [each.arrival for each in taken], oldest
+
+    def wake(self) -> None:
+        """End the wait of this or the next `take`. For any thread."""
+        with self._changed:
+            self._is_woken = True
+            self._changed.notify_all()
 
     def close(self) -> None:
         """Accept nothing more."""

@@ -6,7 +6,7 @@ ahead of the store, and is read from there again.
 """
 
 from bisect import bisect_right
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from ganger.domain.errors import Forbidden, Unfoldable
 from ganger.domain.log.events import ClusterObserved, Event, Payload
 from ganger.domain.log.events import Keep as Keep
+from ganger.domain.state.state import State
 from ganger.live.journal import Journal, Journaled
 from ganger.live.observer import ObjectName, Observation, Observer, deletion_of
 from ganger.store.recorder_pages import RecorderPages
@@ -21,6 +22,9 @@ from ganger.worker.cluster import Cluster
 
 OBSERVER_REVISION: Final = 3
 """Raise it if the same objects give other events than before. Each record is then listed again, once."""
+
+Reconciler = Callable[[State], Callable[[Iterable[Payload]], Iterable[Payload]]]
+"""For a batch that follows a State: what the log gets for that which the observer says."""
 
 
 class _Memory(NamedTuple):
@@ -36,7 +40,8 @@ class _Memory(NamedTuple):
 class RecordWriter:
     """The one writer of a recorded log. `identity` is the uid of kube-system.
 
-    `minor` is the version that the API server names, for a new log. For one thread.
+    `minor` is the version that the API server names, for a new log. For one thread. A scheduler gives the
+    `epoch` of its lease, and a `reconciler`.
 
     Raises Forbidden if the log is not this cluster's, and once another recorder has taken it over. After a
     StoreError, the same call can be made again.
@@ -50,10 +55,13 @@ class RecordWriter:
         *,
         lacks: Sequence[str] = (),
         minor: int = 0,
+        epoch: int | None = None,
+        reconciler: Reconciler = lambda _: iter,
     ) -> None:
         self._cluster = cluster
         self._keep = keep
-        self._pages = RecorderPages(cluster.log.store, cluster.log.stream)
+        self._pages = RecorderPages(cluster.log.store, cluster.log.stream, epoch)
+        self._reconciler = reconciler
         self._unlisted: set[ObjectName] = set()
         self._memory: _Memory | None = None
         first = ClusterObserved(
@@ -65,7 +73,7 @@ class RecordWriter:
             minor_from="server" if minor else "none",
         )
         is_new = self._begin(first)
-        _check_same_record(cluster, first)
+        check_same_record(cluster, identity, keep)
         written_at = self._pages.take_over()
         self.written_at = None if is_new else written_at
         """When an earlier recorder last wrote, if only versions; None for a new log."""
@@ -100,10 +108,12 @@ class RecordWriter:
             memory, self._memory = self._recall(), None
             now, observer = self._cluster.clock.now(), memory.observer
             payloads, starts = list(facts), []
+            reconciled = self._reconciler(self._cluster.state)
             for number, seen in enumerate(observations):
                 starts.append(len(payloads))
                 error = refused.get(number)
-                payloads += observer.observe(seen, now) if error is None else observer.refuse(seen, error)
+                said = observer.observe(seen, now) if error is None else observer.refuse(seen, error)
+                payloads += reconciled(said)
             try:
                 return self._commit(memory, payloads, versions, now, listing=listing)
             except Unfoldable as fault:
@@ -175,16 +185,16 @@ class RecordWriter:
         return [(api_group, kind, key) for key in keys if key.startswith(prefix)]
 
 
-def _check_same_record(cluster: Cluster, wanted: ClusterObserved) -> None:
-    """Raise Forbidden unless the log is of the same cluster as `wanted`, and keeps the same."""
+def check_same_record(cluster: Cluster, identity: str, keep: Keep) -> None:
+    """Raise Forbidden unless the log is of the cluster with this `identity`, and keeps the same."""
     found = cluster.state.observed
     if found is None:
         problem = "is a simulated one"
-    elif found.cluster != wanted.cluster:
-        there, here = found.cluster or "unknown", wanted.cluster or "unknown"
+    elif found.cluster != identity:
+        there, here = found.cluster or "unknown", identity or "unknown"
         problem = f"is a record of another cluster (the uid of kube-system is {there} there, {here} here)"
-    elif found.keep != wanted.keep:
-        problem = f"is recorded with --keep {found.keep}, not --keep {wanted.keep}"
+    elif found.keep != keep:
+        problem = f"is recorded with --keep {found.keep}, not --keep {keep}"
     else:
         return
     raise Forbidden(f"cluster {cluster.log.stream!r} {problem}: choose another name with --cluster")

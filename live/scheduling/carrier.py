@@ -25,10 +25,7 @@ class Scene:
     is_first: bool
     """After a start or a takeover, `events` do not tell what is left to do. The State does."""
     version_of: Callable[[str, str], str]
-    """The newest known resourceVersion of an object, by kind (`Pod`) and key; empty if none is known.
-
-    After a restart none is known until the object changes.
-    """
+    """The newest resourceVersion of an object, by kind (`Pod`) and key; empty if it is gone."""
     requests: Requests
 
 

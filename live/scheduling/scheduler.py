@@ -1,9 +1,40 @@
 """Decides in the recorder's turn, and gives the carriers theirs."""
 
+import logging
+import math
+import time
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, closing
+from threading import Event as Flag
+from typing import Final
+
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import Event, Keep, Payload
+from ganger.domain.state.state import State
+from ganger.live.api_server.client import ApiClient
+from ganger.live.api_server.identity import uid_of_cluster
+from ganger.live.recording.arrivals import Arrival
+from ganger.live.recording.handover import LOOK_S, SchedulerRole
+from ganger.live.recording.progress import RecorderProgress
+from ganger.live.recording.recorder import OUTAGES, Recorder
+from ganger.live.recording.writer import Reconciler, check_same_record
 from ganger.live.scheduling.binder import Binder
-from ganger.live.scheduling.carrier import Carrier
+from ganger.live.scheduling.carrier import Carrier, Scene
 from ganger.live.scheduling.claims.claim_carrier import ClaimCarrier
 from ganger.live.scheduling.evictor import Evictor
+from ganger.live.scheduling.leading import Candidate, Lead
+from ganger.live.scheduling.name_lease import NameLease
+from ganger.live.scheduling.reconcile import Reconciling, ResourceVersions
+from ganger.live.scheduling.requests import RequestPool, Requests
+from ganger.live.scheduling.rights import check_rights
+from ganger.store.errors import StaleEpoch
+from ganger.worker.cluster import Cluster
+from ganger.worker.loop import LIVE, Decider
+from ganger.worker.peers import own_name
+
+_SOONEST_US: Final = SECOND // 200
+
+log = logging.getLogger("ganger.recorder")
 
 
 def carriers() -> list[Carrier]:
@@ -14,3 +45,148 @@ def carriers() -> list[Carrier]:
         Evictor(),
         Binder(claims.prepare),
     ]
+
+
+class Term:
+    """The decisions and the carriers of a replica, for as long as it has `lead`."""
+
+    def __init__(
+        self, cluster: Cluster, role: SchedulerRole, lead: Lead, requests: Requests, name: NameLease
+    ) -> None:
+        self.role = role
+        self.epoch = lead.lease.epoch
+        self.reconciler: Reconciler = Reconciling
+        self._cluster = cluster
+        self._lead = lead
+        self._requests = requests
+        self._name = name
+        self._has_name = False
+        self._decider = Decider(cluster, epoch=self.epoch, limits=LIVE)
+        self._versions = ResourceVersions()
+        self._carriers = carriers()
+        self._news: dict[int, list[Event]] = {}
+        """By the number of each carrier that has had a turn: the events since then."""
+        cluster.listen(self._hear)
+
+    def close(self) -> None:
+        """No turn follows."""
+        self._cluster.unlisten(self._hear)
+        for carrier in self._carriers:
+            carrier.close()
+
+    def note(self, arrivals: Sequence[Arrival]) -> None:
+        """Take note of what was just written. Raises StaleEpoch and NameTaken."""
+        self._lead.check()
+        self._versions.note(arrivals)
+        self._has_name = self._name.allows()
+
+    def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float:
+        """Decide what is due, and let the carriers act. Returns the seconds until more is due."""
+        if not (self._has_name and self._lead.holds()):
+            return math.inf
+        cluster = self._cluster
+        with cluster.lock:
+            began = cluster.position
+            self._decider.decide_due()
+        for number, carrier in enumerate(self._carriers):
+            if not self._lead.holds():
+                return math.inf
+            with cluster.lock:
+                events, is_first = self._news.get(number, []), number not in self._news
+                now = cluster.clock.now()
+                facts = carrier.turn(Scene(cluster, now, events, is_first, self._versions.of, self._requests))
+                self._news[number] = []
+            if facts:
+                commit(facts)
+        if cluster.position != began:
+            return 0
+        due, now = self._decider.next_decision(), cluster.clock.now()
+        return math.inf if due is None else max(due - now, _SOONEST_US) / SECOND
+
+    def _hear(self, _: State, events: Sequence[Event]) -> None:
+        for news in self._news.values():
+            news += events
+
+
+class Replica:
+    """Schedules the cluster that `client` asks whenever it leads, and waits in between.
+
+    Raises a GangerError if a right is missing, or the log is not of that cluster. `steady` is a clock in seconds.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        client: ApiClient,
+        role: SchedulerRole,
+        *,
+        keep: Keep = "scheduling",
+        steady: Callable[[], float] = time.monotonic,
+    ) -> None:
+        if cluster.position:
+            check_same_record(cluster, uid_of_cluster(client), keep)
+        check_rights(client)
+        self.progress = RecorderProgress()
+        self._cluster = cluster
+        self._client = client
+        self._role = role
+        self._keep: Keep = keep
+        self._steady = steady
+        self._candidate = Candidate(cluster.log.store, cluster.log.stream, own_name(), steady)
+        self._stopped = Flag()
+        self._recorder: Recorder | None = None
+
+    def run(self) -> None:
+        """Lead or wait until `stop`. Raises as `Recorder.run`, and NameTaken."""
+        while (lead := self._wait_for_lead()) is not None:
+            try:
+                self._serve_term(lead)
+            except StaleEpoch as error:
+                log.warning("%s", error)
+
+    def stop(self) -> None:
+        """Have `run` release the lease and return. For any thread."""
+        self._stopped.set()
+        if (recorder := self._recorder) is not None:
+            recorder.stop()
+
+    def _wait_for_lead(self) -> Lead | None:
+        """None after `stop`. Meanwhile the State follows the log, so that a takeover is quick."""
+        problem = ""
+        while not self._stopped.is_set():
+            try:
+                self._cluster.refresh()
+                if (lead := self._candidate.lead()) is not None:
+                    return lead
+                problem = ""
+            except OUTAGES as error:
+                if not problem:
+                    log.warning("%s; this replica waits for the store", error)
+                problem = str(error)
+            with self.progress.changing() as figures:
+                figures.stand_by()
+            self._stopped.wait(LOOK_S)
+        return None
+
+    def _serve_term(self, lead: Lead) -> None:
+        with ExitStack() as stack:
+            stack.enter_context(lead)
+            client = stack.enter_context(closing(self._client.another()))  # a recorder aborts it in the end
+            requests = stack.enter_context(
+                closing(RequestPool(client.access, leads=lead.holds, wake=self._wake))
+            )
+            name = NameLease(self._role.name, lead, requests, self._steady)
+            stack.callback(name.release)
+            term = stack.enter_context(closing(Term(self._cluster, self._role, lead, requests, name)))
+            with self.progress.changing() as figures:
+                figures.stands_by = False
+            self._recorder = Recorder(
+                self._cluster, client, keep=self._keep, steering=term, progress=self.progress
+            )
+            if not self._stopped.is_set():
+                log.warning("this replica leads")
+                self._recorder.run()
+
+    def _wake(self) -> None:
+        if (recorder := self._recorder) is not None:
+            recorder.wake()

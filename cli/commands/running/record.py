@@ -1,25 +1,18 @@
 """`ganger record`."""
 
-from contextlib import closing, nullcontext
-from dataclasses import fields
-from pathlib import Path
-from typing import Literal
+from typing import TYPE_CHECKING, Any
 
 import click
 
-from ganger.api.auth.server_options import ServerOptions
 from ganger.cli import options
-from ganger.cli.commands.serve import serve_options
-from ganger.cli.console import note, notes_from
-from ganger.cli.moments import Retention
+from ganger.cli.commands.running.following import follow_cluster, following_options
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.stop_signals import Ending
-from ganger.live.api_server.overrides import NO_OVERRIDES
 
-KEEPS_ALL = (
-    "--keep all: whole manifests are recorded, with the env, args and annotations of Pods. Secrets in them "
-    "stay in the log, and each reader of the store can see them"
-)
+if TYPE_CHECKING:
+    from ganger.domain.log.events import Keep
+    from ganger.live.api_server.client import ApiClient
+    from ganger.live.recording.recorder import Recorder
+    from ganger.worker.cluster import Cluster
 
 
 @click.command()
@@ -33,90 +26,18 @@ KEEPS_ALL = (
     multiple=True,
     help="Record only this namespace; can be repeated. Default: all.",
 )
-@click.option(
-    "--keep",
-    type=click.Choice(["scheduling", "all"]),
-    default="scheduling",
-    show_default=True,
-    help="Keep the fields that scheduling reads, or whole manifests, which can have secrets.",
-)
-@click.option(
-    "--metrics-port",
-    type=options.WholeNumber(0, 65535),
-    metavar="PORT",
-    help="Answer /metrics, /livez and /readyz on this port, without a token.",
-)
-@click.option(
-    "--metrics-host",
-    metavar="ADDRESS",
-    default="127.0.0.1",
-    show_default=True,
-    help="Address of --metrics-port.",
-)
-@click.option(
-    "--retain", type=Retention(), help="Prune events older than this, such as 30d. Default: keep all."
-)
-@click.option(
-    "--serve",
-    "serves",
-    is_flag=True,
-    help="Also serve the HTTP API and the web page, with the options below.",
-)
-@serve_options
+@following_options
 @pass_settings
-def command(
-    settings: Settings,
-    context: str | None,
-    kubeconfig: Path | None,
-    namespaces: tuple[str, ...],
-    keep: Literal["scheduling", "all"],
-    metrics_port: int | None,
-    metrics_host: str,
-    retain: int | None,
-    serves: bool,
-    serving: ServerOptions,
-) -> None:
+def command(settings: Settings, namespaces: tuple[str, ...], **given: Any) -> None:
     """Record a running cluster, so that you can ask about its past.
 
     The recorder only lists and watches. It runs until it is interrupted, and goes on where it stopped when
     it is started again. Meanwhile why, history, queue and whatif answer from the store.
     """
-    if not serves:
-        _refuse_serve_options()
-    elif settings.overrides != NO_OVERRIDES:  # --auth kubernetes would ask without them
-        raise click.UsageError("with --serve, put what kubectl's flags say into a context of the kubeconfig")
-    if metrics_port is None and options.is_given("metrics_host"):
-        raise click.UsageError("--metrics-host needs --metrics-port")
-    with Ending() as ending, notes_from("ganger.recorder"):
-        from ganger.cli.open_cluster import open_for_writing
-        from ganger.cli.recording import monitored, prepared_server, recording, serve_until
-        from ganger.live.api_server.client import ApiClient
-        from ganger.live.api_server.opening import find_access
+
+    def begin(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "Recorder":
         from ganger.live.recording.recorder import Recorder
-        from ganger.replay.exporting.retention import retaining
 
-        with (
-            prepared_server(settings, serving) if serves else nullcontext() as serve,
-            closing(ApiClient(find_access(context, kubeconfig, overrides=settings.overrides))) as client,
-            open_for_writing(Settings(settings.store, settings.cluster)) as cluster,
-        ):
-            recorder = Recorder(cluster, client, namespaces=namespaces, keep=keep)
-            note(f"recording {client.who} into cluster {settings.cluster!r} of {cluster.log.store.where}")
-            if keep == "all":
-                note(KEEPS_ALL)
-            with (
-                monitored(settings.cluster, recorder.progress, metrics_host, metrics_port),
-                nullcontext() if retain is None else retaining(cluster, retain, note),
-                recording(recorder, ending),
-            ):
-                if serve is not None:
-                    serve_until(ending, lambda: serve(recorder.progress))
-                else:
-                    ending.wait()
+        return Recorder(cluster, client, namespaces=namespaces, keep=keep)
 
-
-def _refuse_serve_options() -> None:
-    names = {field.name for field in fields(ServerOptions)} - {"context", "kubeconfig"}
-    for option in command.params:
-        if option.name in names and options.is_given(option.name):
-            raise click.UsageError(f"{option.opts[0]} needs --serve", click.get_current_context())
+    follow_cluster(settings, "recording", begin, **given)

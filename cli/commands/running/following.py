@@ -1,0 +1,126 @@
+"""What `ganger record` and `ganger schedule` share: options, and the threads around their work."""
+
+from collections.abc import Callable
+from contextlib import closing, nullcontext
+from dataclasses import fields
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from ganger.api.auth.server_options import ServerOptions
+from ganger.cli import options
+from ganger.cli.commands.serve import serve_options
+from ganger.cli.console import note, notes_from
+from ganger.cli.moments import Retention
+from ganger.cli.options import Command
+from ganger.cli.settings import Settings
+from ganger.cli.stop_signals import Ending
+from ganger.live.api_server.overrides import NO_OVERRIDES
+
+if TYPE_CHECKING:
+    from ganger.cli.recording import Follower
+    from ganger.domain.log.events import Keep
+    from ganger.live.api_server.client import ApiClient
+    from ganger.worker.cluster import Cluster
+
+KEEPS_ALL = (
+    "--keep all: whole manifests are recorded, with the env, args and annotations of Pods. Secrets in them "
+    "stay in the log, and each reader of the store can see them"
+)
+
+
+_OPTIONS = (
+    click.option(
+        "--keep",
+        type=click.Choice(["scheduling", "all"]),
+        default="scheduling",
+        show_default=True,
+        help="Keep the fields that scheduling reads, or whole manifests, which can have secrets.",
+    ),
+    click.option(
+        "--metrics-port",
+        type=options.WholeNumber(0, 65535),
+        metavar="PORT",
+        help="Answer /metrics, /livez and /readyz on this port, without a token.",
+    ),
+    click.option(
+        "--metrics-host",
+        metavar="ADDRESS",
+        default="127.0.0.1",
+        show_default=True,
+        help="Address of --metrics-port.",
+    ),
+    click.option(
+        "--retain", type=Retention(), help="Prune events older than this, such as 30d. Default: keep all."
+    ),
+    click.option(
+        "--serve",
+        "serves",
+        is_flag=True,
+        help="Also serve the HTTP API and the web page, with the options below.",
+    ),
+)
+
+
+def following_options(command: Command) -> Command:
+    """Adds the options that `follow_cluster` takes, but for `--context` and `--kubeconfig`."""
+    command = serve_options(command)
+    for option in reversed(_OPTIONS):
+        command = option(command)
+    return command
+
+
+def follow_cluster(
+    settings: Settings,
+    doing: str,
+    begin: "Callable[[Cluster, ApiClient, Keep], Follower]",
+    *,
+    context: str | None,
+    kubeconfig: Path | None,
+    keep: "Keep",
+    metrics_port: int | None,
+    metrics_host: str,
+    retain: int | None,
+    serves: bool,
+    serving: ServerOptions,
+) -> None:
+    """Run what `begin` returns until a signal comes. `doing` begins the first note."""
+    if not serves:
+        _refuse_serve_options()
+    elif settings.overrides != NO_OVERRIDES:  # --auth kubernetes would ask without them
+        raise click.UsageError("with --serve, put what kubectl's flags say into a context of the kubeconfig")
+    if metrics_port is None and options.is_given("metrics_host"):
+        raise click.UsageError("--metrics-host needs --metrics-port")
+    with Ending() as ending, notes_from("ganger.recorder"):
+        from ganger.cli.open_cluster import open_for_writing
+        from ganger.cli.recording import monitored, prepared_server, recording, serve_until
+        from ganger.live.api_server.client import ApiClient
+        from ganger.live.api_server.opening import find_access
+        from ganger.replay.exporting.retention import retaining
+
+        with (
+            prepared_server(settings, serving) if serves else nullcontext() as serve,
+            closing(ApiClient(find_access(context, kubeconfig, overrides=settings.overrides))) as client,
+            open_for_writing(Settings(settings.store, settings.cluster)) as cluster,
+        ):
+            recorder = begin(cluster, client, keep)
+            note(f"{doing} {client.who} into cluster {settings.cluster!r} of {cluster.log.store.where}")
+            if keep == "all":
+                note(KEEPS_ALL)
+            with (
+                monitored(settings.cluster, recorder.progress, metrics_host, metrics_port),
+                nullcontext() if retain is None else retaining(cluster, retain, note),
+                recording(recorder, ending),
+            ):
+                if serve is not None:
+                    serve_until(ending, lambda: serve(recorder.progress))
+                else:
+                    ending.wait()
+
+
+def _refuse_serve_options() -> None:
+    names = {field.name for field in fields(ServerOptions)} - {"context", "kubeconfig"}
+    for option in click.get_current_context().command.params:
+        if option.name in names and options.is_given(option.name):
+            raise click.UsageError(f"{option.opts[0]} needs --serve", click.get_current_context())

@@ -1,0 +1,54 @@
+"""`ganger schedule`."""
+
+import re
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from ganger.cli import options
+from ganger.cli.commands.running.following import follow_cluster, following_options
+from ganger.cli.errors import CannotDo
+from ganger.cli.settings import Settings, pass_settings
+
+if TYPE_CHECKING:
+    from ganger.domain.log.events import Keep
+    from ganger.live.api_server.client import ApiClient
+    from ganger.live.scheduling.scheduler import Replica
+    from ganger.worker.cluster import Cluster
+
+_LABEL = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?"
+_LONGEST_NAME = 253
+
+
+@click.command()
+@click.option("--context", metavar="NAME", help="Schedule the cluster of this kubeconfig context.")
+@options.kubeconfig_option
+@click.option(
+    "--name", metavar="NAME", default="ganger", show_default=True, help="Bind Pods with this schedulerName."
+)
+@click.option(
+    "--preempt-others", is_flag=True, help="Allow Pods of other schedulers as victims of preemption."
+)
+@click.option("-n", "--namespace", "namespaces", multiple=True, hidden=True)
+@following_options
+@pass_settings
+def command(
+    settings: Settings, name: str, preempt_others: bool, namespaces: tuple[str, ...], **given: Any
+) -> None:
+    """Schedule the gangs of a running cluster, and record it.
+
+    Pods with `schedulerName: ganger` are bound all or nothing. Each decision is in the log before it is
+    carried out. Of several replicas with one store, one leads and the others wait.
+    """
+    if namespaces:
+        raise CannotDo("a scheduler must see the Pods of all namespaces, since they share the nodes: drop -n")
+    if len(name) > _LONGEST_NAME or not re.fullmatch(rf"{_LABEL}(\.{_LABEL})*", name):
+        raise CannotDo(f"--name {name!r} must be a lowercase RFC 1123 subdomain, such as 'ganger'")
+
+    def begin(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "Replica":
+        from ganger.live.recording.handover import SchedulerRole
+        from ganger.live.scheduling.scheduler import Replica
+
+        return Replica(cluster, client, SchedulerRole(name, preempt_others), keep=keep)
+
+    follow_cluster(settings, f"scheduling as {name!r}, and recording", begin, **given)

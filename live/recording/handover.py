@@ -1,0 +1,72 @@
+"""A record changes hands: between a recorder that only watches, and one in whose turns ganger schedules."""
+
+import logging
+import time
+from collections.abc import Callable, Sequence
+from typing import Final, NamedTuple, Protocol
+
+from ganger.domain.errors import Forbidden
+from ganger.domain.log.events import Payload
+from ganger.domain.state.state import State
+from ganger.live.recording.arrivals import Arrival
+from ganger.live.recording.writer import Reconciler
+from ganger.store.leases import UNSETTLED, acquire, release, standing_of
+from ganger.worker.cluster import Cluster
+from ganger.worker.peers import TTL_S, Peers, own_name
+
+LOOK_S: Final = 0.25
+"""How often a process looks at a lease that another one holds."""
+
+log = logging.getLogger("ganger.recorder")
+
+
+class SchedulerRole(NamedTuple):
+    """ganger decides for the Pods whose schedulerName is `name`."""
+
+    name: str
+    evicts_others: bool = False
+
+
+class Steering(Protocol):
+    """The part of a scheduler in the turns of a recorder, while it has the lease with `epoch`."""
+
+    role: SchedulerRole
+    epoch: int
+    reconciler: Reconciler
+
+    def note(self, arrivals: Sequence[Arrival]) -> None:
+        """Take note of what was just written."""
+
+    def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float:
+        """Act on a log that is current. Returns the seconds after which the next turn is due at the latest."""
+
+
+def handed_over(state: State, role: SchedulerRole | None) -> Sequence[Payload]:
+    """The facts after which ganger has `role` in the log, or none. Pods of an earlier name are given up."""
+    assert state.observed is not None, "a recorder has begun the log"
+    if role is None:
+        return state.observed.handed_to(())
+    return state.observed.handed_to((role.name,), evicts_others=role.evicts_others)
+
+
+def refuse_while_scheduled(cluster: Cluster) -> None:
+    """Raise Forbidden if a scheduler runs on this record. One that has gone silent loses its lease."""
+    store, stream, observed = cluster.log.store, cluster.log.stream, cluster.state.observed
+    if observed is None or not observed.schedules:
+        return
+    first, peers = standing_of(store, stream), Peers()
+    if first is None or first.holder is None:
+        return
+    if not peers.has_gone(first.holder, first.beat):
+        log.warning("waiting up to %.0fs to see whether the scheduler of this record still runs", TTL_S)
+    while not peers.has_gone(first.holder, first.beat):
+        time.sleep(LOOK_S)
+        found = standing_of(store, stream)
+        if found is None or found.holder is None:
+            return
+        if (found.epoch, found.beat) != (first.epoch, first.beat):
+            raise Forbidden(
+                f"cluster {stream!r} has a running scheduler, which records it too ({found.holder}): "
+                "stop that first"
+            )
+    release(store, {acquire(store, stream, own_name(), abandoned=first.epoch): UNSETTLED})

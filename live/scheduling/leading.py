@@ -1,0 +1,107 @@
+"""Which replica leads: the one that has the store's lease.
+
+The lease fences the log, but not the API server. So a leader also stops sending well before another replica
+may take it for dead.
+"""
+
+import logging
+from collections.abc import Callable
+from threading import Event, Thread
+from typing import Final
+
+from ganger.store.engine import Store
+from ganger.store.errors import LeaseHeld, StaleEpoch, StoreError
+from ganger.store.leases import UNSETTLED, Lease, acquire, release, renew, standing_of
+from ganger.worker.peers import TTL_S, Peers
+from ganger.worker.pool import BEAT_S
+
+TRUSTED_S: Final = TTL_S * 2 / 3
+"""How long after the beginning of its last heartbeat a leader may send."""
+
+log = logging.getLogger("ganger.recorder")
+
+
+class Lead:
+    """The `lease`, which is renewed in the context and released after it.
+
+    `taken_s` is a time by the clock `steady` before it was taken. `after` is who had it before and went silent.
+    """
+
+    def __init__(
+        self, store: Store, lease: Lease, after: str | None, taken_s: float, steady: Callable[[], float]
+    ) -> None:
+        self.lease = lease
+        self.after = after
+        self._store = store
+        self._steady = steady
+        self._until_s = taken_s + TRUSTED_S
+        self._ended = Event()
+        self._lost: StaleEpoch | None = None
+        self._thread = Thread(target=self._beat, name="heartbeat", daemon=True)
+
+    def __enter__(self) -> "Lead":
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._ended.set()
+        self._thread.join()
+        try:
+            release(self._store, {self.lease: UNSETTLED})
+        except StoreError as error:
+            log.warning("the lease could not be released, so another replica must wait for it: %s", error)
+
+    def holds(self) -> bool:
+        """Whether the store has lately confirmed the lease, and has not failed since. For any thread."""
+        return self._lost is None and not self._ended.is_set() and self._steady() < self._until_s
+
+    def check(self) -> None:
+        """Raise StaleEpoch if a heartbeat has found that another replica leads."""
+        if self._lost is not None:
+            raise self._lost
+
+    def renew(self) -> None:
+        """One heartbeat. `holds` and `check` tell how it went."""
+        began = self._steady()
+        try:
+            renew(self._store, self.lease)
+        except StaleEpoch as error:
+            self._lost = error
+        except StoreError as error:
+            if self._until_s:
+                log.warning("the lease cannot be renewed, so nothing is bound: %s", error)
+            self._until_s = 0
+        else:
+            self._until_s = began + TRUSTED_S
+
+    def _beat(self) -> None:
+        while not self._ended.wait(BEAT_S):
+            self.renew()
+
+
+class Candidate:
+    """The process `name`, which wants the lease of `stream`. `steady` is a clock in seconds."""
+
+    def __init__(self, store: Store, stream: str, name: str, steady: Callable[[], float]) -> None:
+        self._store = store
+        self._stream = stream
+        self._name = name
+        self._steady = steady
+        self._peers = Peers(steady)
+        self._waits_for: str | None = None
+
+    def lead(self) -> Lead | None:
+        """Take the lease, unless a living process has it. Raises StoreError."""
+        found, began = standing_of(self._store, self._stream), self._steady()
+        holder, beat, epoch = (None, None, None) if found is None else (found.holder, found.beat, found.epoch)
+        try:
+            if holder is not None and holder != self._name and not self._peers.has_gone(holder, beat):
+                raise LeaseHeld(self._stream, holder=holder)
+            lease = acquire(self._store, self._stream, self._name, abandoned=epoch)
+        except LeaseHeld as held:
+            if held.holder != self._waits_for:
+                log.warning("%s; this replica waits", held)
+            self._waits_for = held.holder
+            return None
+        self._waits_for = None
+        return Lead(self._store, lease, holder, began, self._steady)

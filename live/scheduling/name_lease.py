@@ -1,0 +1,126 @@
+"""Keeps two schedulers with different stores from using one name.
+
+The store's lease cannot see another store. So the leader also holds a Lease of Kubernetes in kube-system, which
+is named after the scheduler. As with the store's lease, no dates are compared: a Lease that changes is alive.
+"""
+
+import logging
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextlib import suppress
+from http import HTTPStatus
+from typing import Final
+
+from ganger.domain.errors import GangerError
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.live.api_server.watches import number_of_version
+from ganger.live.recording.handover import LOOK_S
+from ganger.live.scheduling.leading import TRUSTED_S, Lead
+from ganger.live.scheduling.requests import Requests, ServerAnswer, WriteRequest
+from ganger.worker.clocks import wall_us
+from ganger.worker.peers import TTL_S, Peers
+from ganger.worker.pool import BEAT_S
+
+_LEASES: Final = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
+_RELEASE_S: Final = 2
+_NOT_OFFERED: Final = (
+    HTTPStatus.FORBIDDEN,
+    HTTPStatus.NOT_FOUND,
+    HTTPStatus.METHOD_NOT_ALLOWED,
+    HTTPStatus.NOT_IMPLEMENTED,
+)
+
+log = logging.getLogger("ganger.recorder")
+
+
+class NameTaken(GangerError):
+    """A scheduler with another store has the same name."""
+
+
+class NameLease:
+    """The Lease of the scheduler `name`, for the replica that has `lead`. Nothing here waits but `release`."""
+
+    def __init__(self, name: str, lead: Lead, requests: Requests, steady: Callable[[], float]) -> None:
+        self._name = name
+        self._path = f"{_LEASES}/{name}"
+        self._lead = lead
+        self._requests = requests
+        self._steady = steady
+        self._peers = Peers(steady)
+        self._asked: tuple[str, Future[ServerAnswer]] | None = None
+        self._due_s = self._asked_s = self._trusted_until_s = 0.0
+        self._version: str | None = None
+        """The resourceVersion of the Lease while this replica holds it."""
+        self._other: tuple[str, str | None] | None = None
+        """Another holder and the resourceVersion with which it was first seen."""
+        self._is_unknown = False
+
+    def allows(self) -> bool:
+        """Go on with taking or renewing the Lease; whether this replica may act. Raises NameTaken."""
+        if self._asked is not None and self._asked[1].done():
+            (method, answer), self._asked = self._asked, None
+            self._read(method, answer.result())
+        if self._asked is None and self._steady() >= self._due_s:
+            if self._version is None:
+                self._ask(WriteRequest("GET", self._path))
+            else:
+                self._ask(self._holding(self._version, self._lead.lease.holder))
+        return self._is_unknown or (self._version is not None and self._steady() < self._trusted_until_s)
+
+    def release(self) -> None:
+        """Spare the next leader the wait. If that fails, it waits."""
+        with suppress(TimeoutError):
+            if self._asked is not None and self._asked[0] != "GET":
+                answer = self._asked[1].result(_RELEASE_S)
+                self._version = answer.version if answer.ok else self._version
+            if self._version is not None:
+                self._requests.send(self._holding(self._version, "")).result(_RELEASE_S)
+
+    def _ask(self, request: WriteRequest) -> None:
+        self._asked_s = self._steady()
+        self._asked = request.method, self._requests.send(request._replace(urgent=True, lane=self._path))
+
+    def _read(self, method: str, answer: ServerAnswer) -> None:
+        self._due_s = self._steady() + (LOOK_S if self._version is None and not self._is_unknown else BEAT_S)
+        if answer.ok and method == "GET":
+            self._is_unknown = False
+            self._consider(answer)
+        elif answer.ok:
+            self._version, self._other, self._is_unknown = answer.version, None, False
+            self._trusted_until_s = self._asked_s + TRUSTED_S
+        elif answer.code == HTTPStatus.NOT_FOUND and method != "POST":
+            self._version = None
+            self._ask(self._holding(None, self._lead.lease.holder))
+        elif answer.code == HTTPStatus.CONFLICT:
+            self._version, self._due_s = None, 0
+        elif answer.code in _NOT_OFFERED:
+            if not self._is_unknown:
+                log.warning(
+                    "cannot tell whether another scheduler is named %r: %s", self._name, answer.message
+                )
+            self._version, self._is_unknown = None, True
+
+    def _consider(self, found: ServerAnswer) -> None:
+        holder, own = (found.body.get("spec") or {}).get("holderIdentity"), self._lead.lease.holder
+        beat = number_of_version(found.version or "")
+        if holder in (None, "", own, self._lead.after) or self._peers.has_gone(holder, beat):
+            self._ask(self._holding(found.version, own))
+        elif self._other is None or self._other[0] != holder:
+            log.warning("waiting up to %.0fs to see whether %s still runs as %r", TTL_S, holder, self._name)
+            self._other = holder, found.version
+        elif self._other[1] != found.version:
+            self._lead.renew()  # it may be the replica that has replaced this one
+            self._lead.check()
+            raise NameTaken(
+                f"a scheduler named {self._name!r} runs already with another store ({holder} holds the Lease "
+                f"kube-system/{self._name}): use its --store and --cluster, or choose another --name"
+            )
+
+    def _holding(self, version: str | None, holder: str) -> WriteRequest:
+        """The request which names `holder`, if the Lease still has `version`, or does not exist (None)."""
+        now = rfc3339(wall_us() // SECOND * SECOND).replace("Z", ".000000Z")
+        spec = {"holderIdentity": holder, "leaseDurationSeconds": int(TTL_S), "renewTime": now}
+        if version is not None:
+            return WriteRequest("PATCH", self._path, {"metadata": {"resourceVersion": version}, "spec": spec})
+        lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": self._name}}
+        return WriteRequest("POST", _LEASES, {**lease, "spec": spec})
