@@ -2,7 +2,7 @@
 
 The pages also fence. A recorder takes over by adding an empty page, whose number is its epoch from then on.
 It may write only while the newest page has its epoch. So a restart never waits for a lease to run out.
-A recorder that also schedules holds the lease of the stream, and may write only while that has its epoch, too.
+A recorder that also schedules must hold the lease of the stream, too.
 """
 
 from collections.abc import Iterator

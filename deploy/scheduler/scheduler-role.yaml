@@ -3,7 +3,7 @@ kind: ServiceAccount
 metadata:
   name: ganger-scheduler
 ---
-# What the scheduler changes. It needs no Lease: its lease is in the store.
+# What the scheduler changes.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -36,6 +36,10 @@ rules:
   - apiGroups: [resource.k8s.io]
     resources: [resourceclaims, resourceclaims/binding, resourceclaims/status]
     verbs: [patch]
+  - apiGroups: [coordination.k8s.io] # the Lease of its --name keeps a scheduler with another store away
+    resources: [leases]
+    resourceNames: [ganger]
+    verbs: [create, get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

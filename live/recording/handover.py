@@ -38,7 +38,7 @@ class Steering(Protocol):
         """Take note of what was just written."""
 
     def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float:
-        """Act on a log that is current. Returns the seconds after which the next turn is due at the latest."""
+        """Act on a log that is current. Returns the seconds until more is due."""
 
 
 def handed_over(state: State, role: SchedulerRole | None) -> Sequence[Payload]:

@@ -92,14 +92,7 @@ class Recorder:
             if collection.kind.name == POD.name:
                 _check_allowed(client, collection)
         identity, minor = uid_of_cluster(client), minor_of_cluster(client)
-        writer = partial(
-            RecordWriter, cluster, identity, keep, lacks=[SOME_NAMESPACES] if namespaces else [], minor=minor
-        )
-        if steering is None:
-            refuse_while_scheduled(cluster)
-            self._writer = writer()
-        else:
-            self._writer = writer(epoch=steering.epoch, reconciler=steering.reconciler)
+        self._writer = self._take_over(identity, keep, [SOME_NAMESPACES] if namespaces else [], minor)
         versions = {Scope.named(name): version for name, version in self._writer.versions().items()}
         _check_namespaces([scope.namespace for scope in versions if scope.kind == POD.name], namespaces)
         with self.progress.changing() as figures:
@@ -160,6 +153,13 @@ class Recorder:
     def add(self, facts: Sequence[Payload]) -> None:
         """Commit `facts` as one batch, if need be after an outage. For the thread of `run`."""
         self._commit(lambda: self._writer.write((), {}, facts))
+
+    def _take_over(self, identity: str, keep: Keep, lacks: Sequence[str], minor: int) -> RecordWriter:
+        writer = partial(RecordWriter, self._cluster, identity, keep, lacks=lacks, minor=minor)
+        if self._steering is not None:
+            return writer(epoch=self._steering.epoch, reconciler=self._steering.reconciler)
+        refuse_while_scheduled(self._cluster)
+        return writer()
 
     def _is_outdated(self, scope: Scope) -> bool:
         """Whether a list is needed. A gang of another system may have become a declared kind, too.

@@ -7,7 +7,7 @@ may take it for dead.
 import logging
 from collections.abc import Callable
 from threading import Event, Thread
-from typing import Final
+from typing import Final, Self
 
 from ganger.store.engine import Store
 from ganger.store.errors import LeaseHeld, StaleEpoch, StoreError
@@ -24,7 +24,7 @@ log = logging.getLogger("ganger.recorder")
 class Lead:
     """The `lease`, which is renewed in the context and released after it.
 
-    `taken_s` is a time by the clock `steady` before it was taken. `after` is who had it before and went silent.
+    `taken_s` is a time by the clock `steady` before it was taken. `after` is the silent holder before.
     """
 
     def __init__(
@@ -39,7 +39,7 @@ class Lead:
         self._lost: StaleEpoch | None = None
         self._thread = Thread(target=self._beat, name="heartbeat", daemon=True)
 
-    def __enter__(self) -> "Lead":
+    def __enter__(self) -> Self:
         self._thread.start()
         return self
 

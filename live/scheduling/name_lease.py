@@ -1,10 +1,11 @@
 """Keeps two schedulers with different stores from using one name.
 
-The store's lease cannot see another store. So the leader also holds a Lease of Kubernetes in kube-system, which
-is named after the scheduler. As with the store's lease, no dates are compared: a Lease that changes is alive.
+The store's lease cannot see another store. So the leader also holds a Lease of Kubernetes in kube-system,
+which is named after the scheduler. No dates are compared: a Lease that changes is alive.
 """
 
 import logging
+import uuid
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
@@ -21,7 +22,7 @@ from ganger.worker.clocks import wall_us
 from ganger.worker.peers import TTL_S, Peers
 from ganger.worker.pool import BEAT_S
 
-_LEASES: Final = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
+_APPLY: Final = "application/apply-patch+yaml"
 _RELEASE_S: Final = 2
 _NOT_OFFERED: Final = (
     HTTPStatus.FORBIDDEN,
@@ -38,11 +39,11 @@ class NameTaken(GangerError):
 
 
 class NameLease:
-    """The Lease of the scheduler `name`, for the replica that has `lead`. Nothing here waits but `release`."""
+    """The Lease of the scheduler `name`, for the replica that has `lead`. Only `release` waits."""
 
     def __init__(self, name: str, lead: Lead, requests: Requests, steady: Callable[[], float]) -> None:
         self._name = name
-        self._path = f"{_LEASES}/{name}"
+        self._path = f"/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/{name}"
         self._lead = lead
         self._requests = requests
         self._steady = steady
@@ -88,10 +89,9 @@ class NameLease:
         elif answer.ok:
             self._version, self._other, self._is_unknown = answer.version, None, False
             self._trusted_until_s = self._asked_s + TRUSTED_S
-        elif answer.code == HTTPStatus.NOT_FOUND and method != "POST":
-            self._version = None
+        elif answer.code == HTTPStatus.NOT_FOUND and method == "GET":
             self._ask(self._holding(None, self._lead.lease.holder))
-        elif answer.code == HTTPStatus.CONFLICT:
+        elif answer.code == HTTPStatus.CONFLICT or (answer.code == HTTPStatus.NOT_FOUND and self._version):
             self._version, self._due_s = None, 0
         elif answer.code in _NOT_OFFERED:
             if not self._is_unknown:
@@ -117,10 +117,15 @@ class NameLease:
             )
 
     def _holding(self, version: str | None, holder: str) -> WriteRequest:
-        """The request which names `holder`, if the Lease still has `version`, or does not exist (None)."""
+        """The request which names `holder`, if the Lease still has `version`, or does not exist (None).
+
+        Unlike a POST, an apply can be allowed for one name. It is in conflict with that of another manager.
+        """
         now = rfc3339(wall_us() // SECOND * SECOND).replace("Z", ".000000Z")
         spec = {"holderIdentity": holder, "leaseDurationSeconds": int(TTL_S), "renewTime": now}
         if version is not None:
             return WriteRequest("PATCH", self._path, {"metadata": {"resourceVersion": version}, "spec": spec})
         lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": self._name}}
-        return WriteRequest("POST", _LEASES, {**lease, "spec": spec})
+        return WriteRequest(
+            "PATCH", f"{self._path}?fieldManager={uuid.uuid4().hex}", {**lease, "spec": spec}, _APPLY
+        )

@@ -122,7 +122,7 @@ class ResourceVersions:
         return self._versions.get(kind, {}).get(key, "")
 
     def note(self, arrivals: Sequence[Arrival]) -> None:
-        """Follow `arrivals`. Other systems have kinds of the same names, which are left out, as Events are."""
+        """Follow `arrivals`. Events are left out, and so are other systems' kinds of the same names."""
         for arrival in arrivals:
             if (arrival.scope.api_group, arrival.scope.kind) not in OWN:
                 continue

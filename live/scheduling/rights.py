@@ -1,4 +1,4 @@
-"""What a scheduler must be allowed. It asks at its start, so that it does not fail in the middle of a gang."""
+"""What a scheduler must be allowed. It asks at its start, so as not to fail in the middle of a gang."""
 
 import logging
 from http import HTTPStatus
@@ -47,7 +47,7 @@ class _OwnReview(msgspec.Struct):
 
 
 def check_rights(client: ApiClient) -> None:
-    """Raise RequestRefused with all rights that are missing. A kind that is not read would be taken for empty."""
+    """Raise RequestRefused with all rights that are missing. An unread kind would count as empty."""
     kinds = [each.kind for each in collections_of(client, ()) if (each.kind.group, each.kind.name) in OWN]
     reads = [NeededRight(verb, kind.plural, kind.group) for kind in kinds for verb in ("list", "watch")]
     try:

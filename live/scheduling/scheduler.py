@@ -111,7 +111,8 @@ class Term:
 class Replica:
     """Schedules the cluster that `client` asks whenever it leads, and waits in between.
 
-    Raises a GangerError if a right is missing, or the log is not of that cluster. `steady` is a clock in seconds.
+    Raises a GangerError if a right is missing, or the log is not of that cluster.
+    `steady` is a clock in seconds.
     """
 
     def __init__(
