@@ -196,7 +196,8 @@ def test_what_would_help(rejected: Api) -> None:
     assert {"change": "lower minCount to 1", "from": "2", "to": "1"}.items() <= told["wouldHelp"][1].items()
     assert told["wouldHelpCutOff"] is False
     assert rejected.get(f"{GANG}/why?deadline=0")["wouldHelp"] == []
-    assert rejected.get(f"{GANG}/why?at=3&deadline=50")["wouldHelp"][0]["kind"] == "lowerMinimum"
+    earlier = rejected.get(f"{GANG}/why?at=3&deadline=50")["wouldHelp"]
+    assert [each["kind"] for each in earlier] == ["create+addNodes", "lowerMinimum"]
     assert rejected.refused("GET", f"{GANG}/why?deadline=-1")[0] == 400
 
 
