@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from threading import Event
-from typing import Final, Protocol
+from typing import Final, Protocol, runtime_checkable
 
 import click
 
@@ -17,6 +17,7 @@ from ganger.cli.settings import Settings
 from ganger.cli.stop_signals import Ending
 from ganger.domain.kube.times import rfc3339
 from ganger.live.recording.progress import RecorderProgress
+from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.worker.clocks import wall_us
 
 REPORT_EVERY_S: Final = 60
@@ -31,6 +32,11 @@ class Follower(Protocol):
     def run(self) -> None: ...
 
     def stop(self) -> None: ...
+
+
+@runtime_checkable
+class _Scheduling(Protocol):
+    figures: SchedulerFigures
 
 
 @contextmanager
@@ -53,7 +59,7 @@ def recording(recorder: Follower, ending: Ending) -> Iterator[None]:
 
 
 @contextmanager
-def monitored(cluster: str, progress: RecorderProgress, host: str, port: int | None) -> Iterator[None]:
+def monitored(cluster: str, follower: Follower, host: str, port: int | None) -> Iterator[None]:
     """Metrics and probes are answered in the context, if there is a `port`. Raises CannotListen."""
     if port is None:
         yield
@@ -61,21 +67,25 @@ def monitored(cluster: str, progress: RecorderProgress, host: str, port: int | N
     from ganger.api.listening import listen, url_of
     from ganger.api.monitoring.metrics_port import answering, metrics_app
 
-    with listen(host, port) as listener, answering(metrics_app(cluster, progress), listener):
+    app = metrics_app(cluster, follower.progress, scheduler=_scheduler_figures(follower))
+    with listen(host, port) as listener, answering(app, listener):
         note(f"metrics at {url_of(listener)}/metrics")
         yield
 
 
 @contextmanager
-def prepared_server(
-    settings: Settings, options: ServerOptions
-) -> Iterator[Callable[[RecorderProgress], int]]:
+def prepared_server(settings: Settings, options: ServerOptions) -> Iterator[Callable[[Follower], int]]:
     """A function which serves. Wrong `options` are refused at once, before anything is recorded."""
     from ganger.api.server import open_endpoint, serve
 
     with open_endpoint(options, settings.cluster) as endpoint:
-        yield lambda progress: serve(
-            settings.store, settings.cluster, endpoint, worker=False, recorder=progress
+        yield lambda follower: serve(
+            settings.store,
+            settings.cluster,
+            endpoint,
+            worker=False,
+            recorder=follower.progress,
+            scheduler=_scheduler_figures(follower),
         )
 
 
@@ -96,6 +106,10 @@ def serve_until(ending: Ending, serve: Callable[[], object]) -> None:
         finally:
             served.set()
             ending.end()
+
+
+def _scheduler_figures(follower: Follower) -> SchedulerFigures | None:
+    return follower.figures if isinstance(follower, _Scheduling) else None
 
 
 def _report(progress: RecorderProgress, done: Event) -> None:

@@ -45,7 +45,7 @@ def add_scheduler(metrics: Metrics, figures: SchedulerFigures) -> None:
     }
 
     def count(_: State, events: Sequence[Event]) -> None:
-        for event in events if figures.leads else ():
+        for event in events if figures.leads() else ():
             if isinstance(payload := event.payload, BindingCompleted | BindingFailed):
                 by_type[type(payload)].inc()
             elif isinstance(payload, GroupAttempted) and (found := payload.preemption) is not None:
@@ -67,10 +67,10 @@ class _OfTheLoop(Collector):
         leads = GaugeMetricFamily(
             "leader_election_master_status", "1 if this replica leads, else 0", labels=["cluster", "name"]
         )
-        leads.add_metric([cluster, "ganger"], figures.leads)
+        leads.add_metric([cluster, "ganger"], figures.leads())
         yield leads
         for family, name, text, value in (
-            (GaugeMetricFamily, "short_gangs", "Gangs bound in part", figures.short_gangs * figures.leads),
+            (GaugeMetricFamily, "short_gangs", "Gangs bound in part", figures.short_gangs * figures.leads()),
             (CounterMetricFamily, "status_failures", "Failed requests for a status", figures.status_failures),
             (CounterMetricFamily, "dropped_events", "Events that were not written", figures.dropped_events),
         ):

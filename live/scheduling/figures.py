@@ -12,7 +12,7 @@ class SchedulerFigures:
     """Only the loop writes the numbers. Any thread reads them, and adds `timers`."""
 
     cluster: Cluster
-    leads: bool = False
+    leads: Callable[[], bool] = lambda: False
     short_gangs: int = 0
     status_failures: int = 0
     dropped_events: int = 0

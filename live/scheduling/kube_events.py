@@ -27,7 +27,7 @@ MOST_SERIES: Final = 20_000
 MOST_IN_FLIGHT: Final = 4
 MOST_TRIES: Final = 6
 
-log = logging.getLogger("ganger.scheduler")
+log = logging.getLogger("ganger.recorder")
 
 
 @dataclass(eq=False)

@@ -22,11 +22,13 @@ from ganger.live.scheduling.binder import Binder
 from ganger.live.scheduling.carrier import Carrier, Scene
 from ganger.live.scheduling.claims.claim_carrier import ClaimCarrier
 from ganger.live.scheduling.evictor import Evictor
+from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.live.scheduling.leading import Candidate, Lead
 from ganger.live.scheduling.name_lease import NameLease
 from ganger.live.scheduling.reconcile import Reconciling, ResourceVersions
 from ganger.live.scheduling.requests import RequestPool, Requests
 from ganger.live.scheduling.rights import check_rights
+from ganger.live.scheduling.telling import Because, Teller
 from ganger.store.errors import StaleEpoch
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import LIVE, Decider
@@ -37,13 +39,14 @@ _SOONEST_US: Final = SECOND // 200
 log = logging.getLogger("ganger.recorder")
 
 
-def carriers() -> list[Carrier]:
+def carriers(teller: Teller) -> list[Carrier]:
     """New carriers, in the order of their turns."""
     claims = ClaimCarrier()
     return [
         # Evictions and bindings come before status and Events.
         Evictor(),
         Binder(claims.prepare),
+        teller,
     ]
 
 
@@ -51,7 +54,13 @@ class Term:
     """The decisions and the carriers of a replica, for as long as it has `lead`."""
 
     def __init__(
-        self, cluster: Cluster, role: SchedulerRole, lead: Lead, requests: Requests, name: NameLease
+        self,
+        cluster: Cluster,
+        role: SchedulerRole,
+        lead: Lead,
+        requests: Requests,
+        name: NameLease,
+        teller: Teller,
     ) -> None:
         self.role = role
         self.epoch = lead.lease.epoch
@@ -61,9 +70,9 @@ class Term:
         self._requests = requests
         self._name = name
         self._has_name = False
-        self._decider = Decider(cluster, epoch=self.epoch, limits=LIVE)
+        self._decider = Decider(cluster, epoch=self.epoch, limits=LIVE, timed=teller.figures.timed)
         self._versions = ResourceVersions()
-        self._carriers = carriers()
+        self._carriers = carriers(teller)
         self._news: dict[int, list[Event]] = {}
         """By the number of each carrier that has had a turn: the events since then."""
         cluster.listen(self._hear)
@@ -112,7 +121,7 @@ class Replica:
     """Schedules the cluster that `client` asks whenever it leads, and waits in between.
 
     Raises a GangerError if a right is missing, or the log is not of that cluster.
-    `steady` is a clock in seconds.
+    `because` gives the cause for the Events of a refused gang. `steady` is a clock in seconds.
     """
 
     def __init__(
@@ -122,12 +131,15 @@ class Replica:
         role: SchedulerRole,
         *,
         keep: Keep = "scheduling",
+        because: Because | None = None,
         steady: Callable[[], float] = time.monotonic,
     ) -> None:
         if cluster.position:
             check_same_record(cluster, uid_of_cluster(client), keep)
         check_rights(client)
         self.progress = RecorderProgress()
+        self.figures = SchedulerFigures(cluster)
+        self._teller = Teller(self.figures, because)
         self._cluster = cluster
         self._client = client
         self._role = role
@@ -178,7 +190,10 @@ class Replica:
             )
             name = NameLease(self._role.name, lead, requests, self._steady)
             stack.callback(name.release)
-            term = stack.enter_context(closing(Term(self._cluster, self._role, lead, requests, name)))
+            term = stack.enter_context(
+                closing(Term(self._cluster, self._role, lead, requests, name, self._teller))
+            )
+            self.figures.leads = lead.holds
             with self.progress.changing() as figures:
                 figures.stands_by = False
             self._recorder = Recorder(

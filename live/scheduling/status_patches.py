@@ -21,7 +21,7 @@ MOST_IN_FLIGHT: Final = 8
 FIRST_PAUSE_US: Final = SECOND // 4
 LONGEST_PAUSE_US: Final = 60 * SECOND
 
-log = logging.getLogger("ganger.scheduler")
+log = logging.getLogger("ganger.recorder")
 
 
 class WantedStatus(Protocol):

@@ -28,20 +28,22 @@ from ganger.worker.cluster import Cluster
 SHORT: Final = What("GangShort", "Warning", "Binding")
 SETTLE_US: Final = 2 * SECOND
 """How long a gang is held before its Pods say so. Mostly, the missing members are just being created."""
+REMIND_EVERY_US: Final = 30 * 60 * SECOND
+"""A refused gang is not tried without a change, but the API server drops its Events after an hour."""
 EXPLAINING_SHARE: Final = 10
 """Finding causes takes at most one part in so many of the loop's time."""
 
 Because: TypeAlias = Callable[[Cluster, str, int], str]
 """Why a subject waits at a time in microseconds, for a reader of its namespace; empty if that is unknown."""
 
-log = logging.getLogger("ganger.scheduler")
+log = logging.getLogger("ganger.recorder")
 
 
 class Teller:
     """A Carrier. It never returns a fact."""
 
-    def __init__(self, figures: SchedulerFigures, because: Because) -> None:
-        self._figures, self._because = figures, because
+    def __init__(self, figures: SchedulerFigures, because: Because | None) -> None:
+        self.figures, self._because = figures, because
         self._pods, self._groups = StatusPatches("Pods"), StatusPatches("groups")
         self._events = EventWriter()
         self._short = ShortGangs()
@@ -51,9 +53,10 @@ class Teller:
         """When the Pods of each changed entity get their status."""
         self._refused: dict[str, None] = {}
         """Entities whose Pods wait for their Event."""
-        self._causes: dict[str, tuple[int, str]] = {}
-        """The position of the findings of each refused entity, and their cause."""
+        self._causes: dict[str, tuple[bytes, str]] = {}
+        """The digest of the findings of each refused entity, and their cause."""
         self._explains_from_s = 0.0
+        self._reminds_us = 0
 
     def turn(self, scene: Scene) -> Sequence[ev.Payload]:
         state, now = scene.cluster.state, scene.now
@@ -61,7 +64,11 @@ class Teller:
         for event in scene.events:
             groups.update(dict.fromkeys(self._note(state, event.payload, now)))
         self._tell_groups(state, groups, now)
-        if scene.events or scene.is_first:
+        if reminds := scene.is_first or now >= self._reminds_us:
+            self._reminds_us = now + REMIND_EVERY_US
+            self._seen = dict.fromkeys(self._seen)
+            self._refused |= {name: None for name, each in state.queue.entities.items() if each.last_attempt}
+        if scene.events or reminds:
             self._find_changes(state, now)
         for name in self._short.changes(state, now):
             self._tell_short(state, name, now)
@@ -71,9 +78,9 @@ class Teller:
         self._tell_refusals(scene)
         for writer in (self._pods, self._groups, self._events):
             writer.advance(scene.requests, now)
-        self._figures.short_gangs = len(self._short.sentences)
-        self._figures.status_failures = self._pods.failures + self._groups.failures
-        self._figures.dropped_events = self._events.dropped
+        self.figures.short_gangs = len(self._short.sentences)
+        self.figures.status_failures = self._pods.failures + self._groups.failures
+        self.figures.dropped_events = self._events.dropped
         return ()
 
     def close(self) -> None:
@@ -182,10 +189,10 @@ class Teller:
 
     def _cause_of(self, scene: Scene, entity: Entity) -> str | None:
         """The cause of the last refusal of a gang; None if there is no time to find it now."""
-        if entity.is_pod or not entity.rejected:
+        if self._because is None or entity.is_pod or not entity.rejected:
             return ""
-        position, cause = self._causes.get(entity.name, (None, ""))
-        if position == entity.findings_at:
+        findings, cause = self._causes.get(entity.name, (None, ""))
+        if findings == entity.findings:
             return cause
         if (began := time.monotonic()) < self._explains_from_s:
             return None
@@ -195,7 +202,7 @@ class Teller:
             log.exception("cannot find the cause for %s", entity.name)
             cause = ""
         self._explains_from_s = began + min(time.monotonic() - began, 1) * EXPLAINING_SHARE
-        self._causes[entity.name] = entity.findings_at, cause
+        self._causes[entity.name] = entity.findings, cause
         return cause
 
 

@@ -109,12 +109,12 @@ def follow_cluster(
             if keep == "all":
                 note(KEEPS_ALL)
             with (
-                monitored(settings.cluster, recorder.progress, metrics_host, metrics_port),
+                monitored(settings.cluster, recorder, metrics_host, metrics_port),
                 nullcontext() if retain is None else retaining(cluster, retain, note),
                 recording(recorder, ending),
             ):
                 if serve is not None:
-                    serve_until(ending, lambda: serve(recorder.progress))
+                    serve_until(ending, lambda: serve(recorder))
                 else:
                     ending.wait()
 

@@ -48,7 +48,8 @@ def command(
     def begin(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "Replica":
         from ganger.live.recording.handover import SchedulerRole
         from ganger.live.scheduling.scheduler import Replica
+        from ganger.queries.because import because
 
-        return Replica(cluster, client, SchedulerRole(name, preempt_others), keep=keep)
+        return Replica(cluster, client, SchedulerRole(name, preempt_others), keep=keep, because=because)
 
     follow_cluster(settings, f"scheduling as {name!r}, and recording", begin, **given)
