@@ -29,6 +29,7 @@ from ganger.domain.kube.kinds import (
     WORKLOAD,
     Kind,
 )
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import (
     PAYLOADS,
@@ -43,9 +44,12 @@ from ganger.domain.log.events import (
     VerdictObserved,
 )
 from ganger.domain.log.unchecked_names import as_name
+from ganger.domain.state.gang_labels import GANG_NAME
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.live.foreign.adapter import Adapter, ForeignGang
 from ganger.live.foreign.groups import MadeGroup, groups_of
+from ganger.live.foreign.labelled import Labelled
+from ganger.live.foreign.minimums import GangMember, Minimums
 from ganger.live.foreign.registry import ADAPTERS, adapter_for, said_in
 from ganger.live.journal import Journal
 from ganger.live.kept_fields import upgrade_to_v1
@@ -157,7 +161,10 @@ def deletion_of(name: ObjectName) -> Observation:
 
 
 class Observer:
-    """Follows one cluster, from where `journal` ends. `on_seen` is called for each observed object."""
+    """Follows one cluster, from where `journal` ends. `on_seen` is called for each observed object.
+
+    `schedules` gives the scheduler names for which ganger decides.
+    """
 
     def __init__(
         self,
@@ -165,12 +172,15 @@ class Observer:
         keep: Keep = "scheduling",
         *,
         on_seen: Callable[[ObjectName], None] = lambda _: None,
+        schedules: Callable[[], Sequence[str]] = tuple,
     ) -> None:
         journal = Journal() if journal is None else journal
         self._keeps_all = keep == "all"
         self._on_seen = on_seen
         self._known = journal.open("known", tuple[str, str], Known)
         self._members = Memberships(journal)
+        self._minimums = Minimums(journal)
+        self._schedules = schedules
         self._of_workloads = WorkloadGroups(journal)
         self._gangs = journal.open("gangs", tuple[str, str], _Gang)
         """The gangs of other systems, by system and key."""
@@ -268,7 +278,7 @@ class Observer:
         verdicts = list(verdicts_of_pod(pod)) if pod.status.conditions else None
         body, digest = self._new_manifest(seen.object, pod, known)
         group = None if known is None else known.group
-        if body is not None or (group is not None and self._members.system_of(group) is None):
+        if body is not None or self._lacks_gang(pod, group):
             group = yield from self._group_of(pod, key)
         told = () if known is None else known.verdicts
         if told and node is not None:
@@ -282,6 +292,7 @@ class Observer:
             self._known[POD.name, key] = now
         if group is not None and pod.spec.scheduling_group is None:
             yield from self._set_priority(group, now.priority)
+        yield from self._follow_minimums(self._minimums.put(key, self._as_member(pod, now)))
         if verdicts:
             yield from self._add_verdicts(POD.name, key, verdicts, at)
         if known is not None and node is None and nominated != known.nominated:
@@ -292,6 +303,31 @@ class Observer:
         if node is not None:
             yield from self._only_read.put_pod(key, pod, seen.object)
         return key
+
+    def _lacks_gang(self, pod: KeptPod, group: str | None) -> bool:
+        """Whether `pod` names a gang that is not there. Older records did not read the two labels."""
+        if group is None:
+            return GANG_NAME in (pod.metadata.labels or ())
+        return self._members.system_of(group) is None
+
+    def _as_member(self, pod: KeptPod, now: Known) -> GangMember | None:
+        """What `pod` means for the minimum of a gang of another system; None if nothing."""
+        if now.group is None or pod.spec.scheduling_group is not None:
+            return None
+        if now.phase == "Succeeded":
+            return GangMember(now.group, now.owner, succeeded=True)
+        if now.node is not None or now.phase in TERMINAL_PHASES or pod.metadata.deletion_timestamp:
+            return None
+        adapter = next((each for each in ADAPTERS if each.gang_of(pod)), None)
+        gang = None if adapter is None else adapter.implied_by(pod)
+        scheduler = pod.spec.scheduler_name or DEFAULT_SCHEDULER
+        counts_ended = isinstance(adapter, Labelled) or scheduler in self._schedules()
+        return GangMember(now.group, now.owner, False, None if gang is None else gang.minimum, counts_ended)
+
+    def _follow_minimums(self, groups: Iterable[str]) -> Iterator[Payload]:
+        for group in groups:
+            if (named := self._gang_with.get(group)) is not None:
+                yield from self._record_groups(self._gangs[named])
 
     def _parents_of(self, pod: str) -> tuple[str | None, str | None]:
         known = self._known.get((POD.name, pod))
@@ -342,8 +378,11 @@ class Observer:
         if unnamed:
             yield from self._drop_unnamed(unnamed)
         group = self._members.gang_of(key)
-        if group is None or self._members.system_of(group) is not None:
-            return group
+        if group is None:
+            return None
+        system = self._members.system_of(group)
+        if system is not None and (system == named_by[0].system or named_by[0].system != Labelled.system):
+            return group  # but the two labels go before the Workload that Kueue has for the same Pods
         adapter, name = next((each, name) for each in ADAPTERS if (name := each.gang_of(pod)))
         gang = adapter.implied_by(pod)
         if gang is not None:
@@ -352,7 +391,7 @@ class Observer:
                 creation_timestamp=created, name=as_name(name), namespace=namespace, uid=uid
             )
             yield from self._put_gang(adapter.system, _Gang(metadata, gang))
-        return group
+        return self._members.gang_of(key)
 
     def _drop_unnamed(self, namings: Iterable[Naming]) -> Iterator[Payload]:
         """No Pod names these gangs any more: those without an object are gone."""
@@ -374,6 +413,7 @@ class Observer:
             yield PodUpdated(key=key, group=group, node=known.node)
             if group is not None:
                 yield from self._set_priority(group, known.priority)
+            yield from self._follow_minimums(self._minimums.move(key, group))
 
     # Other kinds
 
@@ -444,6 +484,7 @@ class Observer:
                 yield from self._only_read.drop_pod(key)
                 yield PodDeleted(key=key, group=known.group, node=known.node, uid=known.uid)
             yield from self._drop_unnamed(self._members.drop_pod(key))
+            yield from self._follow_minimums(self._minimums.put(key, None))
             yield from self._change_groups(self._of_workloads.drop_pod(key))
         elif known is not None:
             if kind is WORKLOAD:
@@ -489,16 +530,27 @@ class Observer:
             self._gang_with[group.key] = system, metadata.key
         if before is not None:
             yield from self._drop_groups(before.groups, but=groups)
-        yield from self._record_groups(groups)
+        yield from self._record_groups(self._gangs[system, metadata.key])
         yield from self._update_groups(members.pods_naming((metadata.key, *gang.owners, *names)))
 
-    def _record_groups(self, groups: Sequence[MadeGroup]) -> Iterator[Payload]:
-        """Events for groups, with the priority of their first Pod: they need not have one of their own."""
+    def _record_groups(self, gang: _Gang) -> Iterator[Payload]:
+        """Events for the groups of `gang`, with the priority of their first Pod, and the minimum that counts.
+
+        While that is unreadable the log has no group, so that its Pods wait for one.
+        """
+        groups = gang.groups
         found = (self._priorities[group.key] for group in groups if group.key in self._priorities)
         priority = next(found, 0)
         for group in groups:
             manifest = group.manifest
             spec = {**manifest["spec"], "priority": priority}
+            if len(groups) == 1:
+                declared = spec["schedulingPolicy"]["gang"]["minCount"]
+                minimum = self._minimums.of(group.key, declared, has_object=gang.api_group is not None)
+                if minimum is None:
+                    yield from self._forget(group.kind, group.key)
+                    return
+                spec["schedulingPolicy"] = {"gang": {"minCount": minimum}}
             body = msgspec.Raw(canonical({**manifest, "spec": spec}))
             yield from self._record_object(group.kind, group.key, manifest["metadata"]["uid"], body)
 
@@ -540,7 +592,7 @@ class Observer:
         self._priorities[group] = priority
         named = self._gang_with.get(group)
         if priority and named is not None:
-            yield from self._record_groups(self._gangs[named].groups)
+            yield from self._record_groups(self._gangs[named])
 
     # What schedulers say
 

@@ -158,7 +158,7 @@ class Cluster:
 
     @property
     def is_observed(self) -> bool:
-        """Whether the log follows a cluster that another scheduler runs. Forks of it go their own way."""
+        """Whether the log follows a real cluster, whoever decides there. Forks of it go their own way."""
         return self.state.observed is not None and not self.log.is_fork()
 
     @property

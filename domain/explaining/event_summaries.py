@@ -70,6 +70,8 @@ def summary_of(
             told = told or f"{payload.condition} is {payload.status or 'not set'}"
             author = _DISRUPTED_BY.get(payload.reason, payload.scheduler)
             return f"{author} says{_of(kind, key, subject)}: {told}"
+        case ev.ClusterObserved() if payload.schedules:
+            return f"ganger decides for the Pods with schedulerName {' or '.join(payload.schedules)}"
         case ev.ClusterObserved() if payload.minor:
             return f"the log follows a cluster of Kubernetes 1.{payload.minor}"
         case ev.ClusterObserved():

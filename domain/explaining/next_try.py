@@ -11,7 +11,7 @@ from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Members, Pod
-from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
+from ganger.domain.state.queue import OWN_PLUGIN, ChangeKind, Entity, Lane, LastOutcome
 from ganger.domain.state.state import State
 
 _SHOWN_AHEAD = 5
@@ -44,7 +44,7 @@ def woken_by(state: State, entity: Entity) -> tuple[str, ...]:
     """The types of events that can cause the next attempt; none if it is due anyway."""
     if entity.hold is not None:
         return _freed_by(state, entity)
-    if state.observed is not None or entity.verdict is LastOutcome.UNTRIED or state.queue.awake(entity):
+    if state.others_decide or entity.verdict is LastOutcome.UNTRIED or state.queue.awake(entity):
         return ()
     own = _OWN_OF_POD if entity.is_pod else (*_OWN_OF_GROUP, *_CHILDREN_OF[entity.kind])
     usage = _FREED if entity.wakes_on >= ChangeKind.FREED else ()
@@ -99,7 +99,7 @@ def next_step_of(state: State, entity: Entity, now: int) -> str:
     """What must happen before `entity` is tried, in one sentence."""
     if entity.hold is not None:
         return _held(state, entity)
-    if state.observed is not None:
+    if state.others_decide:
         scheduler = next(state.pending_of(entity)).spec.scheduler
         return f"{scheduler} decides when it is tried{' again' if entity.rejected else ''}"
     match state.queue.lane(entity, now):
@@ -144,6 +144,8 @@ def _held(state: State, entity: Entity) -> str:
         return f"it is gated: {entity.hold.text}"
     root = state.group_of(entity.name)
     if entity.hold.lane is Lane.INCOMPLETE:
+        if entity.hold.plugin == OWN_PLUGIN:
+            return entity.hold.text
         if root is not None:
             return f"its tree has no root: {entity.hold.text}"
         return f"{entity.kind} {entity.key} does not exist"

@@ -208,7 +208,10 @@ class Redactor:
             case ev.VolumeChosen() | ev.DevicesAllocated() | ev.ClaimReserved() | ev.DevicesDeallocated():
                 changed = {"claim": self.name(payload.claim), **self._taken(payload)}
             case ev.ClusterObserved():
-                changed = {"cluster": self.name(payload.cluster) if payload.cluster else ""}
+                changed = {
+                    "cluster": self.name(payload.cluster) if payload.cluster else "",
+                    "schedules": tuple(map(self._scheduler, payload.schedules)),
+                }
             case ev.VerdictObserved():
                 changed = {
                     "subject": self.subject(payload.subject),

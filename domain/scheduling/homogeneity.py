@@ -43,7 +43,13 @@ class Fault(NamedTuple):
 
 def disagreement(state: State, tree: Tree, members: Sequence[Pod]) -> Fault | None:
     """The first fault among the groups of `tree`, then its pending `members`, then the bound ones; None if
-    there is none. Gangs of other systems and of Kubernetes 1.35 have no such rules."""
+    there is none. Gangs of other systems and of Kubernetes 1.35 have no such rules. But in a real cluster,
+    ganger binds no gang that it shares with another scheduler."""
+    if state.schedules:
+        first = members[0].spec.scheduler
+        for pod in (*members, *state.of_other_schedulers(tree.group), *bound_in_order(state, tree)):
+            if pod.spec.scheduler != first:
+                return Fault(Rule.SCHEDULER_NAME, texts.other_scheduler(pod.spec.scheduler, first))
     if tree.group.foreign or (tree.group.alpha is not None and tree.group.alpha.version == V1ALPHA1):
         return None
     if tree.levels > LEVELS:

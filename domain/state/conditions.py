@@ -5,7 +5,7 @@ from typing import Final
 
 from ganger.domain.kube.messages import FITTED_PREFIX
 from ganger.domain.log.events import FILTER_FAILED, Advised, GroupAttempted
-from ganger.domain.state.objects import Condition
+from ganger.domain.state.objects import Condition, Pod
 from ganger.domain.state.state import State
 
 UNSCHEDULABLE: Final = "Unschedulable"
@@ -20,6 +20,11 @@ def pod_messages(findings: GroupAttempted | Advised) -> Iterator[tuple[tuple[str
         yield found.fitted, UNSCHEDULABLE, prefix + found.message
     for shape in findings.shapes:
         yield shape.pods, SCHEDULER_ERROR if findings.fault == FILTER_FAILED else UNSCHEDULABLE, shape.message
+
+
+def was_refused(pod: Pod) -> bool:
+    """Whether the condition of `pod` is that of a binding which failed in a real cluster."""
+    return bool(pod.refusals) and pod.condition is not None and pod.condition.reason == SCHEDULER_ERROR
 
 
 def reason_of(status: str) -> str:

@@ -5,10 +5,11 @@ DynamicResources and GangScheduling; KEP-4671, KEP-6012.
 """
 
 from ganger.domain.kube.messages import skipped
+from ganger.domain.state.gang_labels import unreadable_minimum
 from ganger.domain.state.group_forest import Chain
 from ganger.domain.state.incomplete_tree import flaw_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod, Waiting
-from ganger.domain.state.queue import Hold, Lane
+from ganger.domain.state.queue import OWN_PLUGIN, Hold, Lane
 from ganger.domain.state.state import State
 
 _BELOW_MINIMUM = Hold(
@@ -26,7 +27,13 @@ def hold_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Po
         return _gates(first)
     if root is None or root.parent is not None:
         assert oldest.group is not None
+        if state.observed is not None and (
+            text := unreadable_minimum(map(state.pods.__getitem__, waiting.pending))
+        ):
+            return Hold(Lane.INCOMPLETE, OWN_PLUGIN, text)
         return _incomplete(state.root_of(oldest.group))
+    if state.schedules and state.of_other_schedulers(root):
+        return None  # the attempt fails, and so says that the names differ
     if not state.forest.ready(root):
         return _BELOW_MINIMUM if root.kind == POD_GROUP else _without_quorum(root)
     if waiting.terminating == len(waiting.pending):
@@ -69,4 +76,4 @@ def _gates(pod: Pod) -> Hold:
 
 
 def _terminating(pod: Pod) -> Hold:
-    return Hold(Lane.GATED, "ganger", skipped(pod.key))
+    return Hold(Lane.GATED, OWN_PLUGIN, skipped(pod.key))

@@ -1,14 +1,15 @@
 """Incomplete trees: the condition that their Pods get after some minutes (KEP-6012).
 
 It follows from the State and the time, so that no event is needed for it. A change that would end it stores
-it first, since Kubernetes does not take it back (`reducer._keep_condition`).
+it first, since Kubernetes does not take it back (`reducer._keep_condition`). Where ganger schedules a real
+cluster, they have it at once: nothing else tells their owner why they wait.
 """
 
 from msgspec.structs import replace
 
 from ganger.domain.state.group_forest import MOST_LEVELS, Chain, Flaw
 from ganger.domain.state.objects import POD_GROUP, Condition, Pod
-from ganger.domain.state.queue import Entity
+from ganger.domain.state.queue import OWN_PLUGIN, Entity
 from ganger.domain.state.state import State
 
 
@@ -36,15 +37,19 @@ def reported(state: State, entity: Entity, pod: Pod) -> Condition:
     """The condition of `pod`, which belongs to `entity`, once it has it."""
     assert pod.group is not None
     assert entity.reports_incomplete_us is not None
+    assert entity.hold is not None
+    began = pod.queued_us if state.schedules else max(entity.reports_incomplete_us, pod.queued_us)
+    text = entity.hold.text if entity.hold.plugin == OWN_PLUGIN else flaw_of(state.root_of(pod.group))
     before = pod.condition
     same = before is not None and before.status == "False"
-    since = before.since if before is not None and same else max(entity.reports_incomplete_us, pod.queued_us)
-    return Condition("False", "Unschedulable", flaw_of(state.root_of(pod.group)), since, pod.generation)
+    since = before.since if before is not None and same else began
+    return Condition("False", "Unschedulable", text, since, pod.generation)
 
 
 def as_of(state: State, pod: Pod, now: int) -> Pod:
     """`pod` with the condition that it has at `now`: often `pod` itself."""
     entity = None if pod.group is None else state.entity_of(pod)
-    if entity is None or not reports_incomplete(entity, now):
+    if entity is None or entity.reports_incomplete_us is None:
         return pod
-    return replace(pod, condition=reported(state, entity, pod))
+    has_it = state.schedules or reports_incomplete(entity, now)
+    return replace(pod, condition=reported(state, entity, pod)) if has_it else pod

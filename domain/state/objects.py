@@ -103,6 +103,7 @@ class Exceptions(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like
     generated: Generated = ()
     assumed: int | None = None
     extended_claim: ExtendedClaim | None = None
+    refusals: int = 0
 
 
 _NO_EXCEPTIONS = Exceptions()
@@ -204,6 +205,8 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
     """The claims that were made for it from templates."""
     assumed = _InExceptions[int | None]("assumed")
     """Since when it has waited for its volumes or devices. It counts on `node`, but is not bound yet."""
+    refusals = _InExceptions[int]("refusals")
+    """How often its binding has failed in a real cluster."""
 
     @property
     def held_back(self) -> bool:

@@ -27,7 +27,10 @@ INCOMPLETE_REPORT_US = 300 * SECOND
 """How long Pods of an incomplete tree are held before their condition says so: as long as kube-scheduler
 leaves anything in its queue of unschedulable Pods."""
 
-SortKey = tuple[int, int, int, str, str, str]
+OWN_PLUGIN = "ganger"
+"""The plugin of a Hold that kube-scheduler does not have."""
+
+SortKey = tuple[int, bool, int, int, str, str, str]
 
 Entry = TypeVar("Entry", bound=tuple[Any, ...])
 """An entry of a heap: sort keys, then the version and the name of an entity."""
@@ -115,6 +118,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
       attempt that could help it.
     - `findings`: a digest of what its last attempts found, of which the first stands at `findings_at`.
     - `incomplete_us`: since when its Pods have had no root group; None if they have one.
+    - `is_short`: in a real cluster, some of its Pods hold nodes, but too few. It goes first in its priority.
     """
 
     name: str
@@ -137,6 +141,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     findings_at: int = 0
     hold: Hold | None = None
     incomplete_us: int | None = None
+    is_short: bool = False
 
     @property
     def kind(self) -> str:
@@ -161,7 +166,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     def order(self) -> SortKey:
         """The sort key in the active lane."""
         _, namespace, name = self.name.split("/", 2)
-        return (-self.priority, self.timestamp, self.arrival, namespace, name, self.uid)
+        return (-self.priority, not self.is_short, self.timestamp, self.arrival, namespace, name, self.uid)
 
 
 _NOTHING = Asks((), 0)

@@ -108,6 +108,15 @@ def fold(state: State, events: Iterable[ev.Event]) -> State:
     return state
 
 
+def given_back(state: State) -> State:
+    """A fork of the State of a real cluster in which ganger decides nothing, so that all Pods are queued."""
+    assert state.observed is not None
+    other = state.fork(share_pods=False)
+    for observed in state.observed.handed_to(()):
+        _hand_over(other, observed, state.position, state.at)
+    return other
+
+
 # Pods
 
 
@@ -458,18 +467,36 @@ def _binding_failed(state: State, failed: ev.BindingFailed, position: int, at: i
     if pod.node != failed.node:
         raise CorruptLog(f"binding of Pod {pod.key} to {failed.node} failed: it is on {pod.node}")
     state.remove_pod(pod)
+    assumed = pod.assumed
     pod.node, pod.assumed, pod.queued_us, pod.revision = None, None, at, position
+    pod.refusals += bool(state.schedules)
     pod.condition = Condition("False", SCHEDULER_ERROR, failed.message, at, pod.generation)
     state.add_pod(pod)
     _mark_absence(state, failed.node, position, at)
     hints.pod_removed(state, failed.node, pod.spec, position)
     _update_entity(state, pod, position, at)
     if (entity := state.entity_of(pod)) is not None:
-        entity.errors += 1
+        # An entity ends when its Pods are assumed, so only they can remember how often they came back.
+        entity.errors = max(entity.errors, pod.refusals) if state.schedules else entity.errors + 1
         entity.verdict = LastOutcome.ERROR
         entity.timestamp = at
         entity.due_us = _due(state, entity, entity.errors, state.asks_of(entity).pods)
+        if entity.is_short and entity.errors == 1:
+            entity.due_us = at  # before another gang takes its room
         state.queue.put(entity)
+    if state.schedules and assumed is not None:
+        _end_backoffs(state, assumed, at)
+
+
+def _end_backoffs(state: State, since: int, at: int) -> None:
+    """What was refused while a failed binding held room, from `since` on, may be tried at once.
+
+    Otherwise its pause could end each time just after the gang that can never be bound took the room again.
+    """
+    for entity in list(state.queue.entities.values()):
+        if entity.rejected and entity.timestamp >= since and entity.due_us > at:
+            entity.due_us = at
+            state.queue.put(entity)
 
 
 def _the_pod(state: State, key: str, uid: str | None) -> Pod:
@@ -586,6 +613,7 @@ def _update_group_entity(state: State, name: str, waiting: Waiting, position: in
     entity.arrival = oldest.arrival
     entity.changed = position
     entity.hold = hold_of_group(state, root, waiting, oldest)
+    entity.is_short = bool(state.schedules) and root is not None and state.is_short(root)
     if root is not None and root.parent is None:
         entity.incomplete_us = None
     elif before is None or before.incomplete_us is None:
@@ -656,6 +684,10 @@ def _attempted(state: State, attempt: ev.GroupAttempted, position: int, _: int) 
         # is found before it drops them.
         queued = len(pending) if entity.verdict is LastOutcome.ERROR else asks.pods
         entity.due_us = _due(state, entity, entity.errors or entity.unschedulable, queued)
+        if entity.is_short and entity.rejected and not state.queue.by_clock:
+            entity.due_us = (
+                attempt.at
+            )  # it waits for a change alone, so that it gets the room that comes free
     # Hints were not asked for this entity during the attempt: any change since the snapshot counts.
     entity.woken = state.queue.last_change_of(entity.wakes_on)
     state.queue.put(entity, asks)
@@ -666,7 +698,7 @@ def _record_outcome(state: State, entity: Entity, outcome: str, pending: Sequenc
     match outcome:
         case "scheduled":
             entity.unschedulable = entity.errors = 0
-            entity.verdict = LastOutcome.UNTRIED
+            entity.verdict, entity.is_short = LastOutcome.UNTRIED, False
         case "unschedulable" | "waitingOnPreemption":
             entity.unschedulable += 1
             entity.errors = 0

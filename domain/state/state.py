@@ -70,8 +70,6 @@ class State:
         self.config = SchedulerConfigured()
         self.observed: ClusterObserved | None = None
         """What the log follows if its objects come from a real cluster."""
-        self.schedules: tuple[str, ...] = ()
-        """The scheduler names for which ganger decides in that cluster."""
         self.listed: set[tuple[str, str]] = set()
         """The kind and the namespace of each KindListed."""
         self.pods: dict[str, Pod] = {}
@@ -109,13 +107,18 @@ class State:
 
     def follow(self, observed: ClusterObserved) -> None:
         """Be the State of an observed cluster, with the rules of its version."""
-        self.observed, self.schedules = observed, observed.schedules
+        self.observed = observed
         self.nodes.count_empty_labels(as_domain=observed.version.empty_label_is_domain)
+
+    @property
+    def schedules(self) -> tuple[str, ...]:
+        """The scheduler names for which ganger decides in a real cluster; none in a simulated one."""
+        return () if self.observed is None else self.observed.schedules
 
     @property
     def others_decide(self) -> bool:
         """Whether the log only follows what other schedulers decide."""
-        return self.observed is not None and not self.schedules
+        return self.observed is not None and not self.observed.schedules
 
     def may_evict(self, pod: Pod) -> bool:
         """Whether the configuration allows `pod` to be a victim."""
@@ -184,7 +187,8 @@ class State:
             return PodStage.ENDED
         if pod.node is not None:
             return PodStage.BOUND
-        if pod.spec.scheduler in (self.schedules or self.config.scheduler_names) or self.others_decide:
+        names = self.config.scheduler_names if self.observed is None else self.observed.schedules
+        if pod.spec.scheduler in names or self.others_decide:
             return PodStage.PENDING
         return PodStage.FOREIGN
 
@@ -396,6 +400,22 @@ class State:
         leaves = self.leaves_of(kind, key)
         bound = [self.pods[pod] for leaf in leaves for pod in self.members_of(leaf).bound]
         return sorted(bound, key=lambda pod: pod.arrival)
+
+    def of_other_schedulers(self, root: Group) -> list[Pod]:
+        """The Pods below `root` that wait for another scheduler, oldest first."""
+        leaves = self.leaves_of(root.kind, root.key)
+        others = [self.pods[pod] for leaf in leaves for pod in self.members_of(leaf).foreign]
+        return sorted(others, key=lambda pod: pod.arrival)
+
+    def is_short(self, root: Group) -> bool:
+        """Whether Pods below `root` are on nodes, but fewer than it needs."""
+        has_some = any(self.members_of(leaf).bound for leaf in self.leaves_of(root.kind, root.key))
+        return has_some and not self._has_minimum(self.forest.tree(root))
+
+    def _has_minimum(self, tree: Tree) -> bool:
+        if tree.group.kind == POD_GROUP:
+            return len(self.members_of(tree.group.key).bound) >= tree.group.min_count
+        return sum(map(self._has_minimum, tree.children)) >= tree.group.min_count
 
     def put_group(self, group: Group) -> tuple[str, ...]:
         """Add or replace a group; return the names of the entities that this changes."""

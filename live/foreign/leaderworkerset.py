@@ -21,6 +21,7 @@ class LeaderWorkerSet(Adapter):
         index = labels.get("leaderworkerset.sigs.k8s.io/group-index")
         return f"{name}-{index}" if name and index else None
 
-    def implied_by(self, pod: KeptPod) -> ForeignGang:
-        """The group of the Pod, with as many as the annotation says."""
-        return ForeignGang(size_in(pod, "leaderworkerset.sigs.k8s.io/size") or 1)
+    def implied_by(self, pod: KeptPod) -> ForeignGang | None:
+        """The group of the Pod, with as many as the annotation says; None if that is no number."""
+        size = size_in(pod, "leaderworkerset.sigs.k8s.io/size")
+        return ForeignGang(size) if size else None

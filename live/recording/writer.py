@@ -20,7 +20,7 @@ from ganger.live.observer import ObjectName, Observation, Observer, deletion_of
 from ganger.store.recorder_pages import RecorderPages
 from ganger.worker.cluster import Cluster
 
-OBSERVER_REVISION: Final = 3
+OBSERVER_REVISION: Final = 4
 """Raise it if the same objects give other events than before. Each record is then listed again, once."""
 
 Reconciler = Callable[[State], Callable[[Iterable[Payload]], Iterable[Payload]]]
@@ -155,7 +155,12 @@ class RecordWriter:
     def _recall(self) -> _Memory:
         if self._memory is None:
             journal = Journal(self._pages.read())
-            observer = Observer(journal, self._keep, on_seen=self._unlisted.discard)
+            observer = Observer(
+                journal,
+                self._keep,
+                on_seen=self._unlisted.discard,
+                schedules=lambda: self._cluster.state.schedules,
+            )
             self._memory = _Memory(
                 journal, observer, journal.open("versions", str, str), journal.open("revisions", str, int)
             )

@@ -21,12 +21,14 @@ class BindFailure(NamedTuple):
     is_denied: bool
 
 
-def bind_failure(message: str) -> BindFailure | None:
-    """None if the message of the condition PodScheduled is not about a binding."""
+def bind_failure(message: str, *, is_known: bool = False) -> BindFailure | None:
+    """None if the message of the condition PodScheduled is not about a binding, unless that `is_known`."""
     failed, webhook = _FAILED.search(message), _WEBHOOK.search(message)
-    if failed is None:
+    if failed is None and not is_known:
         return None
-    return BindFailure(failed[1] or "", webhook[1] if webhook else "", bool(_DENIED.search(message)))
+    return BindFailure(
+        (failed and failed[1]) or "", webhook[1] if webhook else "", bool(_DENIED.search(message))
+    )
 
 
 def provisioning_failure(events: Sequence[Quoted]) -> Quoted | None:

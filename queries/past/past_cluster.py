@@ -164,7 +164,7 @@ class PastCluster:
 
     def _placed_by(self, pod: Pod) -> int | None:
         """The attempt that bound `pod`: the first event of the batch."""
-        if pod.node is None or self.state.observed is not None:
+        if pod.node is None or self.state.others_decide:
             return None
         bound = self._newest(NODE_DECIDED, pod.subject, after=pod.arrival)
         return None if bound is None else decode_line(bound.line).batch

@@ -57,6 +57,7 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
     Stage.BINDING: (
         "claims",
         "failed",
+        "short_gang",
     ),
     Stage.STARTUP: (
         "rejected",

@@ -107,7 +107,9 @@ class Waiter:
     @property
     def is_logged(self) -> bool:
         """Whether ganger has decided about it itself, so that the log has the attempt."""
-        return self.state.observed is None and not self.is_fork
+        if self.state.schedules and self.holder is not None:
+            return False
+        return not (self.state.others_decide or self.is_fork)
 
     def manifest_of(self, record: Pod | Group) -> Mapping[str, Any]:
         return self.trial.manifest_at(record.manifest)
@@ -136,7 +138,7 @@ class Waiter:
     @cached_property
     def last_refusal(self) -> Refusal | None:
         """What the log has. On a copy, it is about the cluster without the change."""
-        return None if self.state.observed is None else refusal_of(self.cluster, self.state, self.record)
+        return refusal_of(self.cluster, self.state, self.record) if self.state.others_decide else None
 
     @property
     def refusal(self) -> Refusal | None:
@@ -187,7 +189,7 @@ class Waiter:
         if self.system is None or self.group is None or self.admitted is not False:
             return None
         if self.entity is not None:
-            return None if self.system.schedules else self.system
+            return None if self.system.schedules or self.state.schedules else self.system
         leaves = set(self.state.leaves_of(self.group.kind, self.group.key))
         return None if any(pod.group in leaves for pod in self.state.pods.values()) else self.system
 
@@ -233,7 +235,7 @@ class Waiter:
             return SecondOpinion(
                 self.cluster, self.group.subject, self.now, admitted=True, made=self.trial.made
             )
-        single = self.system is not None and not self.system.schedules
+        single = self.state.others_decide and self.system is not None and not self.system.schedules
         return SecondOpinion(
             self.cluster,
             self.record.subject,
@@ -300,14 +302,14 @@ class Waiter:
     @property
     def has_own_rules(self) -> bool:
         """Whether its scheduler follows fields that the search for remedies does not."""
-        if self.state.observed is None:
+        if not self.state.others_decide:
             return False
         return bool(unread_fields(self.state, self.manifest_of, self.group, self.pods, all_fit=False))
 
     @property
     def unread_fields(self) -> Doubt | None:
         """The fields that may refuse it although `opinion` has found room."""
-        if self.state.observed is None:
+        if not self.state.others_decide:
             return None
         all_fit = self.opinion is not None and self.opinion.decision.binds_all
         names = unread_fields(self.state, self.manifest_of, self.group, self.pods, all_fit=all_fit)

@@ -7,7 +7,7 @@ from ganger.worker.cluster import Cluster
 
 def queue_of(cluster: Cluster, state: State, now: int, *, wide: bool = False) -> QueueListing:
     """The queue of `state` at `now` (microseconds). If it is `wide`, also who has what each entity lacks."""
-    if state.observed is None:
+    if not state.others_decide:
         listing = list_queue(state, now)
     else:
         from ganger.queries.waiting.observed_queue import (

@@ -225,7 +225,7 @@ def deleted_since(
     cluster: Cluster, wait: WaitInState, contention: Contention
 ) -> tuple[list[Occupants], bool]:
     """Those that started during the wait and were deleted since, and whether there may be others."""
-    read = _placed if cluster.state.observed is not None else _bound
+    read = _placed if cluster.state.others_decide else _bound
     starts, cut_off = read(cluster.log, wait, cluster.log.position_at(wait.since))
     by_subject: dict[str, list[_Start]] = {}
     for start in starts:

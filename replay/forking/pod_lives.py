@@ -48,8 +48,10 @@ def life_of(log: EventLog, key: str, *, after: int, until: int, placed: int | No
     life = PodLife(placed=placed)
     for stored in log.history(f"Pod/{key}", after=after, until=until):
         match CURRENT.event(stored.type, stored.line).payload:
-            case ev.PodPlaced():
+            case ev.PodPlaced() | ev.BindingCompleted():
                 life.placed = stored.at
+            case ev.PodEvicted():
+                life.preempted = True
             case ev.PodAdded() | ev.PodUpdated() as changed:
                 _note_change(life, changed, stored.at)
             case ev.VerdictObserved() as said if (

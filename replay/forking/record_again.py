@@ -11,6 +11,7 @@ from ganger.domain.admission.groups import PROTECTION
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, Kind, kind_named
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
+from ganger.domain.state.objects import PodStage
 from ganger.domain.state.state import State
 from ganger.live.read_kinds.events import KUBE_EVENT
 from ganger.live.read_kinds.pod_status import POD_STATUS
@@ -62,6 +63,10 @@ class RecordAgain(RequestsAgain):
                 return True
             case ev.PodUpdated() | ev.PodDeleted() as changed:
                 return self._change_pod(batch, changed, event.at)
+            case ev.PodPlaced() as placed:
+                return self._place_for_others(batch, placed)
+            case ev.BindingFailed():
+                return False  # the fork has bindings of its own
             case ev.NodeDeleted(key=key) if key in self._fork.state.node_records:
                 batch.remove(NODE, key)
                 return True
@@ -80,6 +85,16 @@ class RecordAgain(RequestsAgain):
                 return False  # no request to the scheduler
             case _:
                 return super()._make(batch, event)
+
+    def _place_for_others(self, batch: Batch, placed: ev.PodPlaced) -> bool:
+        """Where ganger decides only for some Pods, the others go where they went in the record."""
+        state = self._fork.state
+        pod = state.pods.get(placed.pod)
+        is_left = pod is not None and pod.uid == placed.uid and state.stage_of(pod) is PodStage.FOREIGN
+        if not is_left or placed.node not in state.node_records:
+            return False
+        batch.payloads.append(placed)
+        return True
 
     def _is_leaving(self, added: ev.Added) -> bool:
         """Whether the fork still has a deleted group with this name. Its Pods pass to the new one."""

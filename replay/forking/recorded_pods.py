@@ -159,7 +159,7 @@ class RecordedPods:
         for event in events:
             if isinstance(event.payload, ev.PodAdded | ev.PodUpdated | ev.PodDeleted):
                 self._follow(state, event.payload.key, event.at)
-            elif isinstance(event.payload, ev.PodBound | ev.PodEvicted):
+            elif isinstance(event.payload, ev.PodBound | ev.PodPlaced | ev.PodEvicted):
                 self._follow(state, event.payload.pod, event.at)
 
     def _follow(self, state: State, key: str, at: int) -> None:

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from ganger.domain.findings.finding import Effect, Finding, Quoted
+from ganger.domain.state.conditions import was_refused
 from ganger.domain.state.objects import Pod
 from ganger.live.reporters.binder import bind_failure
 from ganger.queries.stages.case import Case
@@ -30,7 +31,7 @@ class FailedBinding(Check):
     def _fault(self, pod: Pod) -> PodFault | None:
         """The condition is that of the last attempt, so a later refusal ends this fault."""
         last = pod.condition
-        if last is None or (failure := bind_failure(last.message)) is None:
+        if last is None or (failure := bind_failure(last.message, is_known=was_refused(pod))) is None:
             return None
         why, remedy = _PLUGINS.get(failure.plugin, _OTHER)
         if failure.webhook:

@@ -60,7 +60,7 @@ def _fits(case: Case, waiter: Waiter) -> Finding:
 
 def _doubt_of_room(waiter: Waiter, room: str) -> Doubt | None:
     state, pods, reasons = waiter.state, waiter.pods, waiter.unjudged_reasons
-    if state.observed is None:
+    if not state.others_decide:
         return None
     names = tuple(
         not_judged_for(
@@ -78,7 +78,7 @@ def _doubt_of_room(waiter: Waiter, room: str) -> Doubt | None:
 
 
 def _doubt_of_refusal(waiter: Waiter) -> Doubt | None:
-    if waiter.state.observed is None:
+    if not waiter.state.others_decide:
         return None
     if (nodes := unread_nodes(waiter.cluster, waiter.state)) is not None:
         return Doubt(nodes.text, (UNREAD_NODES,))

@@ -7,6 +7,7 @@ from ganger.domain.explaining.misfits.obstacles import private_clauses
 from ganger.domain.explaining.next_try import awaited_victims
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.kube.wording import so_many
+from ganger.domain.state.conditions import was_refused
 from ganger.domain.state.queue import LastOutcome
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
@@ -27,6 +28,8 @@ class NoRoom(Check):
         waiter = case.waiter
         if waiter is None or waiter.standing is not Standing.REFUSED:
             return
+        if any(map(was_refused, waiter.pods)):
+            return  # there was room: the stage `binding` has the cause
         told, number = waiter.analysis, _refused_pods(case, waiter)
         code, status = str(CauseKind.PLUGIN if told.cause is None else told.cause.kind), Effect.BLOCKS
         summary, clauses = its_pods(case, number, "does not fit", "do not fit"), cause_clauses(told)

@@ -9,7 +9,7 @@ from ganger.domain.explaining.next_try import missing_below, next_step_of
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import named
-from ganger.domain.state.queue import Lane
+from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.live.advising.same_cause import causes_in
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
@@ -67,7 +67,9 @@ def _gated(case: Case, waiter: Waiter) -> Finding:
         return _finding(waiter, "missingClaim", lacks, (waiter.claim_gate.text,))
     stands = next_step_of(case.state, entity, case.now)
     if entity.hold is not None and entity.hold.lane is Lane.INCOMPLETE:
-        unread = "" if case.state.observed is None else ", or it is not among the objects that were read"
+        if entity.hold.plugin == OWN_PLUGIN:
+            return _finding(waiter, "minimum", ("its minimum cannot be read",), (stands,))
+        unread = ", or it is not among the objects that were read" if case.state.others_decide else ""
         return _finding(waiter, "missingGroup", ("a group of it is missing",), (f"{stands}{unread}",))
     if gates := sorted({gate for pod in waiter.pods for gate in pod.spec.gates}):
         gated = sum(bool(pod.spec.gates) for pod in case.job.pending)
@@ -92,7 +94,7 @@ def _finding(waiter: Waiter, cause: str, summary: Phrase, *clauses: Phrase) -> F
         summary=summary,
         clauses=clauses,
         said=waiter.said,
-        agrees=True if waiter.has_own_gates and waiter.state.observed is not None else agrees,
+        agrees=True if waiter.has_own_gates and waiter.state.others_decide else agrees,
     )
 
 

@@ -45,7 +45,7 @@ class UnservedScheduler(Check):
             summary = f"no scheduler is called {name}"
             clauses = [f"schedulerName is {name}, and this cluster has only {named(served)}"]
         else:
-            served = sorted({*_at_work(state), DEFAULT_SCHEDULER} - {name})
+            served = sorted({*_at_work(state), *state.schedules, DEFAULT_SCHEDULER} - {name})
             waited = case.now - min(pod.created_us for pod in pods)
             summary = f"no scheduler called {name} seems to run"
             which = "since this job came" if name in _at_work(state) else "that was read"
@@ -81,7 +81,9 @@ def _is_served(case: Case, name: str, unplaced: UnplacedPods) -> bool:
     state, job = case.state, case.job
     if state.observed is None:
         return name in state.config.scheduler_names
-    if name == DEFAULT_SCHEDULER or any(_was_tried(pod) for pod in job.pending if pod.spec.scheduler == name):
+    if name in (DEFAULT_SCHEDULER, *state.schedules) or any(
+        _was_tried(pod) for pod in job.pending if pod.spec.scheduler == name
+    ):
         return True
     # Some systems answer in the group of a gang alone. A plan or a copy does not have these answers.
     if any(group.foreign or group.condition for group in job.groups) and (
