@@ -242,7 +242,7 @@ def test_state_and_pages_do_not_grow_with_the_jobs_of_the_past(
 def test_older_logs_kept_what_scheduling_reads(log: EventLog) -> None:
     writer_of(log)
     (first,) = log.read()
-    old = first.line.replace(b'"version":3', b'"version":1').replace(b'"minorFrom":"none",', b"")
+    old = first.line.replace(b'"version":4', b'"version":1').replace(b'"minorFrom":"none",', b"")
     assert b'"version":1' in old
     observed = CURRENT.event(first.type, old).payload
     assert (observed.cluster, observed.keep, observed.version.rules) == ("uid-a", "scheduling", 37)

@@ -4,8 +4,10 @@ from io import BytesIO
 
 import pytest
 
+import build
 from build import START
 from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.errors import Forbidden
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
@@ -17,8 +19,11 @@ from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.live.observer import Observation, Observer
 from ganger.queries.why import why
+from ganger.queries.times.moments import Moment
+from ganger.replay.comparing.whatif import whatif
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
+from ganger.store.files.importing import import_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 
@@ -274,7 +279,7 @@ def test_a_short_gang_is_retried_first_but_not_for_ever():
 
 def stored(world, store):
     """The log of `world`, in which no time has passed, as a cluster."""
-    cluster = Cluster.open(store, "default", clock=VirtualClock(START), create=True)
+    cluster = Cluster.open(store, "default", clock=VirtualClock(START))
     for payloads in world.log:
         if isinstance(payloads[0], ev.GroupAttempted):
             cluster.append(payloads, actor="scheduler")
@@ -286,3 +291,56 @@ def stored(world, store):
 def codes_of(cluster, kind, name):
     told = why(cluster, kind_named(kind), f"default/{name}", level=2, budget=SearchBudget(None))
     return [each.code for each in told.findings if not each.code.endswith("notRead")]
+
+
+def test_why_names_the_cause(sqlite_store):
+    world = short_gang()
+    world.run()
+    world.refuse("g-1")
+    world.see(*gang("big", 3), member("odd-0", "two"), pod("theirs", scheduler="default-scheduler"))
+    world.run()
+    cluster = stored(world, sqlite_store)
+    assert codes_of(cluster, "podgroup", "g") == ["binding.failed", "binding.short"]
+    assert codes_of(cluster, "podgroup", "big")[0] == "scheduling.resources"
+    assert why(cluster, kind_named("podgroup"), "default/big").attempt is not None
+    assert codes_of(cluster, "pod", "odd-0") == ["scheduling.minimum"]
+    assert codes_of(cluster, "pod", "theirs")[0].startswith("scheduling.")
+
+
+def test_the_log_replays_also_when_redacted_and_takes_no_changes(sqlite_store):
+    world = Scheduled(gpus=2, schedules=())
+    world.see(*gang("g", 2), member("odd-0", "two"), pod("theirs", scheduler="secret"))
+    world.add(*world.state.observed.handed_to(("secret-name", "ganger")))
+    world.refuse(*world.run())
+    world.see(pod("late", scheduler="secret-name"))
+    assert world.run() == ["late"]
+    cluster, file = stored(world, sqlite_store), BytesIO()
+    redact_log(cluster.log, file, codes={}, spool=BytesIO)
+    assert b"secret" not in file.getvalue()
+    file.seek(0)
+    import_log(sqlite_store, "shared", file)
+    for log in (cluster.log, Cluster.open(sqlite_store, "shared", clock=cluster.clock).log):
+        result = replay(StoredLog(log))
+        assert (result.same, result.attempts) == (True, 2)
+    with pytest.raises(Forbidden):
+        cluster.apply([build.node("more")])
+
+
+def test_replay_tells_a_binding_from_an_assumed_pod(sqlite_store):
+    world = Scheduled()
+    world.see(pod("a"))
+    world.add(decide(world.state, START).attempt, ev.PodBound(pod="default/a", uid="uid-a", node="n"))
+    assert not replay(StoredLog(stored(world, sqlite_store).log)).same
+
+
+@pytest.mark.parametrize("from_the_start", [False, True])
+def test_whatif_and_remedies_start_a_gang(sqlite_store, from_the_start):
+    world = Scheduled(gpus=3)
+    begin = Moment(world.state.position, START) if from_the_start else None
+    world.see(pod("theirs", scheduler="other"), pod("theirs", scheduler="other", on="n"), *gang("g", 3))
+    assert world.run() == []
+    cluster = stored(world, sqlite_store)
+    found = whatif(cluster, lambda fork: fork.apply([build.node("more", gpu=1)]), at=begin)
+    assert [(each.without.bound, each.changed.bound) for each in found.differences] == [(0, 3)]
+    told = why(cluster, kind_named("podgroup"), "default/g", budget=SearchBudget(None))
+    assert ("addNodes", True) in [(each.kind, each.proved) for each in told.would_help]
