@@ -1,0 +1,81 @@
+"""What the State says of the volumes and devices of an assumed Pod."""
+
+from collections import Counter
+from collections.abc import Iterator
+from itertools import chain
+from typing import TypeAlias
+
+from ganger.domain.devices.allocations import DeviceId
+from ganger.domain.devices.resource_claims import ResourceClaimFacts
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, POD, RESOURCE_CLAIM
+from ganger.domain.nodes.plugins.claims.claim_plugin import PodRefused
+from ganger.domain.nodes.plugins.claims.claimant import Claimant
+from ganger.domain.nodes.plugins.claims.extended_resources import extended_claim_manifest, made_claims
+from ganger.domain.nodes.plugins.claims.pod_claims import UsedClaim, used_claims
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.domain.state.unread_claims import unread_for_devices, unread_for_volumes
+
+Target: TypeAlias = tuple[str, str]
+"""The kind and the key of an object."""
+
+
+def targets_of(state: State, pod: Pod) -> Iterator[Target]:
+    """The objects that a decision for `pod` can have changed."""
+    claimant = state.claimant(pod)
+    for key in () if claimant.volumes is None else claimant.volumes.claim_keys(pod.key):
+        yield PERSISTENT_VOLUME_CLAIM.name, key
+        yield from ((PERSISTENT_VOLUME.name, each.name) for each in state.volumes.volumes_naming(key))
+    names = filter(None, claimant.claim_names().values())
+    yield from ((RESOURCE_CLAIM.name, f"{pod.namespace}/{name}") for name in names)
+    if claimant.extended:
+        yield from ((RESOURCE_CLAIM.name, each.key) for each in made_claims(claimant, state.devices.claims))
+
+
+def contested_devices(state: State) -> set[DeviceId]:
+    """The devices that two claims have, each for itself. Another scheduler has then given one away."""
+    holders = Counter(
+        each.device_id
+        for claim in state.devices.claims.values()
+        for each in claim.devices
+        if not each.admin_access and each.share_id is None
+    )
+    return {device for device, count in holders.items() if count > 1}
+
+
+def cannot_carry_out(state: State, pod: Pod, contested: set[DeviceId]) -> str | None:
+    """Why ganger does not write what was decided for `pod`; None if it does."""
+    if unread := next(chain(unread_for_volumes(state, pod), unread_for_devices(state, pod)), None):
+        return f"ganger cannot judge the claims of this Pod: it has not read all {unread.resource}"
+    claimant = state.claimant(pod)
+    if claimant.extended and any(each.reserved_for for each in made_claims(claimant, state.devices.claims)):
+        return "ganger does not allocate extended resources from a DeviceClass: use a ResourceClaimTemplate"
+    try:
+        claims = used_claims(claimant, state.devices.claims)
+    except PodRefused as refusal:
+        return str(refusal)
+    if claims and (RESOURCE_CLAIM.name, "") not in state.listed:
+        return "ganger cannot tell which devices are free: it has not read the ResourceClaims of all namespaces"
+    return next(filter(None, (_flaw(each, contested) for each in claims)), None)
+
+
+def _flaw(used: UsedClaim, contested: set[DeviceId]) -> str | None:
+    named = f"ResourceClaim {used.facts.key}"
+    if used.kind is not POD:
+        return f"{named} belongs to a PodGroup: ganger reserves claims only for Pods"
+    if not used.is_reserved:
+        return f"{named} is not reserved for this Pod"
+    for each in used.facts.devices:
+        if each.binding_conditions:
+            return f"{named}: ganger does not allocate devices with binding conditions, such as {each.device_id}"
+        if each.device_id in contested and not each.admin_access:
+            return f"{named}: another claim has got the device {each.device_id} meanwhile"
+    return None
+
+
+def is_made_up(claim: ResourceClaimFacts, uid: str) -> bool:
+    """Whether a decision has made `claim` for extended resources, so that the API server does not have it."""
+    if claim.owner is None or any(len(alternatives) > 1 for alternatives in claim.spec.requests):
+        return False
+    owner = Claimant(f"{claim.key.partition('/')[0]}/{claim.owner.name}", claim.owner.uid)
+    return bool(extended_claim_manifest(owner, claim)["metadata"]["uid"] == uid)

@@ -1,0 +1,148 @@
+"""The requests which carry out one choice, or take it back. Source: kube-scheduler 1.37, PreBind, Unreserve.
+
+Each is a generator which yields requests and is sent their answers. It reads the object first, and patches
+with the resourceVersion that it has read. So it can begin again at any point, and overwrites no other writer.
+"""
+
+from collections.abc import Collection, Generator, Mapping, Sequence
+from http import HTTPStatus
+from typing import Any, TypeAlias
+
+import msgspec
+
+from ganger.domain.devices.allocations import allocation_manifest, allocation_of
+from ganger.domain.devices.resource_claims import DELETE_PROTECTION, ClaimConsumer, ResourceClaimFacts
+from ganger.domain.errors import GangerError
+from ganger.domain.kube.kinds import (
+    DEVICE_CLASS,
+    PERSISTENT_VOLUME,
+    PERSISTENT_VOLUME_CLAIM,
+    RESOURCE_CLAIM,
+    Kind,
+)
+from ganger.domain.volumes.choice import with_claim_ref
+from ganger.domain.volumes.facts import BOUND_BY_CONTROLLER, SELECTED_NODE, VolumeClaimFacts, volume_facts
+from ganger.live.scheduling.claims.driver_config import served_requests, with_driver_config
+from ganger.live.scheduling.requests import MERGE_PATCH, ServerAnswer, WriteRequest
+
+Json: TypeAlias = Mapping[str, Any]
+Steps: TypeAlias = Generator[WriteRequest, ServerAnswer, None]
+_Exchange: TypeAlias = Generator[WriteRequest, ServerAnswer, Json]
+
+
+class WriteFailed(GangerError):
+    """A choice was not carried out. If the cause `may_pass`, the steps are to begin again."""
+
+    def __init__(self, reason: str, *, may_pass: bool = False) -> None:
+        super().__init__(reason)
+        self.may_pass = may_pass
+
+
+def set_volume_aside(name: str, uid: str, claim: VolumeClaimFacts) -> Steps:
+    volume = yield from _read(PERSISTENT_VOLUME, name, uid)
+    facts = volume_facts(name, volume)
+    if facts.names(claim):
+        return
+    if facts.claim is not None:
+        raise WriteFailed(f"PersistentVolume {name} was taken by another claim")
+    reference = with_claim_ref(volume, claim)["spec"]["claimRef"]
+    annotations = {BOUND_BY_CONTROLLER: "yes"}
+    yield from _patch(PERSISTENT_VOLUME, volume, {"annotations": annotations}, spec={"claimRef": reference})
+
+
+def select_node(key: str, uid: str, node: str) -> Steps:
+    claim = yield from _read(PERSISTENT_VOLUME_CLAIM, key, uid)
+    selected = (claim["metadata"].get("annotations") or {}).get(SELECTED_NODE)
+    if selected not in (None, node):
+        raise WriteFailed(f"PersistentVolumeClaim {key} has the selected node {selected} already")
+    if selected is None and not claim["spec"].get("volumeName"):
+        yield from _patch(PERSISTENT_VOLUME_CLAIM, claim, {"annotations": {SELECTED_NODE: node}})
+
+
+def reserve(wanted: ResourceClaimFacts, uid: str, users: Sequence[ClaimConsumer], *, is_new: bool) -> Steps:
+    """Reserve a claim for `users`. If its allocation `is_new`, write that too, after the finalizer."""
+    assert wanted.allocation is not None
+    claim = yield from _read(RESOURCE_CLAIM, wanted.key, uid)
+    status = claim.get("status") or {}
+    consumers = status.get("reservedFor") or []
+    known = {each["uid"] for each in consumers}
+    missing = [msgspec.to_builtins(each) for each in users if each.uid not in known]
+    change: dict[str, Any] = {"reservedFor": consumers + missing}
+    if allocation := status.get("allocation"):
+        if _ids(allocation) != _ids(allocation_manifest(wanted.allocation)):
+            raise WriteFailed(f"ResourceClaim {wanted.key} has got other devices meanwhile")
+        if not missing:
+            return
+    elif not is_new:
+        raise WriteFailed(f"ResourceClaim {wanted.key} has lost its devices meanwhile")
+    else:
+        allocation = allocation_manifest(wanted.allocation)
+        classes = {}
+        for name in sorted({each["deviceClassName"] for each in served_requests(claim, allocation).values()}):
+            classes[name] = yield from _read(DEVICE_CLASS, name)
+        change["allocation"] = with_driver_config(allocation, claim, classes)
+        if DELETE_PROTECTION not in (finalizers := claim["metadata"].get("finalizers") or []):
+            claim = yield from _patch(RESOURCE_CLAIM, claim, {"finalizers": [*finalizers, DELETE_PROTECTION]})
+    yield from _patch(RESOURCE_CLAIM, claim, {}, status=change)
+
+
+def take_back(key: str, uid: str, users: Collection[str]) -> Steps:
+    """End the reservations of the Pods with the uids `users`, and free the devices if no other is left.
+
+    The removal of the finalizer changes the resourceVersion, so an allocation that is still under way fails.
+    """
+    claim = yield from _read(RESOURCE_CLAIM, key, uid)
+    status, finalizers = claim.get("status") or {}, claim["metadata"].get("finalizers") or []
+    consumers = status.get("reservedFor") or []
+    others = [each for each in consumers if each["uid"] not in users]
+    if others or DELETE_PROTECTION not in finalizers:  # without it, no scheduler has made the allocation
+        if others != consumers:
+            yield from _patch(RESOURCE_CLAIM, claim, {}, status={"reservedFor": others})
+        return
+    if status.get("allocation"):
+        nothing = dict.fromkeys(("allocation", "devices", "reservedFor"))
+        claim = yield from _patch(RESOURCE_CLAIM, claim, {}, status=nothing)
+    rest = [each for each in finalizers if each != DELETE_PROTECTION]
+    yield from _patch(RESOURCE_CLAIM, claim, {"finalizers": rest})
+
+
+def _ids(allocation: Json) -> list[tuple[str, str]]:
+    return [(each.request, str(each.device_id)) for each in allocation_of(allocation).devices]
+
+
+def _read(kind: Kind, key: str, uid: str | None = None) -> _Exchange:
+    answer = yield WriteRequest("GET", _path(kind, key), urgent=True, lane="claims")
+    if answer.code == HTTPStatus.NOT_FOUND:
+        raise WriteFailed(f"{kind.name} {key} is gone, or the API server does not serve {kind.api_version}")
+    if not answer.ok:
+        raise _failure(f"reading {kind.name} {key}: {answer.message}", answer)
+    if uid not in (None, answer.body["metadata"]["uid"]):
+        raise WriteFailed(f"{kind.name} {key} was deleted and created again")
+    return answer.body
+
+
+def _patch(kind: Kind, read: Json, metadata: Json, **parts: Json) -> _Exchange:
+    old = read["metadata"]
+    key = kind.key_of(old.get("namespace"), old["name"])
+    body = {"metadata": {**metadata, "uid": old["uid"], "resourceVersion": old["resourceVersion"]}, **parts}
+    path = _path(kind, key) + ("/status" if "status" in parts else "")
+    answer = yield WriteRequest("PATCH", path, body, MERGE_PATCH, urgent=True, lane="claims")
+    if answer.ok:
+        return answer.body
+    # The reason goes into the log, and a complaint about an allocation can quote the driver's config.
+    may_quote = kind is RESOURCE_CLAIM and answer.code and " cannot patch resource " not in answer.message
+    reason = f"status {answer.code} {answer.body.get('reason', '')}".strip() if may_quote else answer.message
+    raise _failure(f"patching {kind.name} {key}: {reason}", answer)
+
+
+def _failure(reason: str, answer: ServerAnswer) -> WriteFailed:
+    passing = (0, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
+    return WriteFailed(
+        reason, may_pass=answer.code in passing or answer.code >= HTTPStatus.INTERNAL_SERVER_ERROR
+    )
+
+
+def _path(kind: Kind, key: str) -> str:
+    namespace, _, name = key.rpartition("/")
+    scope = f"/namespaces/{namespace}" if namespace else ""
+    return f"/{'apis' if kind.group else 'api'}/{kind.api_version}{scope}/{kind.plural}/{name}"
