@@ -29,7 +29,7 @@ rules:
     verbs: [create, patch]
   - apiGroups: [""] # volumes that wait for their first consumer
     resources: [persistentvolumeclaims, persistentvolumes]
-    verbs: [patch]
+    verbs: [get, patch]
   - apiGroups: [resource.k8s.io] # get: the driver's config, which the log does not keep
     resources: [deviceclasses, resourceclaims]
     verbs: [get]

@@ -406,6 +406,8 @@ class StoredObject(msgspec.Struct, gc=False, array_like=True):
     deletion: Deletion | None = None
     body: bytes = b""
     """For the kinds about volumes and devices: the manifest in JSON, with what decisions wrote into it."""
+    observed: bytes = b""
+    """The manifest as a real API server has shown it last, while that lacks a choice which `body` has."""
 
     def current(self) -> dict[str, Any]:
         """`body`, with its deletion."""

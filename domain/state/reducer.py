@@ -79,6 +79,7 @@ from ganger.domain.state.stored_manifests import (
     read_status,
     run_time,
 )
+from ganger.domain.state.unconfirmed import keep_choice
 
 
 def apply(state: State, event: ev.Event) -> State:
@@ -964,8 +965,10 @@ def _other_updated(state: State, updated: ev.Updated, position: int, at: int) ->
         raise CorruptLog(f"there is no {kind} {updated.key}")
     kept.revision = position
     if updated.object is not UNSET:
-        kept.manifest = position
+        kept.manifest, chosen = position, kept.body
         _read_other(state, kind, updated.key, updated.object, position)
+        if kept.observed:
+            keep_choice(kind, kept, chosen)
     if updated.deletion is not None:
         kept.deletion = updated.deletion
     _claim_object_changed(state, kind, updated.key, position, at)
@@ -990,6 +993,10 @@ def _other_deleted(state: State, deleted: ev.Deleted, position: int, at: int) ->
 def _claim_decided(state: State, change: ev.ClaimChange, position: int, at: int) -> None:
     kind, key, manifest = changed_by(state, change)
     kept = state.other_objects[kind][key]
+    if state.schedules:
+        if isinstance(change, ev.DevicesDeallocated):
+            return  # the devices are free only when the watch shows it
+        kept.observed = kept.observed or kept.body
     kept.body, kept.revision = canonical(manifest), position
     _claim_object_changed(state, kind, key, position, at)
 
@@ -998,6 +1005,8 @@ def _claim_reserved(state: State, reserved: ev.ClaimReserved, position: int, at:
     """If the claim was made for the extended resources of a Pod, the status of the Pod names it."""
     _claim_decided(state, reserved, position, at)
     pod, claims = state.pods.get(reserved.consumer.removeprefix("Pod/")), state.devices.claims
+    if state.schedules:
+        return  # such a claim is refused there
     if pod and pod.spec.extended and claims[reserved.claim] in made_claims(state.claimant(pod), claims):
         requests = tuple(first.name for first, *_ in claims[reserved.claim].spec.requests)
         made = ExtendedClaim(reserved.claim.partition("/")[2], requests)

@@ -45,6 +45,7 @@ def carriers(teller: Teller) -> list[Carrier]:
     return [
         # Evictions and bindings come before status and Events.
         Evictor(),
+        claims,
         Binder(claims.prepare),
         teller,
     ]

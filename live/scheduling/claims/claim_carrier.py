@@ -116,7 +116,9 @@ class ClaimCarrier:
                 if self._refusal(state, pod) is not None:
                     refused.add(state.entity_name(pod))
         self._open.update(users)
-        unwanted = {each.payload.claim for each in scene.events if type(each.payload) is ev.DevicesDeallocated}
+        unwanted = {
+            each.payload.claim for each in scene.events if type(each.payload) is ev.DevicesDeallocated
+        }
         facts: list[ev.Payload] = []
         for target in sorted(self._open):
             if self._is_busy(target, scene.now):
@@ -232,9 +234,7 @@ def _touched_by(payload: ev.Payload) -> Target | None:
             return None
 
 
-def _steps_for(
-    state: State, kind: str, kept: StoredObject, pods: Sequence[Pod]
-) -> writes.Steps | None:
+def _steps_for(state: State, kind: str, kept: StoredObject, pods: Sequence[Pod]) -> writes.Steps | None:
     if kind == RESOURCE_CLAIM.name:
         claim, uids = state.devices.claims[kept.key], {pod.uid for pod in pods}
         if not (users := [each for each in claim.reserved_for if each.uid in uids]):

@@ -33,7 +33,9 @@ def with_driver_config(allocation: Json, claim: Json, classes: Mapping[str, Json
         if not entry.get("requests") or named.intersection(entry["requests"])
     )
     results = [
-        {**each, "tolerations": tolerated} if (tolerated := served[each["request"]].get("tolerations")) else each
+        {**each, "tolerations": tolerated}
+        if (tolerated := served[each["request"]].get("tolerations"))
+        else each
         for each in allocation["devices"]["results"]
     ]
     return {**allocation, "devices": {"results": results, "config": config}}

@@ -55,7 +55,9 @@ def cannot_carry_out(state: State, pod: Pod, contested: set[DeviceId]) -> str | 
     except PodRefused as refusal:
         return str(refusal)
     if claims and (RESOURCE_CLAIM.name, "") not in state.listed:
-        return "ganger cannot tell which devices are free: it has not read the ResourceClaims of all namespaces"
+        return (
+            "ganger cannot tell which devices are free: it has not read the ResourceClaims of all namespaces"
+        )
     return next(filter(None, (_flaw(each, contested) for each in claims)), None)
 
 
@@ -67,7 +69,9 @@ def _flaw(used: UsedClaim, contested: set[DeviceId]) -> str | None:
         return f"{named} is not reserved for this Pod"
     for each in used.facts.devices:
         if each.binding_conditions:
-            return f"{named}: ganger does not allocate devices with binding conditions, such as {each.device_id}"
+            return (
+                f"{named}: ganger does not allocate devices with binding conditions, such as {each.device_id}"
+            )
         if each.device_id in contested and not each.admin_access:
             return f"{named}: another claim has got the device {each.device_id} meanwhile"
     return None
