@@ -874,6 +874,10 @@ def _hand_over(state: State, observed: ev.ClusterObserved, position: int, at: in
     for name in list(state.queue.entities):
         state.queue.drop(name)
     state.follow(observed)
+    for kind, objects in () if state.schedules else sorted(state.other_objects.items()):
+        for kept in (each for each in objects.values() if each.observed):
+            kept.body, kept.observed, kept.revision = kept.observed, b"", position
+            _claim_object_changed(state, kind, kept.key, position, at)
     for pod in pods:
         node = pod.node
         if pod.assumed is not None and pod.spec.scheduler not in state.schedules:

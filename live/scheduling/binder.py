@@ -220,7 +220,7 @@ class _Barrier:
         pod = state.pods[member.requests.key]
         if pod.deletion is not None:
             return f"Pod {pod.key} is being deleted"
-        if not member.is_ready and self._failure is None:
+        if not (member.is_ready and self._is_passed) and self._failure is None:
             prepared = prepare(scene, pod)
             if isinstance(prepared, ClaimsRefused):
                 return prepared.reason

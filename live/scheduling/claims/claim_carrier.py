@@ -83,6 +83,8 @@ class ClaimCarrier:
     def prepare(self, scene: Scene, pod: Pod) -> Readiness:
         """Whether the assumed `pod` can be bound now. It never waits."""
         state = scene.cluster.state
+        if pod.spec.volumes is None and not pod.spec.entries and not state.served_by_devices(pod.spec):
+            return ClaimsReady()
         if (reason := self._refusal(state, pod)) is not None:
             return ClaimsRefused(reason)
         found = not_ready(state, pod)
@@ -153,11 +155,11 @@ class ClaimCarrier:
         return errand if is_over else None
 
     def _is_written(self, state: State, target: Target, pod: Pod) -> bool:
-        """A ResourceClaim must also have been read anew: the watch may not yet show that it was taken back."""
+        """A ResourceClaim must also have been read anew: the watch may lag behind its release."""
         kept = _stored(state, target)
         if kept is None or target[0] != RESOURCE_CLAIM.name:
             return kept is None or not kept.observed
-        if not pod.spec.entries or is_made_up(state.devices.claims[kept.key], kept.uid):
+        if is_made_up(state.devices.claims[kept.key], kept.uid):
             return True
         errand = self._ended_for(target, pod)
         seen = resource_claim_facts(kept.key, _as_observed(kept)).reserved_for
