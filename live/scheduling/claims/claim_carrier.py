@@ -18,9 +18,9 @@ from ganger.domain.devices.resource_claims import resource_claim_facts
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, POD, RESOURCE_CLAIM
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.state.objects import Pod, StoredObject
+from ganger.domain.state.objects import Pod, PodStage, StoredObject
 from ganger.domain.state.pre_bind import BIND_TIMEOUT_US, assumed_pods, not_ready
-from ganger.domain.state.state import PodStage, State
+from ganger.domain.state.state import State
 from ganger.live.scheduling.carrier import Scene
 from ganger.live.scheduling.claims import writes
 from ganger.live.scheduling.claims.needs import (
