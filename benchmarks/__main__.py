@@ -36,11 +36,7 @@ MODULES = {
 def main(arguments: list[str]) -> int:
     """Measure; return 0, or 2 if a name is unknown."""
     only = arguments[0] if arguments else None
-    wanted = [
-        name
-        for name, rows in MODULES.items()
-        if only is None or only in (name, name.removesuffix("_large")) or only.upper() in rows
-    ]
+    wanted = [name for name, rows in MODULES.items() if only in (None, name) or str(only).upper() in rows]
     if not wanted:
         known = ", ".join(MODULES)
         print(f"error: unknown benchmark {only!r}, must be one of {known}", file=sys.stderr)

@@ -24,3 +24,9 @@ def test_a_module_or_a_row_is_printed_without_its_id(
     table = capsys.readouterr().out
     assert re.findall(r"([\d.]+)× the cost", table) == shown
     assert not re.search(r"P\d", table)
+
+
+def test_a_module_runs_without_its_large_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("benchmarks.why.measure", list)
+    monkeypatch.setattr("benchmarks.why_large.measure", lambda: pytest.fail("it needs 3 GB of disk"))
+    assert main(["why"]) == 0
