@@ -32,7 +32,7 @@ MOST_OF_INDEX: Final = 16 << 20
 _PIECE: Final = 1 << 20
 _LARGE_OBJECT: Final = 128 << 10
 _MARKS_OF_OBJECT: Final = 3
-"""An object has `metadata`, and so have its templates."""
+"""An object has `metadata`, and so have its templates. In YAML, the dashes of items count."""
 
 _ASK_FOR_LESS: Final = "ask the cluster itself with --context, or save fewer namespaces with `kubectl get -n`"
 
@@ -65,10 +65,12 @@ class Allowance:
             for piece in chain([beginning], iter(partial(file.read, _PIECE), b"")):
                 self._of_dump += copy.write(piece)
                 self.check_size(self._of_dump)
-                # What has too many objects in JSON for a dump, or too few, is refused before its end.
-                marks += (found := piece.count(b'"metadata"'))
+                # What has too many objects for a dump, or too few, is refused before its end.
+                objects = piece.split(b'"metadata"')[1:]
+                marks += len(objects) or piece.count(b"\n- ")
                 self.check_objects(marks // _MARKS_OF_OBJECT)
-                self._bytes = self._within_limit(self._bytes + max(len(piece) - found * _LARGE_OBJECT, 0))
+                of_objects = len(set(objects)) * _LARGE_OBJECT  # no cluster has an object twice
+                self._bytes = self._within_limit(self._bytes + max(len(piece) - of_objects, 0))
             copy.flush()
             return MappedText(copy.fileno(), 0, access=mmap.ACCESS_READ)
 

@@ -1,5 +1,6 @@
 """Small files that hold much, and files without end: each is refused in bounded memory, in one line."""
 
+import gzip
 import os
 import subprocess
 import sys
@@ -69,6 +70,16 @@ def test_a_small_file_that_holds_gigabytes(
     told = refusal(tmp_path, *command, "bomb.zst")
     assert told.startswith("error: bomb.zst, line ")
     assert "the line is longer than 64 MiB" in told or "more than 1,000 times larger than the file" in told
+
+
+def test_a_dump_that_repeats_one_pod_is_refused_long_before_its_end(tmp_path: Path) -> None:
+    pod = b'{"apiVersion":"v1","kind":"Pod","metadata":{"name":"p"},"a":"%b"},' % (b"a" * 8000)
+    pieces = [
+        gzip.compress(b'{"apiVersion":"v1","kind":"List","items":['),
+        *[gzip.compress(pod * 500)] * 1500,
+    ]
+    (tmp_path / "bomb.gz").write_bytes(b"".join(pieces))
+    assert "bomb.gz is larger than 256 MiB" in refusal(tmp_path, "why", "p", "-f", "bomb.gz")
 
 
 @pytest.mark.parametrize(
