@@ -5,6 +5,7 @@ and has no limits. So it gets only items in the plain block style that kubectl p
 """
 
 import re
+from functools import lru_cache
 from typing import Any, Final
 
 import msgspec
@@ -40,18 +41,23 @@ _BLOCK_OF_TEXT: Final = re.compile(rb"\n( *)[\w./-]+: \|[-+]?(?:\n\1 .*)+")
 _MOST_BRACKETS: Final = 90
 _NULL_FIELD: Final = re.compile(rb',"\w+":null|(?<=\{)"\w+":null,?')
 
+_ENV: Final = re.compile(rb"\n    [- ] env:(\n      - .*+(?:\n      [- ] .*+)*+)(?=\n *[\w-])")
+"""The variables of a container, where kubectl prints them for a Pod in a list."""
+
+_MOST_OF_ENV: Final = 32 << 10
+_MARK: Final = 738_190_264_551_000_000
+"""This number and the next ones stand in for variables. The guards let no other spelling of them pass."""
+
 _harmless: set[bytes] = set()
 """Words that were checked already. Most words of an item stand in earlier ones."""
 
 
 def read_quickly(text: bytes) -> tuple[dict[str, Any], bytes | None] | None:
     """The object in `text`, and its JSON without null fields if that is at hand; None in case of doubt."""
-    if not _is_plain(text):
+    if len(text) > _MOST_BYTES:
         return None
-    import ryaml
-
     try:
-        value = ryaml.loads(text.decode())
+        value = _with_shared_env(text) or _loaded(text)
         encoded = msgspec.json.encode(value)
     except (ValueError, TypeError):  # the other reader says what is wrong, and where
         return None
@@ -65,8 +71,50 @@ def read_quickly(text: bytes) -> tuple[dict[str, Any], bytes | None] | None:
     return value, None if b"null" in encoded.replace(b"/dev/null", b"") else encoded
 
 
+def _with_shared_env(text: bytes) -> Any:
+    """The Pod in `text`, whose `env` is parsed only once for all replicas; None if it is something else.
+
+    Each `env` is replaced by a number. If that shows up in a container, the lines were its value.
+    """
+    rest, cut, done = [], {}, 0
+    for mark, found in enumerate(_ENV.finditer(text), _MARK):
+        if len(found[1]) > _MOST_OF_ENV or (env := _env_in(found[1])) is None:
+            return None
+        rest += [text[done : found.start(1)], b" %d" % mark]
+        cut[mark], done = env, found.end()
+    if not cut:
+        return None
+    short = b"".join([*rest, text[done:]])
+    if short.count(b"%d" % (_MARK // 1_000_000)) != len(cut):
+        return None
+    try:
+        pod = _loaded(short)
+        for container in (*pod["spec"]["containers"], *pod["spec"].get("initContainers", ())):
+            if container.get("env") is not None:
+                container["env"] = cut.pop(container["env"])
+    except (ValueError, TypeError, KeyError, AttributeError):  # it is no Pod, so it is read whole
+        return None
+    return None if cut else pod
+
+
+@lru_cache(maxsize=64)
+def _env_in(lines: bytes) -> Any:
+    """The list in `lines`; None in case of doubt."""
+    try:
+        return None if b"\r" in lines else _loaded(lines + b"\n")
+    except ValueError:  # the lines may be a part of a quoted text
+        return None
+
+
+def _loaded(text: bytes) -> Any:
+    """The value in `text`; None if that is not plain. Raises ValueError if it is malformed."""
+    import ryaml
+
+    return ryaml.loads(text.decode()) if _is_plain(text) else None
+
+
 def _is_plain(text: bytes) -> bool:
-    if len(text) > _MOST_BYTES or any(map(text.__contains__, _DEEP)):
+    if any(map(text.__contains__, _DEEP)):
         return False
     if (b"\\" in text or not text.isascii()) and _DOUBTFUL_TEXT.search(text):
         return False

@@ -112,6 +112,46 @@ def test_any_lines_in_yaml(lines):
     assert_same_values("".join(f"{''.join(line)}\n" for line in lines).encode())
 
 
+ENV = "    - env:\n      - name: A\n        value: b\n"
+POD = f"  kind: Pod\n  spec:\n    containers:\n{ENV}      name: main\n"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        pytest.param(
+            POD + "    initContainers:\n" + ENV.replace("A", "B") + "      name: i\n", id="two lists"
+        ),
+        pytest.param(POD.replace("b\n", "|+\n          b\n\n"), id="blank line at the end"),
+        pytest.param(POD.replace("b\n", "|\n          b\n\n          c\n"), id="blank line within"),
+        pytest.param(POD.replace("b\n", '"b\n      c"\n'), id="open quote"),
+        pytest.param(f"  a: |\n{ENV}    b\n{POD}", id="in a block of text"),
+        pytest.param(f'  a: "\n{ENV}    b"\n{POD}', id="in quotes"),
+        pytest.param(
+            f'  a: "\n{ENV}    b"\n  spec:\n    containers:\n    - env: 738190264551000000\n', id="mark"
+        ),
+        pytest.param(POD.replace("containers", "steps"), id="no Pod"),
+    ],
+)
+def test_variables_that_are_parsed_apart_have_the_same_values(text):
+    assert read_quickly(text.encode()) is not None
+    assert_same_values(text.encode())
+
+
+@given(st.lists(st.tuples(st.integers(0, 7), st.integers(2, 10), *[st.sampled_from(["", "- ", *WORDS])] * 2)))
+def test_any_lines_among_variables(changes):
+    lines = POD.splitlines()
+    for at, indent, key, value in changes[:2]:
+        lines.insert(at, f"{' ' * indent}{key}: {value}")
+    assert_same_values("\n".join([*lines, ""]).encode())
+
+
+def test_replicas_share_their_variables_and_duplicate_keys_are_seen():
+    one, other = (read_quickly(POD.replace("main", name).encode())[0] for name in ("one", "other"))
+    assert one["spec"]["containers"][0]["env"] is other["spec"]["containers"][0]["env"]
+    assert read_quickly(POD.replace("value", "name").encode()) is None
+
+
 def test_what_kubectl_prints_is_read_quickly_and_bombs_are_not():
     assert all(read_quickly(yaml.safe_dump(json.loads(json.dumps(each))).encode()) for each in ITEMS)
     for bomb in (b"a: " + b"[" * 100_000, b"a:\n" + b"- " * 200 + b"b", b"a: &a [b]\nc: *a\n"):
