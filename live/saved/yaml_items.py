@@ -5,7 +5,9 @@ and has no limits. So it gets only items in the plain block style that kubectl p
 """
 
 import re
+from collections.abc import Iterator
 from functools import lru_cache
+from itertools import count
 from typing import Any, Final
 
 import msgspec
@@ -44,6 +46,7 @@ _NULL_FIELD: Final = re.compile(rb',"\w+":null|(?<=\{)"\w+":null,?')
 _ENV: Final = re.compile(rb"\n    [- ] env:(\n      - .*+(?:\n      [- ] .*+)*+)(?=\n *[\w-])")
 """The variables of a container, where kubectl prints them for a Pod in a list."""
 
+_RECENT: Final = 64
 _MOST_OF_ENV: Final = 32 << 10
 _MARK: Final = 738_190_264_551_000_000
 """This number and the next ones stand in for variables. The guards let no other spelling of them pass."""
@@ -74,14 +77,15 @@ def read_quickly(text: bytes) -> tuple[dict[str, Any], bytes | None] | None:
 def _with_shared_env(text: bytes) -> Any:
     """The Pod in `text`, whose `env` is parsed only once for all replicas; None if it is something else.
 
-    Each `env` is replaced by a number. If that shows up in a container, the lines were its value.
+    An `env` that was seen before is replaced by a number.
+    If that shows up in a container, the lines were its value.
     """
     rest, cut, done = [], {}, 0
     for mark, found in enumerate(_ENV.finditer(text), _MARK):
-        if len(found[1]) > _MOST_OF_ENV or (env := _env_in(found[1])) is None:
-            return None
-        rest += [text[done : found.start(1)], b" %d" % mark]
-        cut[mark], done = env, found.end()
+        lines = found[1]
+        if len(lines) <= _MOST_OF_ENV and next(_sightings(lines)) and (env := _env_in(lines)):
+            rest += [text[done : found.start(1)], b" %d" % mark]
+            cut[mark], done = env, found.end()
     if not cut:
         return None
     short = b"".join([*rest, text[done:]])
@@ -90,14 +94,20 @@ def _with_shared_env(text: bytes) -> Any:
     try:
         pod = _loaded(short)
         for container in (*pod["spec"]["containers"], *pod["spec"].get("initContainers", ())):
-            if container.get("env") is not None:
+            if isinstance(container.get("env"), int):
                 container["env"] = cut.pop(container["env"])
     except (ValueError, TypeError, KeyError, AttributeError):  # it is no Pod, so it is read whole
         return None
     return None if cut else pod
 
 
-@lru_cache(maxsize=64)
+@lru_cache(maxsize=_RECENT)
+def _sightings(_lines: bytes) -> Iterator[int]:
+    """Counts from 0. Lines that no other Pod has are cheaper to parse where they stand."""
+    return count()
+
+
+@lru_cache(maxsize=_RECENT)
 def _env_in(lines: bytes) -> Any:
     """The list in `lines`; None in case of doubt."""
     try:

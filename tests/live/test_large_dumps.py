@@ -95,7 +95,7 @@ def test_a_file_beyond_the_limit_is_refused_unread(tmp_path):
 
 
 def assert_same_values(text):
-    if (quick := read_quickly(text)) is not None:
+    for quick in filter(None, map(read_quickly, [text] * 2)):  # variables are parsed apart the second time
         (document,) = read_documents(text, "")
         assert repr(quick[0]) == repr(document.value)
         assert quick[1] is None or json.loads(quick[1]) == plain(document.value)
@@ -147,9 +147,9 @@ def test_any_lines_among_variables(changes):
 
 
 def test_replicas_share_their_variables_and_duplicate_keys_are_seen():
-    one, other = (read_quickly(POD.replace("main", name).encode())[0] for name in ("one", "other"))
+    _, one, other = (read_quickly(POD.replace("main", name).encode())[0] for name in "abc")
     assert one["spec"]["containers"][0]["env"] is other["spec"]["containers"][0]["env"]
-    assert read_quickly(POD.replace("value", "name").encode()) is None
+    assert not any(map(read_quickly, [POD.replace("value", "name").encode()] * 2))
 
 
 def test_what_kubectl_prints_is_read_quickly_and_bombs_are_not():
