@@ -151,7 +151,7 @@ class _Reading:
         return saved
 
     def _text_of(self, file: IO[bytes]) -> Text:
-        with as_utf8_stream(decompressed(cast(BinaryIO, file))) as text:
+        with as_utf8_stream(decompressed(cast(BinaryIO, file), is_dump=self._only_scheduling)) as text:
             return self.allowance.read_dump(text) if self._only_scheduling else self.allowance.read(text)
 
     def _cut(self, file: SavedFile) -> None:

@@ -23,6 +23,10 @@ MOST_WINDOW: Final = 128 << 20
 MOST_GROWTH: Final = 1_000
 """How many times larger than a compressed file its content may be. For logs it is 5 to 100 times."""
 
+MOST_GROWTH_OF_DUMP: Final = 200
+"""The same for a dump in gzip, beyond MOST_WHOLE. gzip looks back only 32 KiB, so even Pods that are nearly
+equal shrink just 50 times. With zstd they shrink over 300 times."""
+
 ALWAYS: Final = 64 << 10
 """The size in bytes that a smaller file counts as."""
 
@@ -53,7 +57,7 @@ def compressed(file: BinaryIO, *, close: bool = True) -> BinaryIO:
     return io.BufferedWriter(cast(io.RawIOBase, writer))
 
 
-def decompressed(file: BinaryIO, *, growth: int | None = MOST_GROWTH) -> BinaryIO:
+def decompressed(file: BinaryIO, *, growth: int | None = MOST_GROWTH, is_dump: bool = False) -> BinaryIO:
     """The bytes of `file`, decompressed if it is compressed with zstd or gzip. Reading them may raise
     BadArchive.
 
@@ -63,8 +67,10 @@ def decompressed(file: BinaryIO, *, growth: int | None = MOST_GROWTH) -> BinaryI
     begin = buffered.peek(len(_ZSTD))
     if not begin.startswith((_ZSTD, _GZIP)):
         return buffered
-    reader = _through_gzip if begin.startswith(_GZIP) else _through_zstd
-    return io.BufferedReader(_Decompressed(buffered, reader, growth), _BUFFER)
+    is_gzip = begin.startswith(_GZIP)
+    reader = _through_gzip if is_gzip else _through_zstd
+    when_large = MOST_GROWTH_OF_DUMP if is_dump and is_gzip else growth
+    return io.BufferedReader(_Decompressed(buffered, reader, growth, when_large), _BUFFER)
 
 
 def as_utf8_stream(file: BinaryIO) -> BinaryIO:
@@ -128,9 +134,16 @@ def _through_gzip(file: BinaryIO) -> _Readable:
 class _Decompressed(io.RawIOBase):
     """What a compressed file holds."""
 
-    def __init__(self, file: BinaryIO, through: Callable[[BinaryIO], _Readable], growth: int | None) -> None:
+    def __init__(
+        self,
+        file: BinaryIO,
+        through: Callable[[BinaryIO], _Readable],
+        growth: int | None,
+        when_large: int | None,
+    ) -> None:
         self._source = _Counted(file)
         self._growth = growth
+        self._when_large = when_large
         self._reader = through(cast(BinaryIO, self._source))
         self._bytes = self._lines = 0
 
@@ -144,9 +157,10 @@ class _Decompressed(io.RawIOBase):
             limit = f" (its window is over {MOST_WINDOW >> 20} MiB)" if "memory" in str(error) else ""
             raise self._bad(f"{error}{limit}") from error
         self._bytes += count
-        if self._growth is not None and self._bytes > self._growth * max(self._source.bytes, ALWAYS):
+        growth = self._when_large if self._bytes > MOST_WHOLE else self._growth
+        if growth is not None and self._bytes > growth * max(self._source.bytes, ALWAYS):
             raise self._bad(
-                f"its content is more than {self._growth:,} times larger than the file; if you trust the"
+                f"its content is more than {growth:,} times larger than the file; if you trust the"
                 " file, decompress it first"
             )
         self._lines += bytes(buffer[:count]).count(b"\n")

@@ -72,14 +72,20 @@ def test_a_small_file_that_holds_gigabytes(
     assert "the line is longer than 64 MiB" in told or "more than 1,000 times larger than the file" in told
 
 
-def test_a_dump_that_repeats_one_pod_is_refused_long_before_its_end(tmp_path: Path) -> None:
-    pod = b'{"apiVersion":"v1","kind":"Pod","metadata":{"name":"p"},"a":"%b"},' % (b"a" * 8000)
-    pieces = [
-        gzip.compress(b'{"apiVersion":"v1","kind":"List","items":['),
-        *[gzip.compress(pod * 500)] * 1500,
-    ]
-    (tmp_path / "bomb.gz").write_bytes(b"".join(pieces))
-    assert "bomb.gz is larger than 256 MiB" in refusal(tmp_path, "why", "p", "-f", "bomb.gz")
+@pytest.mark.parametrize(
+    ("pack", "names", "text"),
+    [
+        pytest.param(zstandard.compress, [0] * 3, "bomb is larger than 256 MiB", id="one Pod"),
+        pytest.param(gzip.compress, range(500), "more than 200 times larger", id="padded Pods"),
+    ],
+)
+def test_what_only_looks_like_a_dump_is_refused_long_before_its_end(tmp_path, pack, names, text):
+    pod = b'{"apiVersion":"v1","kind":"Pod","metadata":{"name":"p%d"},"a":"%b"},'
+    pods = pack(b"".join(pod % (name, b"a" * 8000) for name in names) * 2)
+    (tmp_path / "bomb").write_bytes(
+        pack(b'{"apiVersion":"v1","kind":"List","items":[') + pods * (100_000 // len(names))
+    )
+    assert text in refusal(tmp_path, "why", "p", "-f", "bomb")
 
 
 @pytest.mark.parametrize(
