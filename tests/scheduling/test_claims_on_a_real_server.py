@@ -14,10 +14,10 @@ import devices
 import volumes
 from build import node, pod
 from ganger.domain.kube import kinds
-from ganger.domain.kube.gang_labels import GANG_MINIMUM, GANG_NAME
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.scheduling.cycle import decide
+from ganger.domain.state.gang_labels import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.volumes.facts import SELECTED_NODE
 from ganger.live.api_server.kubeconfig import access_by
@@ -328,3 +328,12 @@ def test_what_cannot_be_carried_out_is_refused_before_any_write(bench, kind, cha
         f"{bench.name}/gpu": None
     }
     assert bench.state.volumes.volumes[bench.name].claim is None
+
+
+def test_a_log_that_is_only_recorded_again_keeps_no_choice(bench):
+    bench.gpu()
+    bench.gang(WITH_GPU)
+    bench.decide()
+    bench.commit(bench.state.observed.handed_to(()))
+    assert bench.has_no_choice()
+    assert bench.state.devices.claims[f"{bench.name}/gpu"].allocation is None
