@@ -87,7 +87,7 @@ def test_every_kind_of_page_can_be_read(chromium: Browser, url: str, screen: Scr
         said: list[str] = []
         page.on("console", lambda message: said.append(message.text))
         page.on("pageerror", lambda error: said.append(str(error)))
-        for path in PAGES:
+        for path in sample(PAGES, every=4):
             reply = page.goto(path)
             assert reply is not None
             page.evaluate(UNFOLD)
@@ -104,7 +104,7 @@ def test_every_kind_of_page_is_whole_without_scripts_at_twice_the_size(chromium:
     size = {"width": 721, "height": 450}  # a desk at 200 %, just too wide for the layout of a phone
     with chromium.new_context(viewport=size, java_script_enabled=False, base_url=url) as context:
         page = context.new_page()
-        for path in PAGES:
+        for path in sample(PAGES, every=5):
             page.goto(path)
             page.evaluate(UNFOLD)
             assert page.evaluate(

@@ -42,6 +42,9 @@ OURS = f"{BOOK}/namespaces/default"
 ALIKE = re.compile(r"batch[\w-]*-[023]\b")
 """All members of a recorded gang but one. They are left out to save time."""
 
+EVERY = rounds(7, ci=1)
+"""Of the requests that can show no further route or page to be filtered, one in so many is made."""
+
 VARIANTS = {
     "level": ["0&deadline=0", "2&deadline=0", "3&deadline=0"],
     "wide": ["true"],
@@ -108,7 +111,10 @@ def _checked(api: Api, secrets: re.Pattern[str], method: str, url: str) -> httpx
 def _filtered_routes(api: Api, past: int) -> set[str]:
     """Check all routes. Returns the last word of those which answer both users, and have names for one."""
     secrets, found = secrets_of(api), set()
-    for route, method, url in _requests(api, past):
+    for number, (route, method, url) in enumerate(_requests(api, past)):
+        is_sought = route not in found and (route.startswith(BOOK) or route.endswith("/events"))
+        if number % EVERY and not is_sought:
+            continue
         is_new = _checked(api, secrets, method, url).is_success and route not in found
         if is_new and secrets.search(api.client.request(method, url, headers=ADMIN).text):
             found.add(route)
@@ -119,11 +125,13 @@ def _filtered_pages(api: Api, past: int) -> set[str]:
     """Check all pages that links lead to, now and at `past`. Returns those with names for the admin."""
     secrets, found = secrets_of(api), set()
     urls = ["/ui", f"/ui?at={past}", "/ui/find?object=r", "/ui/find?object=holders"]
-    for url in urls:
+    for number, url in enumerate(urls):
+        path = urlsplit(url).path
+        if number % EVERY and path in found:
+            continue
         reply = _checked(api, secrets, "GET", url)
         assert reply.status_code != 403, f"a link leads to {url}"
         assert "</html>" in reply.text, f"a later part of {url} has failed"
-        path = urlsplit(url).path
         if path not in found and secrets.search(api.client.get(url, headers=ADMIN).text):
             found.add(path)
         for link in Page(reply.text).links:
@@ -450,7 +458,8 @@ def test_free_text_has_no_names_even_if_the_log_lacks_their_objects(api: Api, is
     api.served.cluster.refresh()
     forms = (f"{OURS}/pods/p{{}}/why", f"{OURS}/pods/p{{}}/history", "/ui/namespaces/default/pods/p{}")
     lists = (PODS, "/ui") if is_pruned else (PODS, "/ui", f"{CORE}/namespaces/default/events")
-    for url in (*lists, *(each.format(number) for each in forms for number in range(len(FREE_TEXTS)))):
+    of_pods = (each.format(number) for each in forms for number in range(len(FREE_TEXTS)))
+    for url in (*lists, *sample(of_pods, every=3)):
         assert "zz" in api.client.get(url, headers=ADMIN).text, url
         _checked(api, re.compile("zz"), "GET", url)
 

@@ -7,6 +7,7 @@ import pytest
 
 from api_world import PODS
 from build import node, pod
+from rounds import rounds
 from soak import kills, outages, pauses, poison, starve
 from soak.acknowledged import Acknowledged
 from soak.clients import watching, writing
@@ -52,11 +53,11 @@ def test_an_outage_of_postgresql_passes(harness: Harness, postgres_url: str, out
 def test_bad_requests_harm_nobody_else(harness: Harness) -> None:
     acknowledged = Acknowledged()
     with harness.serving("ganger.db") as server, writing(server, acknowledged, harness.random):
-        poison.send_bodies(harness, server)
-        poison.send_objects(harness, server, 50)
+        poison.send_bodies(harness, server, rounds(poison.TYPES[:2], ci=poison.TYPES))
+        poison.send_objects(harness, server, rounds(15, ci=50))
     assert harness.figures.broken == acknowledged.defects == []
 
 
 def test_probes_are_answered_beside_expensive_questions(harness: Harness) -> None:
-    starve.run(harness, pods=500, questions=20)
+    starve.run(harness, pods=rounds(150, ci=500), questions=20)
     assert harness.figures.broken == []

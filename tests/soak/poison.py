@@ -73,12 +73,12 @@ def run(harness: Harness) -> None:
     harness.check(store, acknowledged)
 
 
-def send_bodies(harness: Harness, server: Server) -> None:
+def send_bodies(harness: Harness, server: Server, types: tuple[str, ...] = TYPES) -> None:
     """Bodies that are no objects are refused, in whatever type."""
     with httpx2.Client(base_url=server.url, timeout=TIMEOUT_S) as http:
         for what, body in BODIES.items():
             for method in ("POST", "PATCH"):
-                for media_type in TYPES:
+                for media_type in types:
                     path = pods("default") + ("/bad" if method == "PATCH" else "")
                     status, told = _send(http, method, path, body, media_type)
                     refused = 400 <= status < 500
