@@ -64,7 +64,8 @@ WRITTEN = [name for name in FILES if name not in RANDOM]
 AGREEING = [name for name in RANDOM if name not in (*TIES, TORN)]
 
 
-@pytest.mark.parametrize("name", [*WRITTEN, *sample(AGREEING, every=30)])
+@pytest.mark.sampled(every=5)
+@pytest.mark.parametrize("name", [*WRITTEN, *sample(AGREEING, every=6)])
 def test_ganger_decides_as_kube_scheduler_did(
     store: Store, tmp_path_factory: pytest.TempPathFactory, name: str
 ) -> None:

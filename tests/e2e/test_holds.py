@@ -59,5 +59,5 @@ def test_bad_requests_harm_nobody_else(harness: Harness) -> None:
 
 
 def test_probes_are_answered_beside_expensive_questions(harness: Harness) -> None:
-    starve.run(harness, pods=rounds(150, ci=500), questions=20)
+    starve.run(harness, pods=500, questions=20)
     assert harness.figures.broken == []
