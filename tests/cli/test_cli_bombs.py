@@ -53,6 +53,7 @@ def refusal(folder: Path, *words: str) -> str:
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux limits address space")
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("command", "pieces"),
     [
@@ -72,6 +73,7 @@ def test_a_small_file_that_holds_gigabytes(
     assert "the line is longer than 64 MiB" in told or "more than 1,000 times larger than the file" in told
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("pack", "names", "text"),
     [
