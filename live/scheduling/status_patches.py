@@ -87,7 +87,7 @@ class StatusPatches:
             if write.future is not None and write.future.done():
                 del self._in_flight[key]
                 self._answered(key, write, write.future.result(), requests, now)
-        due = []
+        due: list[str] = []
         for key, write in self._waiting.items():
             if len(self._in_flight) + len(due) >= MOST_IN_FLIGHT:
                 break

@@ -131,6 +131,8 @@ class Teller:
                 if (by := state.pods.get(key) if kind == "Pod" else state.group_of(subject)) is not None:
                     note = preempted_by(kind.lower(), by.uid, node if kind == "Pod" else "cluster")
                     self._events.add(pod, PREEMPTED, note, now, by=state.schedules[0])
+            case _:
+                pass
 
     def _tell_groups(self, state: State, keys: Iterable[str], now: int) -> None:
         """Look at the PodGroups `keys`, and at the composites above them."""
