@@ -42,7 +42,7 @@ class BindingApiServer(ChangingApiServer):
                 return 429, None
         if pod["spec"].get("nodeName"):
             return 409, {"message": f'already assigned to node "{pod["spec"]["nodeName"]}"'}
-        if binding["metadata"]["resourceVersion"] != pod["metadata"]["resourceVersion"]:
+        if binding["metadata"].get("resourceVersion") not in (None, "", pod["metadata"]["resourceVersion"]):
             return 409, {"message": "Precondition failed"}
         if not is_dry:
             self.put(POD, {**pod, "spec": {**pod["spec"], "nodeName": binding["target"]["name"]}})
@@ -59,17 +59,17 @@ class BindingApiServer(ChangingApiServer):
 
 
 class _Writes(_Handler):
-    def do_GET(self):
+    def do_GET(self):  # noqa: N802
         if "/leases/" in self.path or "/pods/" in self.path:
             self.do_POST()
         else:
             super().do_GET()
 
-    def do_POST(self):
+    def do_POST(self):  # noqa: N802
         body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "null")
         with self.server.changed:
             answer = self.server.answer(self.command, self.path, body)
         self._answer(*answer)
 
-    def do_PATCH(self):
+    def do_PATCH(self):  # noqa: N802
         self.do_POST()

@@ -23,6 +23,8 @@ from ganger.worker.peers import TTL_S, Peers
 from ganger.worker.pool import BEAT_S
 
 _APPLY: Final = "application/apply-patch+yaml"
+_OTHER_LEASES: Final = {"default-scheduler": "kube-scheduler"}
+"""kube-scheduler holds the Lease of its program, not of its profile."""
 _RELEASE_S: Final = 2
 _NOT_OFFERED: Final = (
     HTTPStatus.FORBIDDEN,
@@ -42,6 +44,7 @@ class NameLease:
     """The Lease of the scheduler `name`, for the replica that has `lead`. Only `release` waits."""
 
     def __init__(self, name: str, lead: Lead, requests: Requests, steady: Callable[[], float]) -> None:
+        name = _OTHER_LEASES.get(name, name)
         self._name = name
         self._path = f"/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/{name}"
         self._lead = lead

@@ -152,12 +152,12 @@ def test_a_leader_that_was_taken_for_dead_waits_and_can_lead_again(world, postgr
         store = first.cluster.log.store
         old = current_lease(store, "default")
         with world.running(postgres_url) as second:
-            while current_lease(store, "default") == old:
+
+            def has_taken_over():
                 second.ahead_s += TTL_S
-                looked = second.follower.progress.figures().counted_at
-                wait_for(lambda at=looked: second.follower.progress.figures().counted_at > at)
-                if not second.stands_by():
-                    break
+                return current_lease(store, "default") != old
+
+            wait_for(has_taken_over)
             first.until(lambda _: first.stands_by())
             world.add_gang("b")
             second.until_bound("b0", "b1")
@@ -218,7 +218,7 @@ def test_a_scheduler_of_the_same_name_with_another_store_ends(world, sqlite_path
         first.until(lambda state: state.assumed)
         with pytest.raises(NameTaken, match="another store"), world.running(tmp_path / "other.db") as second:
             wait_for(second.task.done)
-            assert "GroupAttempted" not in second.types()
+    assert second.cluster.state.assumed == {}
 
 
 @pytest.mark.parametrize(
