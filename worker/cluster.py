@@ -337,8 +337,9 @@ class Cluster:
             while True:
                 self.refresh()
                 if self.is_observed:
+                    by = "`ganger schedule`" if self.state.schedules else "another scheduler"
                     raise Forbidden(
-                        f"cluster {self.log.stream!r} is a record of a cluster that another scheduler runs, "
+                        f"cluster {self.log.stream!r} is a record of a cluster that {by} runs, "
                         "and takes no changes: try them with `ganger whatif`"
                     )
                 results, admitted = admit_all()

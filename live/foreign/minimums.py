@@ -70,7 +70,7 @@ class Minimums:
                 return None
             declared = max(each.minimum or 1 for each in pending)
         owners = {each.owner for each in pending if each.counts_ended and each.owner}
-        counts = self._counts.get(group, {})
+        counts = self._counts.get(group) or Counter[GangMember]()
         ended = sum(number for each, number in counts.items() if each.succeeded and each.owner in owners)
         return max(declared - ended, 1)
 
