@@ -45,7 +45,7 @@ def what_if(
     told = why(served.cluster, found, key, position=None if at is None else page.position, level=0)
 
     def find() -> dict[str, object]:
-        tried = served.trials.tried(question, change, partial(has_left, request))
+        tried = served.trials.tried(question, change, partial(has_left, request), sight_of(request))
         view = TrialView(tried, Links(request, at))
         return {"tried": tried, "view": view, "is_observed": served.cluster.is_observed}
 

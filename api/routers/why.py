@@ -103,7 +103,7 @@ def what_if_helped(
     """When the object starts without and with a change from `wouldHelp`, and which jobs gain and lose."""
     found = kind_in_path(kind, namespaced=True)
     question = _question(served, found, found.key_of(namespace, name), at)
-    return json_reply(served.trials.tried(question, change, partial(has_left, request)))
+    return json_reply(served.trials.tried(question, change, partial(has_left, request), sight_of(request)))
 
 
 def _question(served: Served, kind: Kind, key: str, at: str | None) -> HelpQuestion:

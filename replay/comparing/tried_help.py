@@ -12,6 +12,7 @@ from ganger.domain.counterfactuals.would_help import waiting_entity
 from ganger.domain.errors import NotFound
 from ganger.domain.explaining.explanation import HelpfulChange, LogMoment, title
 from ganger.domain.findings.edits import Configure, DeleteObject, Edit, PutObject
+from ganger.domain.findings.phrase import Audience, sees_all
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import CPU
@@ -19,6 +20,7 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
 from ganger.queries.past.timeline import ResourceInTime
+from ganger.queries.stages.remedies import helpful_changes
 from ganger.queries.times.moments import Moment
 from ganger.queries.trials.kept_help import HelpQuestion, KeptAnswers, KeptHelp, change_names
 from ganger.queries.trials.trial import Trial
@@ -98,25 +100,39 @@ class HelpTrials:
         self._help = kept_help
         self._kept: KeptAnswers[TriedHelp] = KeptAnswers()
 
-    def tried(self, question: HelpQuestion, name: str, unwanted: Callable[[], bool]) -> TriedHelp:
-        """The effects of the change `name`, one of `change_names`. Raises NotFound if it would not help."""
+    def tried(
+        self,
+        question: HelpQuestion,
+        name: str,
+        unwanted: Callable[[], bool],
+        sees: Callable[[str], bool] = sees_all,
+    ) -> TriedHelp:
+        """The effects of the change `name`, one of `change_names`. Raises NotFound if it would not help.
+
+        The change is worded for a reader who `sees` only some subjects.
+        """
         cluster = self._help.cluster
         told, remedies = self._help.why(question, unwanted)
         subject = f"{told.object.kind}/{question.key}"
         named = zip(change_names(told.would_help), told.would_help, strict=True)
-        edits = {(each.kind, each.subjects, each.after): each.edits for each in remedies if each.proved}
-        proved = {key: each for key, each in named if edits.get((each.kind, each.subjects, each.after))}
+        made = {
+            (each.kind, each.subjects, each.after): each for each in remedies if each.proved and each.edits
+        }
+        proved = {key: each for key, each in named if (each.kind, each.subjects, each.after) in made}
         if name not in proved:
             others = f"these do: {', '.join(proved)}" if proved else "no change was found"
             raise NotFound(f'change "{name}" does not help {title(subject)} at this moment; {others}')
         change, head = proved[name], cluster.log.head().position
+        remedy = made[change.kind, change.subjects, change.after]
         moment = question.at or Moment(told.at.position, cluster.clock.now())
 
         def find(stop: Callable[[], bool]) -> TriedHelp:
             trial = _TwoForks(cluster, subject, moment, head)
-            return trial.run(change, edits[change.kind, change.subjects, change.after], stop)
+            return trial.run(change, remedy.edits, stop)
 
-        return self._kept.get(question.at and (subject, moment, name, head), find, unwanted)
+        found = self._kept.get(question.at and (subject, moment, name, head), find, unwanted)
+        (shown,) = helpful_changes([remedy], Audience(told.object.namespace or "", sees))
+        return msgspec.structs.replace(found, change=shown)
 
 
 class _TwoForks:
