@@ -18,16 +18,13 @@ from ganger.domain.state.state import State
 from ganger.live.scheduling.carrier import Scene
 from ganger.live.scheduling.claims.readiness import ClaimsReady, ClaimsRefused, Readiness
 from ganger.live.scheduling.last_check import decision_about, missing_members, node_problem
-from ganger.live.scheduling.pod_requests import PodRequests
+from ganger.live.scheduling.pod_requests import BIND, CHECK, PodRequests
 from ganger.live.scheduling.requests import ServerAnswer
 
 POSITION_ANNOTATION: Final = "ganger.dev/log-position"
 """On a bound Pod: the position of its PodAssumed in the log."""
-SERVER_ERRORS: Final = 3
-"""So many answers with 500 are a refusal. A webhook that cannot be reached gives them, for example."""
 
-_CHECK, _BIND, _GIVE_UP = "check the binding of", "bind", "give up"
-_PASSING: Final = (0, HTTPStatus.UNAUTHORIZED, HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
+_GIVE_UP: Final = "give up"
 
 Prepare: TypeAlias = Callable[[Scene, Pod], Readiness]
 
@@ -79,7 +76,6 @@ class _Member:
         self.may_land = position is None
         """Whether a binding without an answer may still succeed."""
         self._position = position
-        self._server_errors = 0
         self._conflict: tuple[str, str] | None = None
         """The message of a 409 or 404 until the Pod is read, and the resourceVersion that was sent."""
         self._sent_version = ""
@@ -95,7 +91,7 @@ class _Member:
 
     @property
     def can_be_given_up(self) -> bool:
-        return not self.may_land and self.requests.under_way != _BIND
+        return not self.may_land and self.requests.under_way != BIND
 
     def fail(self, reason: str) -> None:
         if self.failure is None:
@@ -106,8 +102,8 @@ class _Member:
         if (taken := self.requests.answer(now)) is None:
             return
         purpose, answer = taken
-        if purpose in (_CHECK, _BIND):
-            self._binding_answered(answer, is_dry=purpose == _CHECK)
+        if purpose in (CHECK, BIND):
+            self._binding_answered(answer, is_dry=purpose == CHECK)
         elif purpose == _GIVE_UP:
             self.may_land &= not answer.ok
         elif self.requests.version and self._conflict is not None:
@@ -145,16 +141,8 @@ class _Member:
             decided = decision_about(scene.cluster, scene.cluster.state.pods[requests.key], PodAssumed)
             self._position = 0 if decided is None else decided.position
         self._sent_version = "" if is_dry else requests.version
-        metadata = {
-            "name": requests.key.partition("/")[2],
-            "uid": requests.uid,
-            "resourceVersion": self._sent_version,
-            "annotations": {POSITION_ANNOTATION: str(self._position)} if self._position else {},
-        }
-        target = {"kind": "Node", "name": self.node}
-        binding = {"apiVersion": "v1", "kind": "Binding", "metadata": metadata, "target": target}
-        purpose, below = (_CHECK, "/binding?dryRun=All") if is_dry else (_BIND, "/binding")
-        requests.ask(scene, purpose, "POST", below, binding)
+        annotations = {POSITION_ANNOTATION: str(self._position)} if self._position else {}
+        requests.bind(scene, self.node, annotations, is_dry=is_dry)
 
     def _binding_answered(self, answer: ServerAnswer, *, is_dry: bool) -> None:
         if answer.ok:
@@ -164,12 +152,9 @@ class _Member:
         message = f"binding of Pod {self.requests.key} to node {self.node} was refused: {answer.message}"
         if answer.code in (HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND):
             self._conflict = message, self._sent_version
-        elif answer.code in _PASSING or answer.code >= HTTPStatus.INTERNAL_SERVER_ERROR:
-            self.may_land |= not is_dry
-            self._server_errors += answer.code == HTTPStatus.INTERNAL_SERVER_ERROR
-            if self._server_errors >= SERVER_ERRORS:
-                self.fail(message)
-        else:
+            return
+        self.may_land |= not (is_dry or answer.is_refusal)
+        if self.requests.refuses(answer):
             self.fail(message)
 
 

@@ -1,23 +1,26 @@
 """Deletes the victims of the State, for as long as their preemptor is nominated.
 
-A victim first gets the condition DisruptionTarget, by which a Job can tell a preemption from a failure. If
-the preemptor no longer needs the room, the condition is taken back. That also voids a DELETE on its way.
+Nothing is deleted before the nominated Pods have passed a dry run. A gang that a policy refuses cannot use
+the room, and loses its nominations. A victim first gets the condition DisruptionTarget, by which a Job can
+tell a preemption from a failure. If the preemptor no longer needs the room, the condition is taken back,
+which voids a late DELETE.
 """
 
 from collections.abc import Sequence
 from typing import Final
 
 from ganger.domain.kube.messages import PREEMPTED
-from ganger.domain.log.events import Payload, PodEvicted, PodUpdated
-from ganger.domain.state.objects import Pod
+from ganger.domain.log.events import Payload, PodEvicted, PodNominated, PodUpdated
+from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.domain.state.queue import Lane
 from ganger.live.scheduling.carrier import Scene
 from ganger.live.scheduling.last_check import decision_about
-from ganger.live.scheduling.pod_requests import PodRequests
+from ganger.live.scheduling.pod_requests import PodRequests, log
 
 _MARK, _DELETE, _SPARE = "mark the victim", "delete the victim", "spare the victim"
+_NOT_TRIED: Final = (None, Lane.GATED, Lane.INCOMPLETE)
 _SPARED: Final = {
-    "type": "DisruptionTarget",
+    "type": DISRUPTION_TARGET,
     "status": "False",
     "reason": "PreemptionCanceled",
     "message": "the preemptor no longer needs the room",
@@ -30,6 +33,8 @@ class Evictor:
     def __init__(self) -> None:
         self._victims: dict[tuple[str, int], _Victim] = {}
         """By uid and time of the eviction."""
+        self._dry_runs: dict[tuple[str, str | None], _DryRun] = {}
+        """By uid and nominated node."""
 
     def turn(self, scene: Scene) -> Sequence[Payload]:
         if scene.is_first:
@@ -43,32 +48,66 @@ class Evictor:
         for name in [name for name in self._victims if name not in pods]:
             self._victims.pop(name).requests.cancel()
         if not pods:
+            self.close()
             return ()
-        waiting = _nominated_entities(scene)
-        spared = []
+        self._victims |= {
+            name: _Victim(scene, pod) for name, pod in pods.items() if name not in self._victims
+        }
+        can_bind = self._check_preemptors(scene)
+        facts: list[Payload] = []
         for name, pod in pods.items():
-            if name not in self._victims:
-                self._victims[name] = _Victim(scene, pod)
             victim = self._victims[name]
-            if victim.turn(scene, pod, is_needed=victim.preemptor in waiting):
+            if victim.turn(scene, pod, can_bind=can_bind.get(victim.preemptor)):
                 del self._victims[name]
-                spared.append(PodUpdated(key=pod.key, group=pod.group, node=pod.bound_to, spared=True))
-        return spared
+                facts.append(PodUpdated(key=pod.key, group=pod.group, node=pod.bound_to, spared=True))
+        refused = {each.entity for each in self._dry_runs.values() if each.is_refused}
+        facts += [
+            PodNominated(group=pod.group, pod=pod.key, uid=pod.uid)
+            for pod in map(state.pods.__getitem__, state.nominated)
+            if state.entity_name(pod) in refused
+        ]
+        return facts
 
     def close(self) -> None:
         for victim in self._victims.values():
             victim.requests.cancel()
-        self._victims = {}
+        self._victims, self._dry_runs = {}, {}
+
+    def _check_preemptors(self, scene: Scene) -> dict[str, bool]:
+        """The preemptors that still wait for room, and whether all their nominated Pods can be bound."""
+        state = scene.cluster.state
+        preemptors = {victim.preemptor for victim in self._victims.values()}
+        before, self._dry_runs = self._dry_runs, {}
+        can_bind: dict[str, bool] = {}
+        for pod in map(state.pods.__getitem__, state.nominated):
+            entity, name = state.entity_name(pod), (pod.uid, pod.nominated)
+            is_tried = pod.deletion is None and state.lane_of(pod, scene.now) not in _NOT_TRIED
+            if entity in preemptors and is_tried:
+                dry_run = self._dry_runs[name] = before.get(name) or _DryRun(scene, pod, entity)
+                can_bind[entity] = dry_run.turn(scene) and can_bind.get(entity, True)
+        return can_bind
 
 
-def _nominated_entities(scene: Scene) -> set[str]:
-    """Those that could start if their victims were gone."""
-    state = scene.cluster.state
-    return {
-        state.entity_name(pod)
-        for pod in map(state.pods.__getitem__, state.nominated)
-        if pod.deletion is None and state.lane_of(pod, scene.now) not in (None, Lane.GATED)
-    }
+class _DryRun:
+    """Of a Pod on its nominated node."""
+
+    def __init__(self, scene: Scene, pod: Pod, entity: str) -> None:
+        self.entity, self.is_refused = entity, False
+        self._requests = PodRequests(scene, pod, entity)
+        self._node = str(pod.nominated)
+        self._has_passed = False
+
+    def turn(self, scene: Scene) -> bool:
+        if (taken := self._requests.answer(scene.now)) is not None:
+            _, answer = taken
+            self._has_passed, self.is_refused = answer.ok, self._requests.refuses(answer)
+            if self.is_refused:
+                log.warning(
+                    "%s preempts nothing, since its binding is refused: %s", self.entity, answer.message
+                )
+        if not (self._has_passed or self.is_refused) and self._requests.may_ask(scene.now):
+            self._requests.bind(scene, self._node, {}, is_dry=True)
+        return self._has_passed
 
 
 class _Victim:
@@ -79,9 +118,12 @@ class _Victim:
         self.requests = PodRequests(scene, pod, self.preemptor)
         self._is_marked = False
 
-    def turn(self, scene: Scene, pod: Pod, *, is_needed: bool) -> bool:
-        """Take the answer and send the next request. Returns whether the Pod is spared for certain."""
-        requests = self.requests
+    def turn(self, scene: Scene, pod: Pod, *, can_bind: bool | None) -> bool:
+        """Take the answer and send the next request. Returns whether the Pod is spared for certain.
+
+        `can_bind` is said of the preemptor; None if that no longer waits.
+        """
+        requests, is_needed = self.requests, can_bind is not None
         if (taken := requests.answer(scene.now)) is not None:
             purpose, answer = taken
             self._is_marked = answer.ok and purpose == _MARK
@@ -92,7 +134,7 @@ class _Victim:
                 return True
         if not is_needed and requests.under_way in (_MARK, _DELETE):
             requests.cancel()
-        if requests.may_ask(scene.now):
+        if can_bind is not False and requests.may_ask(scene.now):
             self._ask(scene, pod, is_needed=is_needed)
         return False
 
@@ -108,5 +150,5 @@ class _Victim:
             requests.ask(scene, _DELETE, "DELETE", body=options)
         else:
             assert pod.disruption is not None, "it is a victim"
-            condition = {"type": "DisruptionTarget", "status": "True", "reason": PREEMPTED}
+            condition = {"type": DISRUPTION_TARGET, "status": "True", "reason": PREEMPTED}
             requests.set_condition(scene, _MARK, {**condition, "message": pod.disruption.message})

@@ -1,14 +1,14 @@
 """Whether a decision still holds when it is carried out. The API server checks none of this."""
 
 from collections.abc import Sequence
-from itertools import pairwise
 from typing import Final
 
 from ganger.domain.kube.resources import PODS
 from ganger.domain.log.events import Event, PodAssumed, PodEvicted
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
-from ganger.domain.state.objects import COMPOSITE, Group, Pod
+from ganger.domain.state.group_forest import Tree
+from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
 
@@ -37,24 +37,18 @@ def node_problem(state: State, pod: Pod) -> str | None:
 def missing_members(state: State, pods: Sequence[Pod]) -> str | None:
     """Which group of the assumed `pods` would stay below its minimum; None if none would."""
     leaves = dict.fromkeys(pod.group for pod in pods if pod.group is not None)
-    groups = {(group.kind, group.key): group for leaf in leaves for group in state.root_of(leaf).groups}
+    chains = [chain for chain in map(state.root_of, leaves) if chain.flaw is None]
+    groups = {(group.kind, group.key): group for chain in chains for group in chain.groups}
     for group in groups.values():
-        if not _has_minimum(state, group):
+        if not _has_minimum(state, state.forest.tree(group)):
             return f"{group.kind} {group.key} has lost members before they were bound"
     return None
 
 
-def _has_minimum(state: State, group: Group) -> bool:
-    if group.kind != COMPOSITE:
-        return len(state.members_of(group.key).bound) >= group.min_count
-    chains = (state.root_of(leaf).groups for leaf in state.leaves_of(group.kind, group.key))
-    children = {
-        (child.kind, child.key): child
-        for chain in chains
-        for child, parent in pairwise(chain)
-        if (parent.kind, parent.key) == (group.kind, group.key)
-    }
-    return sum(_has_minimum(state, child) for child in children.values()) >= group.min_count
+def _has_minimum(state: State, tree: Tree) -> bool:
+    if tree.group.kind == POD_GROUP:
+        return len(state.members_of(tree.group.key).bound) >= tree.group.min_count
+    return sum(_has_minimum(state, child) for child in tree.children) >= tree.group.min_count
 
 
 def decision_about(cluster: Cluster, pod: Pod, kind: type[PodAssumed | PodEvicted]) -> Event | None:

@@ -20,6 +20,10 @@ FIRST_PAUSE_US: Final = SECOND // 10
 LONGEST_PAUSE_US: Final = 10 * SECOND
 WATCH_PATIENCE_US: Final = 30 * SECOND
 """If the watch does not show within this time what the server has answered, the Pod is read again."""
+SERVER_ERRORS: Final = 3
+"""So many answers with 500 are a refusal. A webhook that cannot be reached gives them, for example."""
+CHECK: Final = "check the binding of"
+BIND: Final = "bind"
 
 log = logging.getLogger("ganger.scheduler")
 
@@ -36,6 +40,7 @@ class PodRequests:
         self.is_leaving = False
         """Whether an answer has shown that it is gone or being deleted."""
         self.failures = 0
+        self._server_errors = 0
         self._lane = lane
         self._asked: tuple[str, Future[ServerAnswer]] | None = None
         self._not_before = 0
@@ -62,6 +67,19 @@ class PodRequests:
 
     def read(self, scene: Scene) -> None:
         self.ask(scene, "read", "GET")
+
+    def bind(self, scene: Scene, node: str, annotations: Mapping[str, str], *, is_dry: bool) -> None:
+        """The purpose is BIND, or CHECK for a dry run, which holds for any resourceVersion."""
+        metadata = {
+            "name": self.key.partition("/")[2],
+            "uid": self.uid,
+            "resourceVersion": "" if is_dry else self.version,
+            "annotations": annotations,
+        }
+        target = {"kind": "Node", "name": node}
+        binding = {"apiVersion": "v1", "kind": "Binding", "metadata": metadata, "target": target}
+        purpose, below = (CHECK, "/binding?dryRun=All") if is_dry else (BIND, "/binding")
+        self.ask(scene, purpose, "POST", below, binding)
 
     def set_condition(self, scene: Scene, purpose: str, condition: Mapping[str, str]) -> None:
         metadata = {"uid": self.uid, "resourceVersion": self.version}
@@ -90,6 +108,11 @@ class PodRequests:
             self._failed(purpose, answer, now)
         return purpose, answer
 
+    def refuses(self, answer: ServerAnswer) -> bool:
+        """Whether it is no use to repeat the request that got `answer`."""
+        self._server_errors += answer.code == HTTPStatus.INTERNAL_SERVER_ERROR
+        return answer.is_refusal or (not answer.ok and self._server_errors >= SERVER_ERRORS)
+
     def await_watch(self, now: int) -> None:
         self.version, self._not_before = "", now + WATCH_PATIENCE_US
 
@@ -110,7 +133,7 @@ class PodRequests:
         if answer.code in (HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND, HTTPStatus.UNPROCESSABLE_ENTITY):
             self.version = ""
         if self.failures or answer.code != HTTPStatus.CONFLICT:
-            self._not_before = now + min(FIRST_PAUSE_US << self.failures, LONGEST_PAUSE_US)
+            self._not_before = now + min(FIRST_PAUSE_US << min(self.failures, 10), LONGEST_PAUSE_US)
         self.failures += 1
         if self.failures == 5:
             log.warning("cannot %s Pod %s: %s; the scheduler keeps trying", purpose, self.key, answer.message)

@@ -30,6 +30,8 @@ JSON: Final = "application/json"
 MERGE_PATCH: Final = "application/merge-patch+json"
 STRATEGIC_PATCH: Final = "application/strategic-merge-patch+json"
 
+_PASSING: Final = (HTTPStatus.UNAUTHORIZED, HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
+
 
 class WriteRequest(NamedTuple):
     """`path` has its query. `body` is sent as JSON; a PATCH is a strategic one unless `content_type` is set.
@@ -54,6 +56,14 @@ class ServerAnswer(NamedTuple):
     @property
     def ok(self) -> bool:
         return HTTPStatus.OK <= self.code < HTTPStatus.MULTIPLE_CHOICES
+
+    @property
+    def is_refusal(self) -> bool:
+        """Whether the request was not carried out for certain, and would fail again as it is."""
+        return (
+            HTTPStatus.BAD_REQUEST <= self.code < HTTPStatus.INTERNAL_SERVER_ERROR
+            and self.code not in _PASSING
+        )
 
     @property
     def message(self) -> str:

@@ -1,0 +1,71 @@
+"""The pool of connections, against an HTTP server of the test."""
+
+import json
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from threading import Event, Semaphore, Thread
+from types import SimpleNamespace
+
+import pytest
+
+from ganger.live.api_server.kubeconfig import Access, ClusterEntry
+from ganger.live.scheduling.requests import STRATEGIC_PATCH, RequestPool, WriteRequest
+
+PATIENCE_S = 60
+
+
+@pytest.fixture
+def way():
+    """A pool of one connection. The server holds `/held` back, and does not answer `/cut`."""
+    way = SimpleNamespace(got=[], holds=Event(), release=Event(), woken=Semaphore(0), leads=True)
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_PATCH(self):
+            body = json.loads(self.rfile.read(int(self.headers["Content-Length"])) or "null")
+            way.got.append(self.path)
+            if self.path == "/held":
+                way.holds.set()
+                way.release.wait(PATIENCE_S)
+            if self.path != "/cut":
+                self.send_response(409)
+                self.end_headers()
+                self.wfile.write(json.dumps({"message": self.headers["Content-Type"], "got": body}).encode())
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
+        access = Access(name="test", cluster=ClusterEntry(server=f"http://127.0.0.1:{server.server_port}"))
+        way.pool = RequestPool(
+            access, leads=lambda: way.leads, wake=way.woken.release, connections=1, environment={}
+        )
+        way.send = lambda path, **more: way.pool.send(WriteRequest("PATCH", path, {"a": 1}, **more))
+        yield way
+        way.release.set()
+        way.pool.close()
+        server.shutdown()
+
+
+def test_an_answer_has_code_and_body_and_wakes_the_loop(way):
+    assert way.send("/").result(PATIENCE_S) == (409, {"message": STRATEGIC_PATCH, "got": {"a": 1}})
+    assert way.woken.acquire(timeout=PATIENCE_S)
+
+
+def test_a_request_without_an_answer_is_not_repeated(way):
+    assert (way.send("/cut").result(PATIENCE_S).code, way.got) == (0, ["/cut"])
+
+
+def test_urgent_requests_go_first_and_lanes_take_turns(way):
+    way.send("/held")
+    assert way.holds.wait(PATIENCE_S)
+    last = way.send("/status")
+    sent = [way.send(f"/{name}", urgent=True, lane=name[0]) for name in ("a1", "a2", "a3", "b1")]
+    assert sent[2].cancel()
+    way.release.set()
+    last.result(PATIENCE_S)
+    assert way.got == ["/held", "/a1", "/b1", "/a2", "/status"]
+
+
+def test_what_waits_is_not_sent_once_the_lead_is_lost(way):
+    way.send("/held")
+    assert way.holds.wait(PATIENCE_S)
+    waiting, way.leads = way.send("/late"), False
+    way.release.set()
+    assert (waiting.result(PATIENCE_S).code, way.got) == (0, ["/held"])
