@@ -18,8 +18,8 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.live.observer import Observation, Observer
-from ganger.queries.why import why
 from ganger.queries.times.moments import Moment
+from ganger.queries.why import why
 from ganger.replay.comparing.whatif import whatif
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
