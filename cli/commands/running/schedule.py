@@ -29,7 +29,7 @@ _LONGEST_NAME = 253
 @click.option(
     "--preempt-others", is_flag=True, help="Allow Pods of other schedulers as victims of preemption."
 )
-@click.option("-n", "--namespace", "namespaces", multiple=True, hidden=True)
+@click.option("-n", "--namespace", "namespaces", multiple=True, hidden=True, help="Refused, with the reason.")
 @following_options
 @pass_settings
 def command(
