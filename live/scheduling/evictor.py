@@ -1,21 +1,20 @@
 """Deletes the victims of the State, for as long as their preemptor is nominated.
 
-Nothing is deleted before the nominated Pods have passed a dry run. A gang that a policy refuses cannot use
-the room, and loses its nominations. A victim first gets the condition DisruptionTarget, by which a Job can
-tell a preemption from a failure. If the preemptor no longer needs the room, the condition is taken back,
-which voids a late DELETE.
+Nothing is deleted before the nominated Pods have passed a dry run: a gang that a policy refuses cannot use
+the room. Then a victim gets the condition DisruptionTarget, by which a Job can tell a preemption from a
+failure. If the preemptor no longer needs the room, the condition is taken back, which voids a late DELETE.
 """
 
 from collections.abc import Sequence
 from typing import Final
 
 from ganger.domain.kube.messages import PREEMPTED
-from ganger.domain.log.events import Payload, PodEvicted, PodNominated, PodUpdated
+from ganger.domain.log.events import Payload, PodEvicted, PodUpdated
 from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.domain.state.queue import Lane
 from ganger.live.scheduling.carrier import Scene
 from ganger.live.scheduling.last_check import decision_about
-from ganger.live.scheduling.pod_requests import PodRequests, log
+from ganger.live.scheduling.pod_requests import PodRequests
 
 _MARK, _DELETE, _SPARE = "mark the victim", "delete the victim", "spare the victim"
 _NOT_TRIED: Final = (None, Lane.GATED, Lane.INCOMPLETE)
@@ -54,19 +53,13 @@ class Evictor:
             name: _Victim(scene, pod) for name, pod in pods.items() if name not in self._victims
         }
         can_bind = self._check_preemptors(scene)
-        facts: list[Payload] = []
+        spared = []
         for name, pod in pods.items():
             victim = self._victims[name]
             if victim.turn(scene, pod, can_bind=can_bind.get(victim.preemptor)):
                 del self._victims[name]
-                facts.append(PodUpdated(key=pod.key, group=pod.group, node=pod.bound_to, spared=True))
-        refused = {each.entity for each in self._dry_runs.values() if each.is_refused}
-        facts += [
-            PodNominated(group=pod.group, pod=pod.key, uid=pod.uid)
-            for pod in map(state.pods.__getitem__, state.nominated)
-            if state.entity_name(pod) in refused
-        ]
-        return facts
+                spared.append(PodUpdated(key=pod.key, group=pod.group, node=pod.bound_to, spared=True))
+        return spared
 
     def close(self) -> None:
         for victim in self._victims.values():
@@ -89,23 +82,17 @@ class Evictor:
 
 
 class _DryRun:
-    """Of a Pod on its nominated node."""
+    """Of a Pod on its nominated node. It is repeated, with a growing pause, until it passes."""
 
     def __init__(self, scene: Scene, pod: Pod, entity: str) -> None:
-        self.entity, self.is_refused = entity, False
         self._requests = PodRequests(scene, pod, entity)
         self._node = str(pod.nominated)
         self._has_passed = False
 
     def turn(self, scene: Scene) -> bool:
         if (taken := self._requests.answer(scene.now)) is not None:
-            _, answer = taken
-            self._has_passed, self.is_refused = answer.ok, self._requests.refuses(answer)
-            if self.is_refused:
-                log.warning(
-                    "%s preempts nothing, since its binding is refused: %s", self.entity, answer.message
-                )
-        if not (self._has_passed or self.is_refused) and self._requests.may_ask(scene.now):
+            self._has_passed = taken[1].ok
+        if not self._has_passed and self._requests.may_ask(scene.now):
             self._requests.bind(scene, self._node, {}, is_dry=True)
         return self._has_passed
 

@@ -201,7 +201,8 @@ def test_nothing_is_deleted_for_a_gang_that_a_policy_refuses(world):
     preempt(world)
     world.server.denied.add("ns/high-1")
     world.run()
-    assert (world.server.deleted, world.state.evicted, world.state.nominated) == ([], {}, {})
+    assert world.server.deleted == []
+    assert not any("DisruptionTarget" in conditions_of(pod) for pod in world.server.pods().values())
     world.server.denied.clear()
     world.run(seconds=100)
     assert len(world.server.deleted) == 3

@@ -139,9 +139,10 @@ class Binding(RuleBasedStateMachine):
         assert replay(StoredLog(self.world.log)).same
 
     def _come_to_rest(self):
-        """Policies go on refusing. Nothing else goes wrong."""
+        """Policies go on refusing, but not a preemptor, which would wait for ever."""
         world, server = self.world, self.server
         for _ in range(200):
+            server.denied -= world.state.nominated.keys()
             while server.requests:
                 self._carry_out(0)
             server.serve_all()
@@ -162,6 +163,7 @@ def test_bindings_and_evictions_are_safe_in_any_order(sqlite_store):
             max_examples=rounds(20, ci=100),
             stateful_step_count=25,
             deadline=None,
+            derandomize=True,
             suppress_health_check=list(HealthCheck),
         ),
     )
