@@ -3,7 +3,7 @@
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help demo test lint format bench soak pictures lock clean force
+.PHONY: help demo demo-cluster test lint format bench soak pictures lock clean force
 
 # No setting of one's own shell or pip sends packages, or Python's eyes, elsewhere than to .venv.
 unexport PYTHONHOME PYTHONPATH PYTHONSAFEPATH PIP_CONSTRAINT PIP_PREFIX PIP_ROOT PIP_TARGET
@@ -21,10 +21,13 @@ COMPILE := .venv/bin/uv pip compile --quiet --upgrade --universal --fork-strateg
 	--python-version 3.11 --generate-hashes --no-header --annotation-style line
 
 help: ## print this list
-	@sed -n 's/^\([a-z]*\):.*## /  make \1	/p' Makefile | expand -t 16
+	@sed -n 's/^\([a-z-]*\):.*## /  make \1	/p' Makefile | expand -t 21
 
 demo: .venv/runtime ## run the trace of a real GPU cluster, and ask why a gang had to wait
 	@$(VENV_PYTHON) -m examples.demo
+
+demo-cluster: .venv/dev ## run two Jobs on a real control plane, with kube-scheduler and with ganger
+	@PYTHONPATH=tests $(VENV_PYTHON) -m real_cluster.two_jobs
 
 test: lint ## check everything: style, types, imports, tests; CI=true runs all rounds; ARGS=-x goes to pytest
 	$(VENV_PYTHON) -m pytest --numprocesses=auto --dist=worksteal $(ARGS)
@@ -40,10 +43,10 @@ format: .venv/dev ## rewrite the code in the style that lint checks
 	$(VENV_PYTHON) -m ruff format .
 
 bench: .venv/dev ## measure; ONLY=fold measures one thing
-	@$(VENV_PYTHON) -m benchmarks $(ONLY)
+	@PYTHONPATH=tests $(VENV_PYTHON) -m benchmarks $(ONLY)
 
-soak: .venv/dev ## kill, pause and overload servers for ten minutes; ONLY=kills MINUTES=60 SEED=1
-	@PYTHONPATH=tests $(VENV_PYTHON) -m soak $(ONLY) $(MINUTES:%=--minutes=%) $(SEED:%=--seed=%)
+soak: .venv/dev ## kill, pause and overload servers for ten minutes; ONLY=kills MINUTES=60 ROUNDS=20 SEED=1
+	@PYTHONPATH=tests $(VENV_PYTHON) -m soak $(ONLY) $(MINUTES:%=--minutes=%) $(ROUNDS:%=--rounds=%) $(SEED:%=--seed=%)
 
 pictures: .venv/dev ## take the pictures of the web page for the docs; needs Chromium
 	@PYTHONPATH=tests $(VENV_PYTHON) -m pictures

@@ -29,6 +29,7 @@ MODULES = {
     "quota": ("P39",),
     "why": ("P60", "P61", "P62", "P63", "P64", "P65"),
     "why_large": ("P66",),
+    "schedule": ("P70",),
 }
 """The modules, with the rows that each measures."""
 

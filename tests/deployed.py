@@ -13,6 +13,7 @@ import yaml
 
 REPO = Path(__file__).parents[1]
 POSTGRESQL, SQLITE = VARIANTS = REPO / "deploy", REPO / "deploy" / "sqlite"
+SCHEDULER = REPO / "deploy" / "scheduler"
 
 
 @cache

@@ -25,6 +25,13 @@ TIMEOUT_S = 120
 POD_GROUPS_SINCE = 37
 """The minor version of Kubernetes which first has PodGroups in v1beta1."""
 
+HOW_TO_INSTALL = """\
+This needs the programs of a control plane: etcd, kube-apiserver, kube-controller-manager and kube-scheduler.
+Install them, and name their folder:
+
+    micromamba create --prefix ~/kube --channel conda-forge kubernetes-server=1.34 etcd
+    export KUBEBUILDER_ASSETS=~/kube/bin"""
+
 needs_assets = pytest.mark.skipif(
     not ASSETS, reason="KUBEBUILDER_ASSETS names no folder with kube-apiserver and etcd"
 )
@@ -48,6 +55,11 @@ class RealApiServer(NamedTuple):
             assert reply.status_code == 201, reply.text
 
 
+def has_programs() -> bool:
+    programs = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
+    return bool(ASSETS) and all(Path(ASSETS or "", each).is_file() for each in programs)
+
+
 def _free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port: int = taken.getsockname()[1]
@@ -55,12 +67,13 @@ def _free_port() -> int:
 
 
 @contextmanager
-def _running(folder: Path, program: str, **options: object) -> Iterator[None]:
+def running(folder: Path, program: str, **options: object) -> Iterator[subprocess.Popen[bytes]]:
+    """A program of the control plane, with its log in `folder`."""
     words = [f"--{name.replace('_', '-')}={value}" for name, value in options.items()]
     with (folder / f"{program}.log").open("wb") as log:
         process = subprocess.Popen([Path(ASSETS or "", program), *words], cwd=folder, stdout=log, stderr=log)
         try:
-            yield
+            yield process
         finally:
             process.kill()  # its data is thrown away, and an orderly end waits for open watches
             process.wait(TIMEOUT_S)
@@ -87,7 +100,7 @@ def real_api_server(
     peers = f"http://127.0.0.1:{_free_port()}"
     with ExitStack() as stack:
         stack.enter_context(
-            _running(
+            running(
                 folder,
                 "etcd",
                 advertise_client_urls=etcd,
@@ -100,7 +113,7 @@ def real_api_server(
             )
         )
         stack.enter_context(
-            _running(
+            running(
                 folder,
                 "kube-apiserver",
                 advertise_address="127.0.0.1",
@@ -141,10 +154,10 @@ def real_api_server(
             if controllers:
                 fast = {"kube_api_qps": 1000, "kube_api_burst": 1000}
                 stack.enter_context(
-                    _running(folder, "kube-controller-manager", controllers=controllers, **fast, **common)
+                    running(folder, "kube-controller-manager", controllers=controllers, **fast, **common)
                 )
             if scheduler:
-                stack.enter_context(_running(folder, "kube-scheduler", **common))
+                stack.enter_context(running(folder, "kube-scheduler", **common))
             yield server
 
 

@@ -8,13 +8,14 @@ from typing import Any
 import click
 import pytest
 
-from deployed import REPO, SQLITE, VARIANTS, arguments, containers, deployed, mount_certificate
+from deployed import REPO, SCHEDULER, SQLITE, VARIANTS, arguments, containers, deployed, mount_certificate
 from ganger.cli.main import ganger
 from ganger.domain.log.scheduler_version import VERSION
 
 PAGE = (REPO / "docs" / "operate.md").read_text()
 OVERLAY = re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL)
-each_variant = pytest.mark.parametrize("folder", VARIANTS, ids=lambda folder: folder.name)
+each_recorder = pytest.mark.parametrize("folder", VARIANTS, ids=lambda folder: folder.name)
+each_variant = pytest.mark.parametrize("folder", [*VARIANTS, SCHEDULER], ids=lambda folder: folder.name)
 
 
 def _parsed(words: list[str]) -> dict[str, Any]:
@@ -60,16 +61,21 @@ def test_the_service_leads_to_a_protected_server(folder: Path, tmp_path: Path) -
 
 @each_variant
 def test_each_service_account_has_the_roles_of_its_command(folder: Path) -> None:
-    needs = {"record": "ganger-recorder", "--auth=kubernetes": "system:auth-delegator"}
+    needs = {
+        "record": ["ganger-recorder"],
+        "schedule": ["ganger-recorder", "ganger-scheduler"],
+        "--auth=kubernetes": ["system:auth-delegator"],
+    }
     bound = {
         (subject["namespace"], subject["name"], binding["roleRef"]["name"])
         for binding in deployed("ClusterRoleBinding", folder).values()
         for subject in binding["subjects"]
     }
     assert bound == {
-        ("ganger", pod["spec"]["serviceAccountName"], needs[word])
+        ("ganger", pod["spec"]["serviceAccountName"], role)
         for pod, container in containers(folder)
         for word in needs.keys() & container["args"]
+        for role in needs[word]
     }
     assert {account for _, account, _ in bound} == deployed("ServiceAccount", folder).keys()
 
@@ -87,11 +93,18 @@ def test_every_container_is_this_version_and_restricted(folder: Path) -> None:
         }.items()
 
 
-@each_variant
+@each_recorder
 def test_the_schema_is_upgraded_while_no_recorder_runs(folder: Path) -> None:
     spec = deployed("Deployment", folder)["ganger-recorder"]["spec"]
     assert (spec["replicas"], spec["strategy"]["type"]) == (1, "Recreate")
     assert [each["args"] for each in spec["template"]["spec"]["initContainers"]] == [["db", "upgrade"]]
+
+
+def test_two_schedulers_replace_the_recorder() -> None:
+    found = deployed("Deployment", SCHEDULER)
+    assert found.keys() == {"ganger-scheduler", "ganger-server"}
+    spec = found["ganger-scheduler"]["spec"]
+    assert (spec["replicas"], spec["strategy"]["type"]) == (2, "Recreate")
 
 
 @each_variant

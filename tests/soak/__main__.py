@@ -1,4 +1,4 @@
-"""`python -m soak [ONLY] [--minutes N] [--seed N]`: run the scenarios, and print one table."""
+"""`python -m soak [ONLY] [--minutes N | --rounds N] [--seed N]`: run the scenarios, and print one table."""
 
 import argparse
 import importlib
@@ -17,6 +17,7 @@ from rich.console import Console
 from rich.table import Table
 
 from postgres import Postgres
+from real_api_server import HOW_TO_INSTALL, has_programs
 from soak.figures import Figures
 from soak.harness import Harness
 
@@ -31,27 +32,41 @@ SCENARIOS = (
     "starve",
     "clusters",
     "backups",
+    "scheduler",
 )
+MINUTES = 10
+SCHEDULER_ROUNDS = 200
+"""Of `scheduler`, if it runs alone and no length is given."""
 
 
 def main() -> int:
-    """0 if every promise was kept, 1 if not, 130 if it was interrupted."""
+    """0 if every promise was kept, 1 if not, 2 if programs are missing, 130 if it was interrupted."""
     parser = argparse.ArgumentParser(prog="python -m soak", description="Break what is around ganger.")
     parser.add_argument("only", nargs="?", choices=SCENARIOS, help="one scenario instead of all")
-    parser.add_argument("--minutes", type=float, default=10, help="how long all of it takes")
+    length = parser.add_mutually_exclusive_group()
+    length.add_argument("--minutes", type=float, help=f"how long all of it takes; default: {MINUTES}")
+    length.add_argument("--rounds", type=int, help="how many rounds each scenario has")
     parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="makes chance repeatable")
     options = parser.parse_args()
     for each in (signal.SIGINT, signal.SIGTERM):
         signal.signal(each, signal.default_int_handler)  # what was started is ended all the same
-    names = [options.only] if options.only else SCENARIOS
-    seconds = options.minutes * 60 / len(names)
+    names = [options.only] if options.only else list(SCENARIOS)
+    if "scheduler" in names and not has_programs():
+        print(f"`scheduler` is not run. {HOW_TO_INSTALL}", file=sys.stderr)
+        if options.only:
+            return 2
+        names.remove("scheduler")
+    seconds = (MINUTES if options.minutes is None else options.minutes) * 60 / len(names)
+    rounds = options.rounds
+    if options.only == "scheduler" and options.minutes is None and rounds is None:
+        rounds = SCHEDULER_ROUNDS
     found = {}
     print(f"seed {options.seed}", file=sys.stderr)
     try:
         with ExitStack() as stack:
             for name in names:
                 print(f"{name} …", file=sys.stderr)
-                found[name] = _run(name, options.seed, seconds, partial(_postgres, stack))
+                found[name] = _run(name, options.seed, seconds, rounds, partial(_postgres, stack))
     except KeyboardInterrupt:
         return 130
     return _tell(found)
@@ -65,9 +80,11 @@ def _postgres(stack: ExitStack) -> Postgres:
     return server
 
 
-def _run(name: str, seed: int, seconds: float, postgres: Callable[[], Postgres]) -> Figures:
+def _run(
+    name: str, seed: int, seconds: float, rounds: int | None, postgres: Callable[[], Postgres]
+) -> Figures:
     with tempfile.TemporaryDirectory(prefix="ganger-soak-") as folder:
-        harness = Harness(Path(folder), postgres, seed=seed, seconds=seconds)
+        harness = Harness(Path(folder), postgres, seed=seed, seconds=seconds, rounds=rounds)
         try:
             importlib.import_module(f"soak.{name}").run(harness)
         except (AssertionError, httpx2.HTTPError, subprocess.SubprocessError) as error:

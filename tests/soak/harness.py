@@ -34,25 +34,33 @@ _MADE: Final = (201, 409)  # 409: it was made by a request that had no answer
 class Harness:
     """One run of a scenario, with files in `folder`: chance comes from `seed`, rounds begin for `seconds`.
 
+    With `rounds`, there are so many, however long they take.
     `postgres` gives the server that has the databases; it is called only if one is needed.
     """
 
     def __init__(
-        self, folder: Path, postgres: Callable[[], Postgres], *, seed: int = 1, seconds: float = 0.0
+        self,
+        folder: Path,
+        postgres: Callable[[], Postgres],
+        *,
+        seed: int = 1,
+        seconds: float = 0.0,
+        rounds: int | None = None,
     ) -> None:
         self.random = Random(seed)
         self.figures = Figures()
         self.postgres = postgres
-        self._folder = folder
+        self.folder = folder
         self._until = time.monotonic() + seconds
+        self._rounds = rounds
         self._names = count(1)
 
     def rounds(self) -> Iterator[int]:
-        """The number of each round, from 0, until the time is over; there is at least one."""
+        """The number of each round, from 0, until the last one; there is at least one."""
         for number in count():
             self.figures.rounds += 1
             yield number
-            if time.monotonic() >= self._until:
+            if time.monotonic() >= self._until if self._rounds is None else number + 1 >= self._rounds:
                 return
 
     def file(self) -> str:
@@ -81,14 +89,14 @@ class Harness:
         """Run `ganger`, which reads `given`; what it prints is kept."""
         command = [*through, str(GANGER), "--store", store, *words]
         return subprocess.run(
-            command, cwd=self._folder, input=given.encode(), stdout=subprocess.PIPE, check=False
+            command, cwd=self.folder, input=given.encode(), stdout=subprocess.PIPE, check=False
         )
 
     @contextmanager
     def serving(self, store: str, *words: str, through: Sequence[str] = ()) -> Iterator[Server]:
         """A server of `store`, whose memory is measured and whose log has to be free of tracebacks."""
         ended = Event()
-        with serving(self._folder, *words, store=store, through=through) as server:
+        with serving(self.folder, *words, store=store, through=through) as server:
             measuring = Thread(target=self._measure, args=(server.process.pid, ended))
             measuring.start()
             try:
@@ -106,7 +114,7 @@ class Harness:
         """Send a signal to a command at some moment; it has to end, and not by an error."""
         command = [str(GANGER), "--store", store, *words]
         with subprocess.Popen(
-            command, cwd=self._folder, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE
+            command, cwd=self.folder, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE
         ) as process:
             time.sleep(after_s)
             process.send_signal(signal_number)

@@ -1,0 +1,48 @@
+"""Compares the scheduler's log with the API server."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from ganger.domain.state.queue import Lane
+from ganger.store.engine import open_store
+from ganger.testing.manifests import Manifest
+from ganger.worker.clocks import SystemClock
+from ganger.worker.cluster import Cluster
+from real_cluster.cluster import RealCluster, node_of
+
+
+@contextmanager
+def reading(location: str) -> Iterator[Cluster]:
+    """The log that a scheduler writes. A store in a file is created."""
+    store = open_store(location, create=True)
+    try:
+        yield Cluster.open(store, "default", clock=SystemClock())
+    finally:
+        store.close()
+
+
+def unrest(log: Cluster, cluster: RealCluster, pods: dict[str, Manifest]) -> list[str]:
+    """How the State differs from `pods` and the nodes of the server, and what is still to decide or bind."""
+    log.refresh()
+    state = log.state
+    known = {
+        (each.key, each.uid, each.node, each.phase, each.deletion is not None, *each.labels)
+        for each in state.pods.values()
+    }
+    listed = {_facts(name, each) for name, each in pods.items()}
+    known |= {(name,) for name in state.nodes.names()}
+    listed |= {(name,) for name in cluster.objects("Node")}
+    queue = state.queue.in_order(log.clock.now())
+    return [
+        *(f"only in the State: {each}" for each in known - listed),
+        *(f"only on the server: {each}" for each in listed - known),
+        *(f"still to bind: {key}" for key in state.assumed),
+        *(f"still to try: {each.name}" for lane, each in queue if lane in (Lane.ACTIVE, Lane.BACKOFF)),
+    ]
+
+
+def _facts(name: str, pod: Manifest) -> tuple[object, ...]:
+    metadata = pod["metadata"]
+    labels = sorted(metadata.get("labels", {}).items())
+    is_deleted = "deletionTimestamp" in metadata
+    return f"default/{name}", metadata["uid"], node_of(pod), pod["status"]["phase"], is_deleted, *labels

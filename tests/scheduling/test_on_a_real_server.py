@@ -1,0 +1,88 @@
+"""`ganger schedule` on a real control plane, with the rights of deploy/scheduler/ alone."""
+
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from ganger.replay.simulating.scenarios import Scenario, find_scenarios
+from real_api_server import needs_assets
+from real_cluster import two_jobs
+from real_cluster.at_rest import reading
+from real_cluster.cluster import RealCluster, real_cluster
+from real_cluster.labelled import LabelledRun, obstacles
+from rounds import sample
+from serving import GANGER
+
+TESTS = Path(__file__).parents[1]
+SCENARIOS = [
+    each for each in find_scenarios([TESTS / "cases", TESTS / "conformance"]) if not any(obstacles(each))
+]
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
+    with real_cluster(tmp_path_factory.mktemp("real"), controllers="job") as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def store(shared: RealCluster) -> str:
+    return str(shared.folder / "ganger.db")
+
+
+@pytest.fixture(scope="module")
+def log(store: str):
+    with reading(store) as opened:
+        yield opened
+
+
+@pytest.fixture(scope="module")
+def scheduler(shared: RealCluster, store: str, log) -> Iterator[subprocess.Popen[bytes]]:
+    with shared.ganger(store) as process:
+        yield process
+        assert process.poll() is None, shared.notes()
+    assert "Traceback" not in shared.notes()
+    replay = subprocess.run([GANGER, "--store", store, "replay"], capture_output=True, text=True, check=False)
+    assert replay.returncode == 0, replay.stdout + replay.stderr
+
+
+@pytest.fixture
+def cluster(shared: RealCluster) -> Iterator[RealCluster]:
+    yield shared
+    shared.clear()
+
+
+@needs_assets
+def test_under_kube_scheduler_each_job_holds_half(cluster: RealCluster, scheduler) -> None:
+    """ganger runs meanwhile, and leaves these Pods alone."""
+    held = []
+    with cluster.kube_scheduler():
+        two_jobs.under_kube_scheduler(cluster, lambda _, pods: held.append(two_jobs.holding(pods)))
+    assert held == [{"red": 2, "blue": 2}] * 2
+
+
+@needs_assets
+def test_under_ganger_the_jobs_run_one_after_the_other(cluster: RealCluster, scheduler) -> None:
+    held = []
+    two_jobs.under_ganger(cluster, lambda _, pods: held.append(tuple(two_jobs.holding(pods).values())))
+    assert held in ([(0, 0), (4, 0), (0, 4), (0, 0)], [(0, 0), (0, 4), (4, 0), (0, 0)])
+
+
+@needs_assets
+@pytest.mark.parametrize("scenario", sample(SCENARIOS, every=12), ids=lambda each: each.path.stem)
+def test_a_scenario_comes_out_as_in_a_simulated_cluster(
+    cluster: RealCluster, scheduler, log, scenario: Scenario
+) -> None:
+    assert LabelledRun(cluster, scheduler, log).faults(scenario) == [], cluster.notes()
+
+
+def test_most_scenarios_of_plain_gangs_can_be_written_with_the_labels() -> None:
+    assert len(SCENARIOS) >= 60
+
+
+def test_the_demo_says_what_to_install(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys) -> None:
+    monkeypatch.setattr("real_api_server.ASSETS", str(tmp_path))
+    assert two_jobs.main() == 2
+    assert "kubernetes-server=1.34" in capsys.readouterr().err
