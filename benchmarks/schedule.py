@@ -21,6 +21,7 @@ from real_api_server import HOW_TO_INSTALL, has_programs
 from real_cluster.cluster import RealCluster, gang_labels, node_of, real_cluster, stopped
 
 RUNS: Final = 3
+_LEASE: Final = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ganger"
 
 
 def measure(nodes: int = kube.NODES, gangs: int = kube.GANGS, runs: int = RUNS) -> list[Row]:
@@ -36,6 +37,7 @@ def measure(nodes: int = kube.NODES, gangs: int = kube.GANGS, runs: int = RUNS) 
                 theirs.append(_seconds_to_bind(cluster, process, "default-scheduler", gangs))
             with cluster.ganger(f"{folder}/{run}.db") as process:
                 ours.append(_seconds_to_bind(cluster, process, "ganger", gangs))
+            cluster.client.delete(_LEASE).raise_for_status()  # or the next store has to wait for it
             print(f"kube-scheduler {theirs[-1]:.1f} s, ganger {ours[-1]:.1f} s", file=sys.stderr)
     reference = statistics.median(theirs)
     what = (

@@ -20,7 +20,7 @@ from real_cluster.cluster import (
     stopped,
 )
 
-PATIENCE_S = 60
+PATIENCE_S = 15
 _KINDS = {"Node", "Pod", "PodDisruptionBudget", "PodGroup", "PriorityClass"}
 _SAID_BY_PODS = {"schedulingPolicy", "priority", "priorityClassName", "preemptionPolicy", "workloadRef"}
 

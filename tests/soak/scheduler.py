@@ -133,7 +133,7 @@ class _Attack:
         time.sleep(self._random.uniform(0, 1))
 
     def _pods(self) -> dict[str, Manifest]:
-        """The server's Pods. Only this process frees room, after it has looked, so no overbooking is missed."""
+        """The server's Pods. Room is freed only after such a look, so no overbooking is missed."""
         pods = self._cluster.objects("Pod")
         used: Counter[str] = Counter()
         for each in pods.values():
