@@ -87,9 +87,11 @@ def preempt_for_group(
 
     `members` are those that were in the attempt, in order. `again` tries the group in another node usage.
     """
-    if root.preemption_policy == "Never":
-        return PreemptionResult(texts.NEVER_PREEMPTS, PreemptionAnswer.NEVER)
     pods = [pod for pod, _ in members]
+    # A gang of another system has no policy of its own. Where ganger evicts for it, each Pod can forbid that.
+    asked = pods if root.foreign and state.schedules else ()
+    if "Never" in (root.preemption_policy, *(pod.spec.preemption_policy for pod in asked)):
+        return PreemptionResult(texts.NEVER_PREEMPTS, PreemptionAnswer.NEVER)
     nodes = {pod.nominated for pod in pods if pod.nominated is not None}
     if ending := _ending_on(state, nodes, root.priority):
         return PreemptionResult(texts.ONGOING, PreemptionAnswer.ONGOING, victims=ending, nominations=None)

@@ -8,7 +8,7 @@ from ganger.store.engine import open_store
 from ganger.testing.manifests import Manifest
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
-from real_cluster.cluster import RealCluster, node_of
+from real_cluster.cluster import RealCluster, has_ended, node_of
 
 
 @contextmanager
@@ -26,7 +26,7 @@ def unrest(log: Cluster, cluster: RealCluster, pods: dict[str, Manifest]) -> lis
     log.refresh()
     state = log.state
     known = {
-        (each.key, each.uid, each.node, each.phase, each.deletion is not None, *each.labels)
+        (each.key, each.uid, each.node, each.phase, each.deletion is not None, () if each.terminal else each.labels)
         for each in state.pods.values()
     }
     listed = {_facts(name, each) for name, each in pods.items()}
@@ -42,7 +42,8 @@ def unrest(log: Cluster, cluster: RealCluster, pods: dict[str, Manifest]) -> lis
 
 
 def _facts(name: str, pod: Manifest) -> tuple[object, ...]:
+    """The log does not follow the labels of a Pod that has ended."""
     metadata = pod["metadata"]
-    labels = sorted(metadata.get("labels", {}).items())
+    labels = tuple(sorted(metadata.get("labels", {}).items()))
     is_deleted = "deletionTimestamp" in metadata
-    return f"default/{name}", metadata["uid"], node_of(pod), pod["status"]["phase"], is_deleted, *labels
+    return f"default/{name}", metadata["uid"], node_of(pod), pod["status"]["phase"], is_deleted, () if has_ended(pod) else labels

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from deployed import SCHEDULER, deployed
-from ganger.testing.manifests import Manifest, key_of, pod
+from ganger.testing.manifests import Manifest, pod
 from real_api_server import TIMEOUT_S, RealApiServer, real_api_server, running, wait_until
 from scripted_api_server import write_kubeconfig
 from serving import GANGER
@@ -23,6 +23,7 @@ _PATHS = {
     "Pod": "/api/v1/namespaces/default/pods",
     "PodDisruptionBudget": "/apis/policy/v1/namespaces/default/poddisruptionbudgets",
     "Node": "/api/v1/nodes",
+    "RuntimeClass": "/apis/node.k8s.io/v1/runtimeclasses",
     "PriorityClass": "/apis/scheduling.k8s.io/v1/priorityclasses",
 }
 _DEPLOYED = {
@@ -128,23 +129,29 @@ class RealCluster:
         return {each["metadata"]["name"]: each for each in self._ask("GET", _PATHS[kind])["items"]}
 
     def create(self, *manifests: Manifest) -> None:
-        """Create objects with their `status`. A Node is ready at once, and a PriorityClass can be used."""
+        """Create objects with their `status`. A Node is ready at once, and a class can be used."""
         for manifest in manifests:
             kind, name = manifest["kind"], manifest["metadata"]["name"]
             self._ask("POST", _PATHS[kind], manifest)
             if kind == "Node":
                 self.patch(kind, name, {"spec": {"taints": manifest.get("spec", {}).get("taints")}})
             elif kind == "PriorityClass":
-                wait_until(lambda made=manifest: self._admits_with(made), f"{name} is known")
+                policy = manifest.get("preemptionPolicy", "PreemptLowerPriority")
+                added = {"priority": manifest["value"], "preemptionPolicy": policy}
+                self._await_admission({"priorityClassName": name}, added)
+            elif kind == "RuntimeClass":
+                self._await_admission({"runtimeClassName": name}, {"overhead": manifest["overhead"]["podFixed"]})
             elif "status" in manifest:
                 self.patch(kind, f"{name}/status", {"status": manifest["status"]})
 
-    def _admits_with(self, priority_class: Manifest) -> bool:
-        probe = pod("probe", priorityClassName=key_of(priority_class))
-        reply = self.client.post(_PATHS["Pod"], params={"dryRun": "All"}, json=probe)
-        policy = priority_class.get("preemptionPolicy", "PreemptLowerPriority")
-        wanted = {"priority": priority_class["value"], "preemptionPolicy": policy}
-        return reply.is_success and wanted.items() <= reply.json()["spec"].items()
+    def _await_admission(self, given: Manifest, added: Manifest) -> None:
+        """Wait until a Pod with `given` in its spec gets `added`. Admission reads classes from a cache."""
+
+        def is_added() -> bool:
+            reply = self.client.post(_PATHS["Pod"], params={"dryRun": "All"}, json=pod("probe", **given))
+            return reply.is_success and added.items() <= reply.json()["spec"].items()
+
+        wait_until(is_added, f"admission knows {given}")
 
     def patch(self, kind: str, name: str, changes: Manifest) -> None:
         self._ask("PATCH", f"{_PATHS[kind]}/{name}", changes)
@@ -196,7 +203,7 @@ class RealCluster:
 
     def _ask(self, method: str, path: str, body: object = None, *, may_be_gone: bool = False) -> Any:
         media = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        content = None if body is None else json.dumps(body)
+        content = None if body is None else json.dumps(body, default=str)
         reply = self.client.request(method, path, content=content, headers={"Content-Type": media})
         assert reply.is_success or (may_be_gone and reply.status_code == 404), reply.text
         return reply.json()

@@ -20,7 +20,7 @@ from real_cluster.cluster import (
     stopped,
 )
 
-PATIENCE_S = 15
+PATIENCE_S = 60
 _KINDS = {"Node", "Pod", "PodDisruptionBudget", "PodGroup", "PriorityClass"}
 _SAID_BY_PODS = {"schedulingPolicy", "priority", "priorityClassName", "preemptionPolicy", "workloadRef"}
 
@@ -118,6 +118,10 @@ class LabelledRun:
             if group := _group_of(manifest):
                 del spec["schedulingGroup"]
                 manifest["metadata"].setdefault("labels", {}).update(self._labels(group))
+            if "overhead" in spec:  # a real server takes it only from a RuntimeClass
+                name = spec["runtimeClassName"] = manifest["metadata"]["name"]
+                runtime = {"metadata": {"name": name}, "handler": "any", "overhead": {"podFixed": spec["overhead"]}}
+                self._cluster.create({"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", **runtime})
         return manifest
 
     def _delete(self, targets: list[str]) -> None:

@@ -105,8 +105,9 @@ class _Attack:
         self._replicas = [each if each.poll() is None else self._start() for each in self._replicas]
 
     def _leader(self) -> subprocess.Popen[bytes] | None:
-        holders = "".join(each.holder or "" for each in leases.unsettled(self._log.log.store))
-        return next((each for each in self._replicas if f"/{each.pid}/" in holders), None)
+        standing = leases.standing_of(self._log.log.store, "default")
+        holder = (standing and standing.holder) or ""
+        return next((each for each in self._replicas if f"/{each.pid}/" in holder), None)
 
     def _add_gangs(self, leader: subprocess.Popen[bytes]) -> None:
         figures = self._harness.figures
