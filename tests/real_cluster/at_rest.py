@@ -26,7 +26,14 @@ def unrest(log: Cluster, cluster: RealCluster, pods: dict[str, Manifest]) -> lis
     log.refresh()
     state = log.state
     known = {
-        (each.key, each.uid, each.node, each.phase, each.deletion is not None, () if each.terminal else each.labels)
+        (
+            each.key,
+            each.uid,
+            each.node,
+            each.phase,
+            each.deletion is not None,
+            () if each.terminal else each.labels,
+        )
         for each in state.pods.values()
     }
     listed = {_facts(name, each) for name, each in pods.items()}
@@ -46,4 +53,11 @@ def _facts(name: str, pod: Manifest) -> tuple[object, ...]:
     metadata = pod["metadata"]
     labels = tuple(sorted(metadata.get("labels", {}).items()))
     is_deleted = "deletionTimestamp" in metadata
-    return f"default/{name}", metadata["uid"], node_of(pod), pod["status"]["phase"], is_deleted, () if has_ended(pod) else labels
+    return (
+        f"default/{name}",
+        metadata["uid"],
+        node_of(pod),
+        pod["status"]["phase"],
+        is_deleted,
+        () if has_ended(pod) else labels,
+    )

@@ -140,7 +140,9 @@ class RealCluster:
                 added = {"priority": manifest["value"], "preemptionPolicy": policy}
                 self._await_admission({"priorityClassName": name}, added)
             elif kind == "RuntimeClass":
-                self._await_admission({"runtimeClassName": name}, {"overhead": manifest["overhead"]["podFixed"]})
+                self._await_admission(
+                    {"runtimeClassName": name}, {"overhead": manifest["overhead"]["podFixed"]}
+                )
             elif "status" in manifest:
                 self.patch(kind, f"{name}/status", {"status": manifest["status"]})
 

@@ -120,7 +120,11 @@ class LabelledRun:
                 manifest["metadata"].setdefault("labels", {}).update(self._labels(group))
             if "overhead" in spec:  # a real server takes it only from a RuntimeClass
                 name = spec["runtimeClassName"] = manifest["metadata"]["name"]
-                runtime = {"metadata": {"name": name}, "handler": "any", "overhead": {"podFixed": spec["overhead"]}}
+                runtime = {
+                    "metadata": {"name": name},
+                    "handler": "any",
+                    "overhead": {"podFixed": spec["overhead"]},
+                }
                 self._cluster.create({"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", **runtime})
         return manifest
 

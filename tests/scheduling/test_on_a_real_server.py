@@ -12,7 +12,6 @@ from real_cluster import two_jobs
 from real_cluster.at_rest import reading
 from real_cluster.cluster import RealCluster, real_cluster
 from real_cluster.labelled import LabelledRun, obstacles
-from rounds import sample
 from serving import GANGER
 
 TESTS = Path(__file__).parents[1]
@@ -71,15 +70,16 @@ def test_under_ganger_the_jobs_run_one_after_the_other(cluster: RealCluster, sch
 
 
 @needs_assets
-@pytest.mark.parametrize("scenario", sample(SCENARIOS, every=12), ids=lambda each: each.path.stem)
+@pytest.mark.sampled(every=16)
+@pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda each: each.path.stem)
 def test_a_scenario_comes_out_as_in_a_simulated_cluster(
     cluster: RealCluster, scheduler, log, scenario: Scenario
 ) -> None:
     assert LabelledRun(cluster, scheduler, log).faults(scenario) == [], cluster.notes()
 
 
-def test_most_scenarios_of_plain_gangs_can_be_written_with_the_labels() -> None:
-    assert len(SCENARIOS) >= 60
+def test_no_scenario_is_left_out_unnoticed() -> None:
+    assert len(SCENARIOS) >= 78
 
 
 def test_the_demo_says_what_to_install(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys) -> None:

@@ -344,3 +344,12 @@ def test_whatif_and_remedies_start_a_gang(sqlite_store, from_the_start):
     assert [(each.without.bound, each.changed.bound) for each in found.differences] == [(0, 3)]
     told = why(cluster, kind_named("podgroup"), "default/g", budget=SearchBudget(None))
     assert ("addNodes", True) in [(each.kind, each.proved) for each in told.would_help]
+
+
+@pytest.mark.parametrize(("policy", "evicts"), [("PreemptLowerPriority", True), ("Never", False)])
+def test_a_labelled_gang_preempts_only_if_its_pods_allow_it(policy, evicts):
+    world, members = Scheduled(gpus=2), gang("g", 2, priority=9)
+    members[1]["spec"]["preemptionPolicy"] = policy
+    world.see(pod("low", on="n"), *members)
+    world.run()
+    assert bool(world.state.evicted) is evicts
