@@ -44,7 +44,7 @@ from ganger.domain.log.events import (
     VerdictObserved,
 )
 from ganger.domain.log.unchecked_names import as_name
-from ganger.domain.state.gang_labels import GANG_NAME
+from ganger.domain.state.gating import GANG_NAME
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.live.foreign.adapter import Adapter, ForeignGang
 from ganger.live.foreign.groups import MadeGroup, groups_of

@@ -5,7 +5,7 @@ from itertools import count
 from build import START
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.gang_labels import GANG_MINIMUM, GANG_NAME
+from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.live.recording.writer import RecordWriter
 from ganger.live.scheduling.binder import Binder
 from ganger.live.scheduling.carrier import Scene

@@ -4,14 +4,22 @@ One Pod that is held back holds back its whole entity. Source: kube-scheduler 1.
 DynamicResources and GangScheduling; KEP-4671, KEP-6012.
 """
 
+import re
+from collections.abc import Iterable
+from typing import Final
+
 from ganger.domain.kube.messages import skipped
-from ganger.domain.state.gang_labels import unreadable_minimum
 from ganger.domain.state.group_forest import Chain
 from ganger.domain.state.incomplete_tree import flaw_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod, Waiting
 from ganger.domain.state.queue import OWN_PLUGIN, Hold, Lane
 from ganger.domain.state.state import State
 
+GANG_NAME: Final = "pod-group.scheduling.sigs.k8s.io/name"
+GANG_MINIMUM: Final = "pod-group.scheduling.sigs.k8s.io/min-available"
+"""The two labels with which Pods declare a gang that has no object."""
+
+_MINIMUM_RULE: Final = "must be a whole number of at least 1"
 _BELOW_MINIMUM = Hold(
     Lane.GATED, "GangScheduling", "waiting for minCount pods from a gang to appear in scheduling queue"
 )
@@ -77,3 +85,21 @@ def _gates(pod: Pod) -> Hold:
 
 def _terminating(pod: Pod) -> Hold:
     return Hold(Lane.GATED, OWN_PLUGIN, skipped(pod.key))
+
+
+def minimum_in(text: str) -> int | None:
+    """The number of Pods in `text`; None if it is none that a gang can need."""
+    return int(text) or None if re.fullmatch("[0-9]{1,9}", text) else None
+
+
+def unreadable_minimum(pods: Iterable[Pod]) -> str | None:
+    """What is wrong with the minimum in the labels of one of `pods`; None if nothing, or they have none."""
+    for pod in pods:
+        labels = dict(pod.labels)
+        if GANG_NAME not in labels:
+            return None
+        text = labels.get(GANG_MINIMUM)
+        if minimum_in(text or "") is None:
+            found = "Required value" if text is None else f'Invalid value: "{text}"'
+            return f"pod {pod.name}: metadata.labels[{GANG_MINIMUM}]: {found}: {_MINIMUM_RULE}"
+    return None

@@ -1,6 +1,6 @@
 """Gangs that two labels of their Pods declare, for which a cluster needs no CRD."""
 
-from ganger.domain.state.gang_labels import GANG_MINIMUM, GANG_NAME, minimum_in
+from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME, minimum_in
 from ganger.live.foreign.adapter import Adapter, ForeignGang
 from ganger.live.kept_objects import KeptPod
 

@@ -17,7 +17,7 @@ from ganger.domain.kube import kinds
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.gang_labels import GANG_MINIMUM, GANG_NAME
+from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.volumes.facts import SELECTED_NODE
 from ganger.live.api_server.kubeconfig import access_by

@@ -12,7 +12,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.gang_labels import GANG_MINIMUM, GANG_NAME
+from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.incomplete_tree import as_of
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
