@@ -3,7 +3,7 @@
 import subprocess
 import time
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from itertools import count
 from typing import Final
@@ -95,14 +95,25 @@ class _Attack:
         else:
             with stopped(leader):
                 self._pause(leader, is_long=number % 10 == 3)
-        self._harness.wait(lambda: not any(self._untold()), MOST_S, "until all gangs are whole or told")
+        self._await_none(self._untold, f"in round {number} until all gangs are whole or told")
         self._end_gangs()
-        self._harness.wait(lambda: not self._unrest(), MOST_S, "until the State equals the server's lists")
-        if self._harness.figures.broken:
-            self._harness.figures.check(False, f"round {number}: {[*self._untold(), *self._unrest()]}")
+        self._await_none(self._unrest, f"in round {number} until the State equals the server's lists")
         ended = [each for each in self._replicas if each.poll() is not None and each is not leader]
         self._harness.figures.check(not ended, f"a replica has ended by itself: {self._cluster.notes()}")
         self._replicas = [each if each.poll() is None else self._start() for each in self._replicas]
+
+    def _await_none(self, faults: Callable[[], Iterable[str]], what: str) -> None:
+        """If that takes too long, tell the faults that were seen last, and what the replicas have said."""
+        last: list[str] = []
+
+        def are_gone() -> bool:
+            found = list(faults())
+            last[:] = found or last
+            return not found
+
+        self._harness.wait(are_gone, MOST_S, what)
+        if self._harness.figures.broken:
+            self._harness.figures.check(False, f"last seen: {last}\n{self._cluster.notes()[-3000:]}")
 
     def _leader(self) -> subprocess.Popen[bytes] | None:
         standing = leases.standing_of(self._log.log.store, "default")
