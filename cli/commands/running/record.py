@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 )
 @following_options
 @pass_settings
-def command(settings: Settings, namespaces: tuple[str, ...], **given: Any) -> None:
+def command(settings: Settings, /, namespaces: tuple[str, ...], **given: Any) -> None:
     """Record a running cluster, so that you can ask about its past.
 
     The recorder only lists and watches. It runs until it is interrupted, and goes on where it stopped when

@@ -33,7 +33,7 @@ _LONGEST_NAME = 253
 @following_options
 @pass_settings
 def command(
-    settings: Settings, name: str, preempt_others: bool, namespaces: tuple[str, ...], **given: Any
+    settings: Settings, /, name: str, preempt_others: bool, namespaces: tuple[str, ...], **given: Any
 ) -> None:
     """Schedule the gangs of a running cluster, and record it.
 
