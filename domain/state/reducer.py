@@ -41,7 +41,7 @@ from ganger.domain.nodes.plugins.claims.claimant import ExtendedClaim
 from ganger.domain.nodes.plugins.claims.extended_resources import made_claims
 from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.backoff import backoff_us, due_after
-from ganger.domain.state.claim_changes import changed_by
+from ganger.domain.state.claims.claim_changes import changed_by
 from ganger.domain.state.conditions import SCHEDULER_ERROR, write_conditions
 from ganger.domain.state.gating import hold_of_group, hold_of_pod
 from ganger.domain.state.incomplete_tree import reported, reports_incomplete

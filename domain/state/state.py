@@ -25,7 +25,7 @@ from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_table import NodeTable
 from ganger.domain.nodes.plugins.claims.claimant import Claimant, ContainerRequest
 from ganger.domain.state.budgets import DisruptionBudget
-from ganger.domain.state.claim_index import ClaimIndex
+from ganger.domain.state.claims.claim_index import ClaimIndex
 from ganger.domain.state.group_forest import Chain, Forest, Tree
 from ganger.domain.state.objects import (
     COMPOSITE,

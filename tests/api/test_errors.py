@@ -132,8 +132,10 @@ def test_an_answer_to_a_wrong_method_names_the_right_ones(api: Api) -> None:
             (
                 400,
                 "BadRequest",
-                "body, document 1, line 1, column 149996: it has more than 50,000 values: "
-                "use JSON, or split it",
+                (
+                    "body, document 1, line 1, column 149996: it has more than 50,000 values: "
+                    "use JSON, or split it"
+                ),
             ),
             id="too much YAML",
         ),

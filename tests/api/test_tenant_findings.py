@@ -51,7 +51,9 @@ def test_a_tenant_reads_its_cause_and_nothing_of_the_other_tenant(api, tmp_path,
     assert [each["code"] for each in shown] == [each["code"] for each in whole]
     if name != "webhook-down":  # the name of a webhook can be that of another tenant
         own = [
-            (one["text"], other["text"]) for one, other in zip(whole, shown) if not SECRET.search(one["text"])
+            (one["text"], other["text"])
+            for one, other in zip(whole, shown, strict=True)
+            if not SECRET.search(one["text"])
         ]
         assert all(one == other for one, other in own), own
     if CASES[name]["exit"]:

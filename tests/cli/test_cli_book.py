@@ -105,8 +105,10 @@ def test_how_long_to_look_for_what_would_help(book: MemoryCluster, ganger: Gange
         "to": "1",
         "evicts": [],
         "commands": [
-            "kubectl patch podgroup.scheduling.k8s.io big --type=merge "
-            """-p '{"spec":{"schedulingPolicy":{"gang":{"minCount":1}}}}' -n default"""
+            (
+                "kubectl patch podgroup.scheduling.k8s.io big --type=merge "
+                """-p '{"spec":{"schedulingPolicy":{"gang":{"minCount":1}}}}' -n default"""
+            )
         ],
         "remains": "",
         "loses": [],

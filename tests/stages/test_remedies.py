@@ -226,7 +226,8 @@ def test_remedies_are_ordered_by_harm():
         remedy("lowerRequest"),
         remedy("uncordon", proved=False),
     ]
-    assert sorted(ordered[::-1], key=least_harm_first) == ordered
+    backwards = ordered[::-1]
+    assert sorted(backwards, key=least_harm_first) == ordered
 
 
 def test_a_remedy_says_who_else_gains_or_loses(tmp_path):

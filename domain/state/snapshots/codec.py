@@ -6,7 +6,7 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.state.budgets import DisruptionBudget
-from ganger.domain.state.claim_index import ClaimIndex
+from ganger.domain.state.claims.claim_index import ClaimIndex
 from ganger.domain.state.objects import (
     Absence,
     NodeRecord,

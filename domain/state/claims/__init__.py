@@ -1,0 +1,1 @@
+"""The volumes and devices of a State: who claims them, and what decisions do to them."""
