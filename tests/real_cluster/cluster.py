@@ -97,9 +97,9 @@ class RealCluster:
         wait_until(lambda: self.client.get(_PATHS["Node"], headers=as_scheduler).is_success, "roles hold")
 
     @contextmanager
-    def ganger(self, store: str) -> Iterator[subprocess.Popen[bytes]]:
+    def ganger(self, store: str, *options: str) -> Iterator[subprocess.Popen[bytes]]:
         """`ganger schedule`, with the token of its service account. It is killed at the end."""
-        command = [GANGER, "--store", store, "schedule", "--kubeconfig", self._kubeconfig]
+        command = [GANGER, "--store", store, "schedule", "--kubeconfig", self._kubeconfig, *options]
         with (self.folder / f"ganger-{next(self._starts)}.log").open("wb") as log:
             process = subprocess.Popen(command, stdout=log, stderr=log)
         try:
