@@ -1,16 +1,19 @@
 """`ganger schedule` on a real control plane, with the rights of deploy/scheduler/ alone."""
 
+import re
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
+import httpx2
 import pytest
 
 from ganger.replay.simulating.scenarios import Scenario, find_scenarios
-from real_api_server import needs_assets
+from ganger.testing.manifests import node, pod
+from real_api_server import ASSETS, needs_assets, wait_until
 from real_cluster import two_jobs
 from real_cluster.at_rest import reading
-from real_cluster.cluster import RealCluster, real_cluster
+from real_cluster.cluster import RealCluster, gang_labels, is_unschedulable, real_cluster
 from real_cluster.labelled import LabelledRun, obstacles
 from serving import GANGER
 
@@ -39,7 +42,7 @@ def log(store: str):
 
 @pytest.fixture(scope="module")
 def scheduler(shared: RealCluster, store: str, log) -> Iterator[subprocess.Popen[bytes]]:
-    with shared.ganger(store) as process:
+    with shared.ganger(store, "--metrics-port", "0") as process:
         yield process
         assert process.poll() is None, shared.notes()
     assert "Traceback" not in shared.notes()
@@ -76,6 +79,22 @@ def test_a_scenario_comes_out_as_in_a_simulated_cluster(
     cluster: RealCluster, scheduler, log, scenario: Scenario
 ) -> None:
     assert LabelledRun(cluster, scheduler, log).faults(scenario) == [], cluster.notes()
+
+
+@needs_assets
+def test_kubectl_and_prometheus_tell_of_a_refused_gang(cluster: RealCluster, scheduler) -> None:
+    members = [pod(f"big-{i}", gpu=3, labels=gang_labels("big", 2), schedulerName="ganger") for i in range(2)]
+    cluster.create(node("small", gpu=4), *members)
+    cluster.wait_for(lambda pods: all(map(is_unschedulable, pods.values())), "both members are refused")
+    kubectl = [Path(ASSETS or "", "kubectl"), "--kubeconfig", cluster.folder / "admin.kubeconfig"]
+    describe = [*kubectl, "--cache-dir", cluster.folder / "cache", "describe", "pod", "big-0"]
+    cause = re.compile(r"Warning +FailedScheduling .* ganger .* Because: .*gpu")
+    wait_until(lambda: cause.search(subprocess.check_output(describe, text=True)), "kubectl has the cause")
+    url = re.findall(r"metrics at (\S+)", cluster.notes())[-1]
+    timed = re.compile(r'podgroup_scheduling_attempt_duration_seconds_count.*"unschedulable"} [1-9]')
+    wait_until(lambda: timed.search(httpx2.get(url, trust_env=False).text), "the attempt is in the metrics")
+    assert 'name="ganger"} 1.0' in httpx2.get(url, trust_env=False).text
+    assert "cannot write" not in cluster.notes()
 
 
 def test_no_scenario_is_left_out_unnoticed() -> None:
