@@ -54,13 +54,14 @@ class Metrics:
         self._measured_at = -math.inf
         self._measuring: asyncio.Future[None] | None = None
         self.registry = CollectorRegistry()
+        self._clusters: list[Cluster] = []
+        # It is collected first, since the counters count the attempts which it reads from the logs.
+        self.registry.register(_Waiting(self._clusters, refresh=refresh))
         counter, histogram = _attempts, _durations
         self._group_attempts = counter("podgroup_schedule_attempts", "pod groups", self.registry)
         self._pod_attempts = counter("schedule_attempts", "single Pods", self.registry)
         self._group_seconds = histogram("podgroup_scheduling_attempt", "pod groups", self.registry)
         self._pod_seconds = histogram("scheduling_attempt", "single Pods", self.registry)
-        self._clusters: list[Cluster] = []
-        self.registry.register(_Waiting(self._clusters, refresh=refresh))
 
     async def text(self) -> bytes:
         """The newest metrics in Prometheus' text format. Raises ServiceUnavailable if there are none yet."""
