@@ -161,6 +161,11 @@ class Cluster:
         """Whether the log follows a real cluster, whoever decides there. Forks of it go their own way."""
         return self.state.observed is not None and not self.log.is_fork()
 
+    def whose_record(self) -> str:
+        """The beginning of an error about a cluster that `is_observed`."""
+        by = "`ganger schedule`" if self.state.schedules else "another scheduler"
+        return f"cluster {self.log.stream!r} is a record of a cluster that {by} runs"
+
     @property
     def position(self) -> int:
         """The position of the State. Never waits, even while the State is computed again."""
@@ -337,10 +342,8 @@ class Cluster:
             while True:
                 self.refresh()
                 if self.is_observed:
-                    by = "`ganger schedule`" if self.state.schedules else "another scheduler"
                     raise Forbidden(
-                        f"cluster {self.log.stream!r} is a record of a cluster that {by} runs, "
-                        "and takes no changes: try them with `ganger whatif`"
+                        f"{self.whose_record()}, and takes no changes: try them with `ganger whatif`"
                     )
                 results, admitted = admit_all()
                 if not admitted:

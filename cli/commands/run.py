@@ -53,10 +53,7 @@ def _work(settings: Settings, ending: Ending, *, until_settled: bool, virtual_ti
         open_for_writing(settings, clock=virtual, verify=True) as cluster,
     ):
         if cluster.is_observed:
-            raise CannotDo(
-                f"cluster {settings.cluster!r} is a record of a cluster that another scheduler runs: "
-                "there is nothing to schedule in it"
-            )
+            raise CannotDo(f"{cluster.whose_record()}: there is nothing for `ganger run` to schedule in it")
         cluster.listen(print_attempts)
         limits = LIVE if virtual is None else UNHURRIED
         store, name = cluster.log.store, cluster.log.stream

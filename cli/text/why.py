@@ -76,7 +76,7 @@ def _voices(page: TextLines, explanation: Explanation) -> None:
         page.fact("", (quote.message, FAINT))
     if quotes or explanation.placed or explanation.before is not None:
         return
-    if explanation.rules is UNSET or explanation.hold is not None:
+    if explanation.rules is UNSET or explanation.hold is not None or explanation.attempt is not None:
         page.fact("Message", (explanation.summary, FAINT))
     elif explanation.waiting_since is not None:
         page.fact("Said by", "nothing is known of what its scheduler says")

@@ -9,7 +9,7 @@ from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.domain.kube.wording import named, number_of, pods_named, so_many
 from ganger.domain.state.objects import POD_GROUP, Group
-from ganger.domain.state.queue import Lane
+from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.domain.state.state import State
 
 _MOST = 256
@@ -55,6 +55,7 @@ def _create_above(context: SearchContext) -> CandidateChange | None:
     lost = (
         entity.hold is not None
         and entity.hold.lane is Lane.INCOMPLETE
+        and entity.hold.plugin != OWN_PLUGIN  # the Pods declare the gang themselves, with a wrong minimum
         and context.state.group_of(entity.name) is None
     )
     if entity.is_pod or not lost:

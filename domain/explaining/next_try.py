@@ -57,7 +57,7 @@ def woken_by(state: State, entity: Entity) -> tuple[str, ...]:
 def _freed_by(state: State, entity: Entity) -> tuple[str, ...]:
     """The types of events that can add a gated `entity` to the queue."""
     assert entity.hold is not None
-    if entity.hold.lane is Lane.INCOMPLETE:
+    if entity.hold.lane is Lane.INCOMPLETE and entity.hold.plugin != OWN_PLUGIN:
         known = (
             state.group_of(entity.name) is not None
         )  # then its parents form a ring, or there are too many levels

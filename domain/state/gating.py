@@ -19,6 +19,7 @@ GANG_NAME: Final = "pod-group.scheduling.sigs.k8s.io/name"
 GANG_MINIMUM: Final = "pod-group.scheduling.sigs.k8s.io/min-available"
 """The two labels with which Pods declare a gang that has no object."""
 
+_LEADER_WORKER_SET: Final = "leaderworkerset.sigs.k8s.io"
 _MINIMUM_RULE: Final = "must be a whole number of at least 1"
 _BELOW_MINIMUM = Hold(
     Lane.GATED, "GangScheduling", "waiting for minCount pods from a gang to appear in scheduling queue"
@@ -38,6 +39,8 @@ def hold_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Po
         if state.observed is not None and (
             text := unreadable_minimum(map(state.pods.__getitem__, waiting.pending))
         ):
+            return Hold(Lane.INCOMPLETE, OWN_PLUGIN, text)
+        if state.schedules and (text := _unreadable_size(oldest)):
             return Hold(Lane.INCOMPLETE, OWN_PLUGIN, text)
         return _incomplete(state.root_of(oldest.group))
     if state.schedules and state.of_other_schedulers(root):
@@ -103,3 +106,12 @@ def unreadable_minimum(pods: Iterable[Pod]) -> str | None:
             found = "Required value" if text is None else f'Invalid value: "{text}"'
             return f"pod {pod.name}: metadata.labels[{GANG_MINIMUM}]: {found}: {_MINIMUM_RULE}"
     return None
+
+
+def _unreadable_size(pod: Pod) -> str | None:
+    """Why the group of `pod` is missing, if it is one of a LeaderWorkerSet: a readable size implies it."""
+    labels = dict(pod.labels)
+    name, index = (labels.get(f"{_LEADER_WORKER_SET}/{each}") for each in ("name", "group-index"))
+    if not (name and index) or (pod.group or "").partition("/")[2] != f"{name}-{index}":
+        return None
+    return f"pod {pod.name}: metadata.annotations[{_LEADER_WORKER_SET}/size]: {_MINIMUM_RULE}"

@@ -10,24 +10,29 @@ _FAILED: Final = re.compile(
     r'running (?:Pre)?Bind plugin "([^"]+)"|^[Bb]inding rejected|^node "[^"]+" not found'
 )
 _WEBHOOK: Final = re.compile(r'webhook "([^"]+)"')
+_POLICY: Final = re.compile(r"ValidatingAdmissionPolicy '([^']+)'")
 _DENIED: Final = re.compile(r"denied (the )?request|is forbidden")
 
 
 class BindFailure(NamedTuple):
-    """The `plugin` and the `webhook` are empty if none is named. A retry does not help what `is_denied`."""
+    """`plugin`, `webhook` and `policy` are empty if none is named. A retry does not help what `is_denied`."""
 
     plugin: str
     webhook: str
+    policy: str
     is_denied: bool
 
 
 def bind_failure(message: str, *, is_known: bool = False) -> BindFailure | None:
     """None if the message of the condition PodScheduled is not about a binding, unless that `is_known`."""
-    failed, webhook = _FAILED.search(message), _WEBHOOK.search(message)
+    failed, webhook, policy = _FAILED.search(message), _WEBHOOK.search(message), _POLICY.search(message)
     if failed is None and not is_known:
         return None
     return BindFailure(
-        (failed and failed[1]) or "", webhook[1] if webhook else "", bool(_DENIED.search(message))
+        (failed and failed[1]) or "",
+        webhook[1] if webhook else "",
+        policy[1] if policy else "",
+        bool(_DENIED.search(message)),
     )
 
 

@@ -9,6 +9,7 @@ from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.queue import OWN_PLUGIN
 from ganger.domain.state.state import State
 from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.owners import Maker
@@ -90,6 +91,8 @@ def _named_like(
             if found and (made := _made_by_one(cluster, state, found, text)):
                 return made
             if found and (group := _missing_group(state, found)):
+                if _has_wrong_minimum(state, state.pods[found[0].key]):
+                    return found[:1]
                 members = so_many(len(found), "Pod")
                 told = f"{text!r} is {members} of PodGroup {group}, which does not exist or was not read"
                 raise NotFound(f"{told}: save the PodGroups, too", name=text)
@@ -128,6 +131,12 @@ def _missing_group(state: State, found: Sequence[FoundObject]) -> str | None:
     groups = {state.pods[each.key].group if each.kind is POD else None for each in found}
     group = groups.pop()
     return None if groups or group is None or group in state.groups else str(group)
+
+
+def _has_wrong_minimum(state: State, pod: Pod) -> bool:
+    """Whether the missing group of `pod` needs no object, but its Pods give no minimum that can be read."""
+    entity = state.entity_of(pod)
+    return entity is not None and entity.hold is not None and entity.hold.plugin == OWN_PLUGIN
 
 
 def _made_by_one(

@@ -6,6 +6,8 @@ import pytest
 
 import build
 from build import START
+from ganger.api.metrics import Metrics
+from ganger.cli.text.why import render_why
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import Forbidden
 from ganger.domain.kube.kinds import kind_named
@@ -18,6 +20,7 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.live.observer import Observation, Observer
+from ganger.queries.lookup.named_like import named_like
 from ganger.queries.times.moments import Moment
 from ganger.queries.why import why
 from ganger.replay.comparing.whatif import whatif
@@ -101,8 +104,8 @@ class Scheduled:
         pods = [self.pod(name) for name in names]
         self.add(*(kind(pod=each.key, uid=each.uid, group=each.group, node="n", **more) for each in pods))
 
-    def refuse(self, *names):
-        self.end_bindings(ev.BindingFailed, names, message=DENIED)
+    def refuse(self, *names, message=DENIED):
+        self.end_bindings(ev.BindingFailed, names, message=message)
 
     def pod(self, name):
         return self.state.pods[f"default/{name}"]
@@ -228,10 +231,11 @@ def test_an_unreadable_minimum_binds_nothing_and_is_told(text, bad_first):
     assert len(world.run()) == 2
 
 
-def test_an_unreadable_size_binds_nothing():
+def test_an_unreadable_size_binds_nothing_and_is_told():
     world = Scheduled()
     world.see(_in_set("g-0", size="two"))
     assert world.run() == []
+    assert "annotations[leaderworkerset.sigs.k8s.io/size]: must be a whole number" in world.reason("g-0")
 
 
 def test_the_two_labels_go_before_a_workload_of_kueue():
@@ -303,8 +307,39 @@ def test_why_names_the_cause(sqlite_store):
     assert codes_of(cluster, "podgroup", "g") == ["binding.failed", "binding.short"]
     assert codes_of(cluster, "podgroup", "big")[0] == "scheduling.resources"
     assert why(cluster, kind_named("podgroup"), "default/big").attempt is not None
+    assert "nothing is known" not in render_why(why(cluster, kind_named("podgroup"), "default/big")).plain
     assert codes_of(cluster, "pod", "odd-0") == ["scheduling.minimum"]
     assert codes_of(cluster, "pod", "theirs")[0].startswith("scheduling.")
+
+
+def test_a_gang_with_an_unreadable_minimum_is_found_by_its_name_and_needs_no_pod_group(sqlite_store):
+    world = Scheduled()
+    world.see(member("odd-0", "two"), member("odd-1", "two"))
+    cluster = stored(world, sqlite_store)
+    (found,) = named_like(cluster, cluster.state, "odd", "default")
+    told = why(cluster, found.kind, found.key, level=2, budget=SearchBudget(None))
+    assert 'Invalid value: "two"' in told.summary
+    assert [each.kind for each in told.would_help] == ["fixMinimum"]
+    assert told.woken_by == ("PodUpdated", "PodDeleted")
+
+
+def test_why_names_the_policy_that_refused_a_binding(sqlite_store):
+    world = short_gang()
+    world.run()
+    world.refuse("g-1", message="ValidatingAdmissionPolicy 'guard' with binding 'all' denied request: no")
+    told = why(stored(world, sqlite_store), kind_named("podgroup"), "default/g")
+    assert "ValidatingAdmissionPolicy guard did not allow the binding" in told.findings[0].text
+
+
+def test_attempts_of_another_writer_are_in_the_first_metrics_after_them(sqlite_store):
+    reader, metrics = Cluster.open(sqlite_store, "default", clock=VirtualClock(START)), Metrics()
+    metrics.watch(reader)
+    world = Scheduled()
+    world.see(*gang("g", 2))
+    world.run()
+    stored(world, sqlite_store)
+    labels = {"cluster": "default", "profile": "ganger", "result": "scheduled"}
+    assert metrics.registry.get_sample_value("scheduler_podgroup_schedule_attempts_total", labels) == 1
 
 
 def test_the_log_replays_also_when_redacted_and_takes_no_changes(sqlite_store):
@@ -322,7 +357,7 @@ def test_the_log_replays_also_when_redacted_and_takes_no_changes(sqlite_store):
     for log in (cluster.log, Cluster.open(sqlite_store, "shared", clock=cluster.clock).log):
         result = replay(StoredLog(log))
         assert (result.same, result.attempts) == (True, 2)
-    with pytest.raises(Forbidden):
+    with pytest.raises(Forbidden, match="that `ganger schedule` runs"):
         cluster.apply([build.node("more")])
 
 

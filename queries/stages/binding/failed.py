@@ -39,6 +39,11 @@ class FailedBinding(Check):
                 f"webhook {failure.webhook} did not allow the binding",
                 "check that webhook and its rules",
             )
+        elif failure.policy:
+            why, remedy = (
+                f"ValidatingAdmissionPolicy {failure.policy} did not allow the binding",
+                "check that policy and its rules",
+            )
         elif failure.is_denied:
             why, remedy = "the API server denied the binding", "allow the scheduler to create pods/binding"
         return PodFault(

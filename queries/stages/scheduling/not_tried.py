@@ -13,6 +13,7 @@ from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.live.advising.same_cause import causes_in
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
+from ganger.queries.stages.pod_faults import advice
 from ganger.queries.stages.queue.kueue.stored import condition_of, needs_no_room, stored_workload
 from ganger.queries.stages.scheduling.placement_words import its_pods
 from ganger.queries.stages.waiter import Standing, Waiter
@@ -68,7 +69,10 @@ def _gated(case: Case, waiter: Waiter) -> Finding:
     stands = next_step_of(case.state, entity, case.now)
     if entity.hold is not None and entity.hold.lane is Lane.INCOMPLETE:
         if entity.hold.plugin == OWN_PLUGIN:
-            return _finding(waiter, "minimum", ("its minimum cannot be read",), (stands,))
+            found = _finding(waiter, "minimum", ("its minimum cannot be read",), (stands,))
+            return replace(
+                found, remedies=advice("fixMinimum", "correct it in the Pods and in their template")
+            )
         unread = ", or it is not among the objects that were read" if case.state.others_decide else ""
         return _finding(waiter, "missingGroup", ("a group of it is missing",), (f"{stands}{unread}",))
     if gates := sorted({gate for pod in waiter.pods for gate in pod.spec.gates}):
