@@ -15,7 +15,7 @@ UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}
 ELSEWHERE = "2 node(s) didn't match PersistentVolume's node affinity"
 
 
-def test_nearly_suitable_nodes_are_named_and_the_smallest_change_comes_first(tmp_path: Path) -> None:
+def test_nearly_suitable_nodes_are_named_and_the_least_harm_comes_first(tmp_path: Path) -> None:
     objects = added(
         node("a", gpu=8),
         node("cordoned", gpu=8, unschedulable=True),
@@ -40,8 +40,8 @@ def test_nearly_suitable_nodes_are_named_and_the_smallest_change_comes_first(tmp
     ]
     assert told.cause.objects[-1] == "Pod/default/notebook"
     assert [change.change for change in told.would_help][:2] == [
-        "uncordon node cordoned, and delete Pod default/notebook (priority 0, 1 nvidia.com/gpu)",
         "add 2 nodes like a",
+        "uncordon node cordoned, and delete Pod default/notebook (priority 0, 1 nvidia.com/gpu)",
     ]
     (gpus, *_) = told.shapes[0].resources
     assert (gpus.free_on_best_node, gpus.free_in_cluster, gpus.free_elsewhere) == ("7", "14", "16")
