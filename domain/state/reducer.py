@@ -12,17 +12,17 @@ This works because every change of a Pod takes the same steps, in this order:
 2. `State.remove_pod`, then the new fields, then `State.add_pod`. What the first takes out of the counts is
    exactly what `add_pod` once put in, since no field changes while the Pod is counted.
 3. Queueing hints: wake the *other* entities of the queue that this change could help.
-4. `_update_entity`: file the Pod's *own* entity in the queue again, or drop it if nothing of it is pending.
+4. `update_entity`: file the Pod's *own* entity in the queue again, or drop it if nothing of it is pending.
 
 The most frequent events take shortcuts, which leave out the steps that cannot change anything: a report of a
-node (`_pod_observed`) and a binding (`State.bind`, `_member_left`). Tests compare them with the long way.
+node (`_pod_observed`) and a binding (`State.bind`, `member_left`). Tests compare them with the long way.
 
 Nothing is decided here. An event says what was decided, and the reducer records what follows from that by
 rule. It reads no clock: `at` is the time of the event. An event that cannot have happened raises CorruptLog;
 a State in which `fold` has raised must not be used any more.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from sys import intern
 from typing import Any, TypeAlias
 
@@ -36,14 +36,11 @@ from ganger.domain.kube.times import EARLIEST, SECOND, rfc3339
 from ganger.domain.kube.uids import kept_uid
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
-from ganger.domain.log.findings_digest import findings_digest
 from ganger.domain.nodes.plugins.claims.claimant import ExtendedClaim
 from ganger.domain.nodes.plugins.claims.extended_resources import made_claims
 from ganger.domain.state import queueing_hints as hints
-from ganger.domain.state.backoff import backoff_us, due_after
 from ganger.domain.state.claims.claim_changes import changed_by
-from ganger.domain.state.conditions import SCHEDULER_ERROR, write_conditions
-from ganger.domain.state.gating import hold_of_group, hold_of_pod
+from ganger.domain.state.conditions import SCHEDULER_ERROR
 from ganger.domain.state.incomplete_tree import reported, reports_incomplete
 from ganger.domain.state.member_priority import is_ranked_by_new_member, ranked_by_members
 from ganger.domain.state.objects import (
@@ -57,13 +54,22 @@ from ganger.domain.state.objects import (
     NodeRecord,
     Pod,
     PodStage,
-    SchedulingSpec,
     StoredObject,
-    Waiting,
     scheduled_since,
 )
-from ganger.domain.state.queue import Asks, ChangeKind, Entity, LastOutcome
+from ganger.domain.state.queue import ChangeKind, Entity, LastOutcome
 from ganger.domain.state.read_objects import drop_object, put_object
+from ganger.domain.state.requeueing import (
+    ask_hints,
+    end_of_backoff,
+    is_running,
+    member_left,
+    node_used_by,
+    recheck_nominated,
+    record_attempt,
+    update_entity,
+    update_group_entity,
+)
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import (
     Metadata,
@@ -164,13 +170,13 @@ def _pod_added(state: State, added: ev.PodAdded, position: int, at: int) -> None
     if pod.group is not None and is_ranked_by_new_member(state, pod.group):
         _put_group(state, state.groups[pod.group], position, at)
     _mark_absence(state, pod.node, position, at)
-    if (node := _node_used_by(state, pod)) is not None:
+    if (node := node_used_by(state, pod)) is not None:
         hints.pod_placed(state, node, pod.spec, position)
-        _recheck_nominated(state, node, position, by=pod)
-    if _is_running(pod):
+        recheck_nominated(state, node, position, by=pod)
+    if is_running(pod):
         hints.unit_gained_pod(state, pod, position)
     if pod.node is None or pod.group is not None:
-        _update_entity(state, pod, position, at)
+        update_entity(state, pod, position, at)
 
 
 def _pod_updated(state: State, updated: ev.PodUpdated, position: int, at: int) -> None:
@@ -185,7 +191,7 @@ def _pod_updated(state: State, updated: ev.PodUpdated, position: int, at: int) -
         _pod_observed(state, pod, read_status(updated.status), position, at)
         return
     _keep_condition(state, pod, at)
-    before, was_on, spec, old_node = state.stage_of(pod), _node_used_by(state, pod), pod.spec, pod.node
+    before, was_on, spec, old_node = state.stage_of(pod), node_used_by(state, pod), pod.spec, pod.node
     was_deleting = pod.deletion is not None
     state.remove_pod(pod)
     if updated.object is not UNSET:
@@ -205,18 +211,18 @@ def _pod_updated(state: State, updated: ev.PodUpdated, position: int, at: int) -
     state.add_pod(pod)
     _mark_absence(state, old_node, position, at)
     _mark_absence(state, pod.node, position, at)
-    after, is_on = state.stage_of(pod), _node_used_by(state, pod)
+    after, is_on = state.stage_of(pod), node_used_by(state, pod)
     if before is PodStage.BOUND and after is PodStage.BOUND:
         if pod.deletion is not None and not was_deleting:
             hints.pod_deletion_began(state, spec, position)
         if updated.object is UNSET:
             return  # a Pod that is being deleted uses its node as before, and was not in the queue
     was_bound_now = before is not PodStage.BOUND and after is PodStage.BOUND
-    _ask_hints(state, pod, spec, was_on, is_on, position, bound=was_bound_now)
+    ask_hints(state, pod, spec, was_on, is_on, position, bound=was_bound_now)
     if after is PodStage.BOUND:
-        _recheck_nominated(state, is_on, position)
+        recheck_nominated(state, is_on, position)
         hints.unit_gained_pod(state, pod, position)
-    _update_entity(state, pod, position, at)
+    update_entity(state, pod, position, at)
 
 
 def _set_status(pod: Pod, status: ObservedStatus, at: int) -> None:
@@ -236,8 +242,8 @@ def _change_group(state: State, pod: Pod, group: str | None, position: int, at: 
         state.queue.drop(pod.subject)
     else:
         name, waiting = state.queued_with(before)
-        _update_group_entity(state, name, waiting, position, at)
-    _update_entity(state, pod, position, at)
+        update_group_entity(state, name, waiting, position, at)
+    update_entity(state, pod, position, at)
 
 
 def _replace_pod(state: State, pod: Pod, updated: ev.PodUpdated, position: int, at: int) -> ObservedStatus:
@@ -272,7 +278,7 @@ def _is_known_deletion(metadata: Metadata, deletion: ev.Deletion | None) -> bool
 
 def _is_status_report(updated: ev.PodUpdated, pod: Pod) -> bool:
     """Whether `updated` has nothing but a new status of `pod`, which is running."""
-    return updated.object is UNSET and updated.deletion is None and _is_running(pod)
+    return updated.object is UNSET and updated.deletion is None and is_running(pod)
 
 
 def _pod_observed(state: State, pod: Pod, status: ObservedStatus, position: int, at: int) -> None:
@@ -288,12 +294,12 @@ def _pod_observed(state: State, pod: Pod, status: ObservedStatus, position: int,
     pod.phase, pod.nominated = phase, None
     _mark_absence(state, pod.node, position, at)
     hints.pod_removed(state, pod.node, pod.spec, position)
-    _update_entity(state, pod, position, at)
+    update_entity(state, pod, position, at)
 
 
 def _pod_deleted(state: State, deleted: ev.PodDeleted, position: int, at: int) -> None:
     pod = _the_pod(state, deleted.key, deleted.uid)
-    was_on = _node_used_by(state, pod)
+    was_on = node_used_by(state, pod)
     state.remove_pod(pod)
     del state.pods[pod.key]
     if state.own_pods is not None:
@@ -301,7 +307,7 @@ def _pod_deleted(state: State, deleted: ev.PodDeleted, position: int, at: int) -
     _mark_absence(state, pod.node, position, at)
     if was_on is not None:
         hints.pod_removed(state, was_on, pod.spec, position)
-    _update_entity(state, pod, position, at)
+    update_entity(state, pod, position, at)
 
 
 def _pod_bound(state: State, bound: ev.PodBound | ev.PodAssumed, position: int, at: int) -> None:
@@ -352,13 +358,13 @@ def _put_on_node(state: State, pod: Pod, node: str, position: int, at: int) -> N
     state.bind(pod, str(state.name_of_node(node)))
     pod.revision = position
     pod.condition = scheduled_since(at)
-    _ask_hints(state, pod, pod.spec, nominated, node, position, bound=True)
-    _recheck_nominated(state, node, position)
+    ask_hints(state, pod, pod.spec, nominated, node, position, bound=True)
+    recheck_nominated(state, node, position)
     hints.unit_gained_pod(state, pod, position)
     if pod.group is None:
         state.queue.drop(pod.subject)
     else:
-        _member_left(state, pod, pod.group, position, at)
+        member_left(state, pod, pod.group, position, at)
 
 
 def _verdict_observed(state: State, verdict: ev.VerdictObserved, position: int, at: int) -> None:
@@ -411,12 +417,12 @@ def _refused_elsewhere(state: State, entity: Entity, verdict: ev.VerdictObserved
 
 def _pod_nominated(state: State, nominated: ev.PodNominated, position: int, _: int) -> None:
     pod = _the_pod(state, nominated.pod, nominated.uid)
-    was_on = _node_used_by(state, pod)
+    was_on = node_used_by(state, pod)
     state.remove_pod(pod)
     pod.nominated, pod.revision = nominated.node, position
     state.add_pod(pod)
-    _ask_hints(state, pod, pod.spec, was_on, nominated.node, position)
-    _recheck_nominated(state, pod.nominated, position, by=pod)
+    ask_hints(state, pod, pod.spec, was_on, nominated.node, position)
+    recheck_nominated(state, pod.nominated, position, by=pod)
 
 
 def _pod_evicted(state: State, evicted: ev.PodEvicted, position: int, _: int) -> None:
@@ -475,13 +481,13 @@ def _binding_failed(state: State, failed: ev.BindingFailed, position: int, at: i
     state.add_pod(pod)
     _mark_absence(state, failed.node, position, at)
     hints.pod_removed(state, failed.node, pod.spec, position)
-    _update_entity(state, pod, position, at)
+    update_entity(state, pod, position, at)
     if (entity := state.entity_of(pod)) is not None:
         # An entity ends when its Pods are assumed, so only they can remember how often they came back.
         entity.errors = max(entity.errors, pod.refusals) if state.schedules else entity.errors + 1
         entity.verdict = LastOutcome.ERROR
         entity.timestamp = at
-        entity.due_us = _due(state, entity, entity.errors, state.asks_of(entity).pods)
+        entity.due_us = end_of_backoff(state, entity, entity.errors, state.asks_of(entity).pods)
         if entity.is_short and entity.errors == 1:
             entity.due_us = at  # before another gang takes its room
         state.queue.put(entity)
@@ -515,205 +521,6 @@ def _deletion_in(metadata: Metadata, at: int) -> ev.Deletion | None:
     grace = metadata.deletion_grace_period_seconds or 0
     began = moment(metadata.deletion_timestamp, at) - grace * SECOND
     return ev.Deletion(at=max(began, EARLIEST), grace=grace)
-
-
-# The queue
-
-
-def _node_used_by(state: State, pod: Pod) -> str | None:
-    """The node on which `pod` uses resources, or has them reserved because it is nominated there."""
-    if _is_running(pod):
-        return pod.node
-    return pod.nominated if pod.key in state.nominated else None
-
-
-def _is_running(pod: Pod) -> bool:
-    """Whether `pod` is on a node and has not ended."""
-    return pod.node is not None and pod.phase not in TERMINAL_PHASES
-
-
-def _ask_hints(
-    state: State,
-    pod: Pod,
-    before: SchedulingSpec,
-    old: str | None,
-    new: str | None,
-    position: int,
-    *,
-    bound: bool = False,
-) -> None:
-    """Wake what it could help that `pod` uses node `new` now, and used `old` when its spec was `before`.
-
-    If it was `bound` just now, it was nominated to `new` at most. Scores and rules about other Pods do not
-    count a nominated Pod, so for them it is new even where both nodes are the same.
-    """
-    after = pod.spec
-    if old is not None and old == new:
-        hints.pod_changed(state, old, before, after, position)
-        if bound:
-            hints.pod_placed(state, new, after, position)
-        return
-    if old is not None:
-        hints.pod_removed(state, old, before, position)
-    if new is not None:
-        hints.pod_placed(state, new, after, position)
-
-
-def _recheck_nominated(state: State, node: str | None, position: int, *, by: Pod | None = None) -> None:
-    """Try the entities again that are nominated to `node`: another Pod, perhaps nominated itself (`by`), has
-    taken some of what is free there."""
-    if not state.nominated:
-        return
-    taker = None if by is None else state.entity_name(by)
-    for key in state.nominated:
-        pod = state.pods[key]
-        entity = None if pod.nominated != node else state.entity_of(pod)
-        if entity is not None and entity.name != taker:
-            entity.changed = position
-            state.queue.put(entity)
-
-
-def _update_entity(state: State, pod: Pod, position: int, at: int) -> None:
-    """Bring the queue up to date with a change of `pod`: make, update or drop its entity."""
-    if pod.group is None:
-        name = pod.subject
-        if pod.key in state.pods and state.stage_of(pod) is PodStage.PENDING:
-            _update_pod_entity(state, name, pod, position, at)
-        else:
-            state.queue.drop(name)
-    else:
-        name, waiting = state.queued_with(pod.group)
-        _update_group_entity(state, name, waiting, position, at)
-
-
-def _update_pod_entity(state: State, name: str, pod: Pod, position: int, at: int) -> None:
-    """Make or update the entity of `pod`, which is in no group."""
-    entity = state.queue.entities.get(name)
-    if entity is None or entity.uid != pod.uid:
-        entity = Entity(name=name, uid=pod.uid, priority=0, timestamp=at, arrival=0, is_pod=True)
-    entity.priority = pod.spec.priority
-    entity.arrival = pod.arrival
-    entity.changed = position
-    entity.hold = hold_of_pod(state, pod)
-    state.queue.put(entity)
-
-
-def _update_group_entity(state: State, name: str, waiting: Waiting, position: int, at: int) -> None:
-    """Make, update or drop the entity `name`, to which all Pods in `waiting` belong."""
-    if not waiting.pending:
-        state.queue.drop(name)
-        return
-    before = entity = state.queue.entities.get(name)
-    oldest = state.pods[next(iter(waiting.pending))]
-    root = state.group_of(name)
-    uid = "" if root is None else root.uid
-    if entity is None or entity.uid != uid:  # its root was created, deleted or recreated
-        entity = Entity(name=name, uid=uid, priority=0, timestamp=at, arrival=0, is_pod=False)
-    if root is not None:
-        entity.priority = root.priority
-    entity.arrival = oldest.arrival
-    entity.changed = position
-    entity.hold = hold_of_group(state, root, waiting, oldest)
-    entity.is_short = bool(state.schedules) and root is not None and state.is_short(root)
-    if root is not None and root.parent is None:
-        entity.incomplete_us = None
-    elif before is None or before.incomplete_us is None:
-        entity.incomplete_us = at
-    else:  # still without a root, though perhaps for another reason
-        entity.incomplete_us = before.incomplete_us
-    state.queue.put(entity)
-
-
-def _member_left(state: State, pod: Pod, group: str, position: int, at: int) -> None:
-    """Bring the entity of `group` up to date after its `pod` was bound.
-
-    A gang binds thousands of Pods in one batch. Unlike other changes of a Pod, a binding does not wake the
-    entity, so that there is mostly nothing to do.
-    """
-    name, waiting = state.queued_with(group)
-    if not waiting.pending:
-        state.queue.drop(name)
-        return
-    entity = state.queue.entities[name]
-    oldest = state.pods[next(iter(waiting.pending))]
-    if entity.incomplete_us is not None:
-        _update_group_entity(state, name, waiting, position, at)
-    elif oldest.arrival > entity.snapshot:  # what is pending was created during the attempt: a new entity
-        state.queue.drop(name)
-        _update_group_entity(state, name, waiting, position, oldest.queued_us)
-    elif waiting.terminating:
-        _update_group_entity(state, name, waiting, position, at)
-    elif entity.arrival == pod.arrival:  # the oldest pending Pod is another one now
-        entity.arrival = oldest.arrival
-        state.queue.put(entity)
-
-
-def _due(state: State, entity: Entity, failures: int, pods: int) -> int:
-    """When the backoff of `entity`, with so many `pods` in the queue, is over."""
-    config = state.config
-    backoff = backoff_us(failures, pods, initial=config.initial_backoff_us, longest=config.max_backoff_us)
-    return due_after(entity.timestamp, backoff)
-
-
-def _attempted(state: State, attempt: ev.GroupAttempted, position: int, _: int) -> None:
-    entity = state.queue.entities.get(attempt.entity)
-    if entity is None:
-        raise CorruptLog(f"{attempt.entity} was attempted, but is not in the queue")
-    if attempt.number != entity.attempts + 1:
-        raise CorruptLog(
-            f"{attempt.entity} was attempted {entity.attempts} times before, not {attempt.number - 1}"
-        )
-    entity.attempts += 1
-    entity.snapshot, entity.last_attempt = attempt.snapshot, position
-    pending = [state.pod_to_change(pod.key) for pod in state.pending_of(entity)]
-    asks = state.asks_of(entity)
-    for pod in pending:
-        if pod.arrival <= attempt.snapshot and pod.deletion is None:
-            pod.attempts += 1
-    _record_outcome(state, entity, attempt.outcome, pending, asks)
-    if attempt.same_as is None:
-        entity.findings = b"" if attempt.outcome == "scheduled" else findings_digest(attempt)
-        entity.findings_at = position
-        write_conditions(state, attempt, position)
-    elif attempt.same_as != entity.findings_at:
-        raise CorruptLog(
-            f"same as the attempt at {attempt.same_as}, but the last findings are at {entity.findings_at}"
-        )
-    if entity.verdict is not LastOutcome.UNTRIED:
-        entity.timestamp = attempt.at
-        # A cycle drops members that are being deleted, so that they do not come back to the queue. An error
-        # is found before it drops them.
-        queued = len(pending) if entity.verdict is LastOutcome.ERROR else asks.pods
-        entity.due_us = _due(state, entity, entity.errors or entity.unschedulable, queued)
-        if entity.is_short and entity.rejected and not state.queue.by_clock:
-            entity.due_us = (
-                attempt.at
-            )  # it waits for a change alone, so that it gets the room that comes free
-    # Hints were not asked for this entity during the attempt: any change since the snapshot counts.
-    entity.woken = state.queue.last_change_of(entity.wakes_on)
-    state.queue.put(entity, asks)
-
-
-def _record_outcome(state: State, entity: Entity, outcome: str, pending: Sequence[Pod], asks: Asks) -> None:
-    """Record how an attempt of `entity` ended, and the kind of change that could help it."""
-    match outcome:
-        case "scheduled":
-            entity.unschedulable = entity.errors = 0
-            entity.verdict, entity.is_short = LastOutcome.UNTRIED, False
-        case "unschedulable" | "waitingOnPreemption":
-            entity.unschedulable += 1
-            entity.errors = 0
-            entity.verdict = LastOutcome.REJECTED if outcome == "unschedulable" else LastOutcome.WAITING
-            entity.wakes_on = hints.change_that_helps(state, entity, pending, asks)
-        case "error":
-            entity.errors += 1
-            entity.verdict = LastOutcome.ERROR
-            # Running Pods can be in the wrong domain, by the labels of nodes; all other faults are its own.
-            entity.wakes_on = ChangeKind.RULE if hints.is_constrained(state, entity) else ChangeKind.OWN
-            if state.has_claims(pending):  # a filter may have failed
-                entity.wakes_on = ChangeKind.ANY
-        case _:
-            raise CorruptLog(f"unknown outcome {outcome!r}")
 
 
 # Nodes
@@ -802,7 +609,7 @@ def _put_group(state: State, group: Group, position: int, at: int) -> None:
     if group.kind == POD_GROUP and group.deletion is not None:
         state.deleting_groups[group.key] = None
     for name in concerned:
-        _update_group_entity(state, name, state.waiting_pods(name), position, at)
+        update_group_entity(state, name, state.waiting_pods(name), position, at)
 
 
 def _group_deleted(state: State, deleted: ev.Deleted, position: int, at: int) -> None:
@@ -816,7 +623,7 @@ def _group_deleted(state: State, deleted: ev.Deleted, position: int, at: int) ->
     if kind == POD_GROUP:
         state.deleting_groups.pop(deleted.key, None)
     for name in concerned:
-        _update_group_entity(state, name, state.waiting_pods(name), position, at)
+        update_group_entity(state, name, state.waiting_pods(name), position, at)
 
 
 def _waiting_below(state: State, kind: str, key: str) -> Iterator[str]:
@@ -888,7 +695,7 @@ def _hand_over(state: State, observed: ev.ClusterObserved, position: int, at: in
         state.add_pod(pod)
         _mark_absence(state, node, position, at)
     for pod in pods:
-        _update_entity(state, pod, position, at)
+        update_entity(state, pod, position, at)
 
 
 def _not_understood(state: State, unread: ev.NotUnderstood, position: int, _: int) -> None:
@@ -921,7 +728,7 @@ def _configured(state: State, config: ev.SchedulerConfigured, position: int, at:
     state.queue.change_kind(ChangeKind.FREED, position)
     for pod, stage in before:
         if stage is not state.stage_of(pod) or (stage is PodStage.PENDING and pod.spec.entries):
-            _update_entity(state, pod, position, at)
+            update_entity(state, pod, position, at)
     for entity in list(state.queue.entities.values()):
         if entity.wakes_on is not ChangeKind.OWN:
             entity.woken = position  # with `byClock`, these were in no index that waits for changes
@@ -1034,7 +841,7 @@ def _claim_object_changed(state: State, kind: str, key: str, position: int, at: 
     for pod in users:
         state.recheck_claims(pod)
     for pod in {state.entity_name(pod): pod for pod in users}.values():
-        _update_entity(state, pod, position, at)
+        update_entity(state, pod, position, at)
 
 
 _Reducer: TypeAlias = Callable[[State, Any, int, int], None]
@@ -1074,7 +881,7 @@ REDUCERS: Mapping[type[ev.Fact], _Reducer] = {
     },
     ev.SchedulerConfigured: _configured,
     ev.BindingFailed: _binding_failed,
-    ev.GroupAttempted: _attempted,
+    ev.GroupAttempted: record_attempt,
     ev.PodBound: _pod_bound,
     ev.BindingCompleted: _binding_completed,
     ev.PodAssumed: _pod_assumed,

@@ -1,0 +1,216 @@
+"""The part of the reducer that keeps the queue: which entities a change wakes, and where each is filed."""
+
+from collections.abc import Sequence
+
+from ganger.domain.errors import CorruptLog
+from ganger.domain.log import events as ev
+from ganger.domain.log.findings_digest import findings_digest
+from ganger.domain.state import queueing_hints as hints
+from ganger.domain.state.backoff import backoff_us, due_after
+from ganger.domain.state.conditions import write_conditions
+from ganger.domain.state.gating import hold_of_group, hold_of_pod
+from ganger.domain.state.objects import (
+    TERMINAL_PHASES,
+    Pod,
+    PodStage,
+    SchedulingSpec,
+    Waiting,
+)
+from ganger.domain.state.queue import Asks, ChangeKind, Entity, LastOutcome
+from ganger.domain.state.state import State
+
+
+def node_used_by(state: State, pod: Pod) -> str | None:
+    """The node on which `pod` uses resources, or has them reserved because it is nominated there."""
+    if is_running(pod):
+        return pod.node
+    return pod.nominated if pod.key in state.nominated else None
+
+
+def is_running(pod: Pod) -> bool:
+    """Whether `pod` is on a node and has not ended."""
+    return pod.node is not None and pod.phase not in TERMINAL_PHASES
+
+
+def ask_hints(
+    state: State,
+    pod: Pod,
+    before: SchedulingSpec,
+    old: str | None,
+    new: str | None,
+    position: int,
+    *,
+    bound: bool = False,
+) -> None:
+    """Wake what it could help that `pod` uses node `new` now, and used `old` when its spec was `before`.
+
+    If it was `bound` just now, it was nominated to `new` at most. Scores and rules about other Pods do not
+    count a nominated Pod, so for them it is new even where both nodes are the same.
+    """
+    after = pod.spec
+    if old is not None and old == new:
+        hints.pod_changed(state, old, before, after, position)
+        if bound:
+            hints.pod_placed(state, new, after, position)
+        return
+    if old is not None:
+        hints.pod_removed(state, old, before, position)
+    if new is not None:
+        hints.pod_placed(state, new, after, position)
+
+
+def recheck_nominated(state: State, node: str | None, position: int, *, by: Pod | None = None) -> None:
+    """Try the entities again that are nominated to `node`: another Pod, perhaps nominated itself (`by`), has
+    taken some of what is free there."""
+    if not state.nominated:
+        return
+    taker = None if by is None else state.entity_name(by)
+    for key in state.nominated:
+        pod = state.pods[key]
+        entity = None if pod.nominated != node else state.entity_of(pod)
+        if entity is not None and entity.name != taker:
+            entity.changed = position
+            state.queue.put(entity)
+
+
+def update_entity(state: State, pod: Pod, position: int, at: int) -> None:
+    """Bring the queue up to date with a change of `pod`: make, update or drop its entity."""
+    if pod.group is None:
+        name = pod.subject
+        if pod.key in state.pods and state.stage_of(pod) is PodStage.PENDING:
+            _update_pod_entity(state, name, pod, position, at)
+        else:
+            state.queue.drop(name)
+    else:
+        name, waiting = state.queued_with(pod.group)
+        update_group_entity(state, name, waiting, position, at)
+
+
+def _update_pod_entity(state: State, name: str, pod: Pod, position: int, at: int) -> None:
+    """Make or update the entity of `pod`, which is in no group."""
+    entity = state.queue.entities.get(name)
+    if entity is None or entity.uid != pod.uid:
+        entity = Entity(name=name, uid=pod.uid, priority=0, timestamp=at, arrival=0, is_pod=True)
+    entity.priority = pod.spec.priority
+    entity.arrival = pod.arrival
+    entity.changed = position
+    entity.hold = hold_of_pod(state, pod)
+    state.queue.put(entity)
+
+
+def update_group_entity(state: State, name: str, waiting: Waiting, position: int, at: int) -> None:
+    """Make, update or drop the entity `name`, to which all Pods in `waiting` belong."""
+    if not waiting.pending:
+        state.queue.drop(name)
+        return
+    before = entity = state.queue.entities.get(name)
+    oldest = state.pods[next(iter(waiting.pending))]
+    root = state.group_of(name)
+    uid = "" if root is None else root.uid
+    if entity is None or entity.uid != uid:  # its root was created, deleted or recreated
+        entity = Entity(name=name, uid=uid, priority=0, timestamp=at, arrival=0, is_pod=False)
+    if root is not None:
+        entity.priority = root.priority
+    entity.arrival = oldest.arrival
+    entity.changed = position
+    entity.hold = hold_of_group(state, root, waiting, oldest)
+    entity.is_short = bool(state.schedules) and root is not None and state.is_short(root)
+    if root is not None and root.parent is None:
+        entity.incomplete_us = None
+    elif before is None or before.incomplete_us is None:
+        entity.incomplete_us = at
+    else:  # still without a root, though perhaps for another reason
+        entity.incomplete_us = before.incomplete_us
+    state.queue.put(entity)
+
+
+def member_left(state: State, pod: Pod, group: str, position: int, at: int) -> None:
+    """Bring the entity of `group` up to date after its `pod` was bound.
+
+    A gang binds thousands of Pods in one batch. Unlike other changes of a Pod, a binding does not wake the
+    entity, so that there is mostly nothing to do.
+    """
+    name, waiting = state.queued_with(group)
+    if not waiting.pending:
+        state.queue.drop(name)
+        return
+    entity = state.queue.entities[name]
+    oldest = state.pods[next(iter(waiting.pending))]
+    if entity.incomplete_us is not None:
+        update_group_entity(state, name, waiting, position, at)
+    elif oldest.arrival > entity.snapshot:  # what is pending was created during the attempt: a new entity
+        state.queue.drop(name)
+        update_group_entity(state, name, waiting, position, oldest.queued_us)
+    elif waiting.terminating:
+        update_group_entity(state, name, waiting, position, at)
+    elif entity.arrival == pod.arrival:  # the oldest pending Pod is another one now
+        entity.arrival = oldest.arrival
+        state.queue.put(entity)
+
+
+def end_of_backoff(state: State, entity: Entity, failures: int, pods: int) -> int:
+    """When the backoff of `entity`, with so many `pods` in the queue, is over."""
+    config = state.config
+    backoff = backoff_us(failures, pods, initial=config.initial_backoff_us, longest=config.max_backoff_us)
+    return due_after(entity.timestamp, backoff)
+
+
+def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: int) -> None:
+    entity = state.queue.entities.get(attempt.entity)
+    if entity is None:
+        raise CorruptLog(f"{attempt.entity} was attempted, but is not in the queue")
+    if attempt.number != entity.attempts + 1:
+        raise CorruptLog(
+            f"{attempt.entity} was attempted {entity.attempts} times before, not {attempt.number - 1}"
+        )
+    entity.attempts += 1
+    entity.snapshot, entity.last_attempt = attempt.snapshot, position
+    pending = [state.pod_to_change(pod.key) for pod in state.pending_of(entity)]
+    asks = state.asks_of(entity)
+    for pod in pending:
+        if pod.arrival <= attempt.snapshot and pod.deletion is None:
+            pod.attempts += 1
+    _record_outcome(state, entity, attempt.outcome, pending, asks)
+    if attempt.same_as is None:
+        entity.findings = b"" if attempt.outcome == "scheduled" else findings_digest(attempt)
+        entity.findings_at = position
+        write_conditions(state, attempt, position)
+    elif attempt.same_as != entity.findings_at:
+        raise CorruptLog(
+            f"same as the attempt at {attempt.same_as}, but the last findings are at {entity.findings_at}"
+        )
+    if entity.verdict is not LastOutcome.UNTRIED:
+        entity.timestamp = attempt.at
+        # A cycle drops members that are being deleted, so that they do not come back to the queue. An error
+        # is found before it drops them.
+        queued = len(pending) if entity.verdict is LastOutcome.ERROR else asks.pods
+        entity.due_us = end_of_backoff(state, entity, entity.errors or entity.unschedulable, queued)
+        if entity.is_short and entity.rejected and not state.queue.by_clock:
+            entity.due_us = (
+                attempt.at
+            )  # it waits for a change alone, so that it gets the room that comes free
+    # Hints were not asked for this entity during the attempt: any change since the snapshot counts.
+    entity.woken = state.queue.last_change_of(entity.wakes_on)
+    state.queue.put(entity, asks)
+
+
+def _record_outcome(state: State, entity: Entity, outcome: str, pending: Sequence[Pod], asks: Asks) -> None:
+    """Record how an attempt of `entity` ended, and the kind of change that could help it."""
+    match outcome:
+        case "scheduled":
+            entity.unschedulable = entity.errors = 0
+            entity.verdict, entity.is_short = LastOutcome.UNTRIED, False
+        case "unschedulable" | "waitingOnPreemption":
+            entity.unschedulable += 1
+            entity.errors = 0
+            entity.verdict = LastOutcome.REJECTED if outcome == "unschedulable" else LastOutcome.WAITING
+            entity.wakes_on = hints.change_that_helps(state, entity, pending, asks)
+        case "error":
+            entity.errors += 1
+            entity.verdict = LastOutcome.ERROR
+            # Running Pods can be in the wrong domain, by the labels of nodes; all other faults are its own.
+            entity.wakes_on = ChangeKind.RULE if hints.is_constrained(state, entity) else ChangeKind.OWN
+            if state.has_claims(pending):  # a filter may have failed
+                entity.wakes_on = ChangeKind.ANY
+        case _:
+            raise CorruptLog(f"unknown outcome {outcome!r}")
