@@ -176,7 +176,6 @@ def _is_for_search(finding: Finding) -> bool:
 
 def _judged(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
     """`remedy`, after which the checks find `left`. It is no proof if ganger cannot tell whether Pods fit."""
-    remains = next((each for each in left if each.needs_change), None) or next(
-        filter(doubts_placement, left), None
-    )
-    return replace(remedy, proved=remains is None, remains=() if remains is None else remains.summary)
+    remains = next((each for each in left if each.needs_change), None)
+    proved = remains is None and not any(map(doubts_placement, left))
+    return replace(remedy, proved=proved, remains=() if remains is None else remains.summary)
