@@ -21,8 +21,13 @@ def reading(location: str) -> Iterator[Cluster]:
         store.close()
 
 
-def unrest(log: Cluster, cluster: RealCluster, pods: dict[str, Manifest]) -> list[str]:
-    """How the State differs from `pods` and the nodes of the server, and what is still to decide or bind."""
+def unrest(
+    log: Cluster, cluster: RealCluster, pods: dict[str, Manifest], *, every_backoff: bool = True
+) -> list[str]:
+    """How the State differs from `pods` and the nodes of the server, and what is still to decide or bind.
+
+    Without `every_backoff`, a backoff counts only if an attempt follows it: something has changed since.
+    """
     log.refresh()
     state = log.state
     known = {
@@ -39,12 +44,16 @@ def unrest(log: Cluster, cluster: RealCluster, pods: dict[str, Manifest]) -> lis
     listed = {_facts(name, each) for name, each in pods.items()}
     known |= {(name,) for name in state.nodes.names()}
     listed |= {(name,) for name in cluster.objects("Node")}
-    queue = state.queue.in_order(log.clock.now())
+    due = [
+        each
+        for lane, each in state.queue.in_order(log.clock.now())
+        if lane is Lane.ACTIVE or (lane is Lane.BACKOFF and (every_backoff or state.queue.awake(each)))
+    ]
     return [
         *(f"only in the State: {each}" for each in known - listed),
         *(f"only on the server: {each}" for each in listed - known),
         *(f"still to bind: {key}" for key in state.assumed),
-        *(f"still to try: {each.name}" for lane, each in queue if lane in (Lane.ACTIVE, Lane.BACKOFF)),
+        *(f"still to try: {each.name}" for each in due),
     ]
 
 

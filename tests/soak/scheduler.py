@@ -157,7 +157,7 @@ class _Attack:
         return pods
 
     def _unrest(self) -> list[str]:
-        return unrest(self._log, self._cluster, self._pods())
+        return unrest(self._log, self._cluster, self._pods(), every_backoff=False)
 
     def _untold(self) -> Iterator[str]:
         """Tells of waiting Pods without a cause, and of short gangs whose Pods do not say that they are."""
