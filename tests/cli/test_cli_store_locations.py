@@ -117,7 +117,7 @@ def pooled(postgres_url):
     """The store behind PgBouncer in transaction mode, where all clients share one session."""
     program = shutil.which("pgbouncer") or shutil.which("pgbouncer", path="/usr/sbin")
     if program is None:
-        pytest.skip("PgBouncer is not installed")
+        pytest.skip("PgBouncer, the pooler for PostgreSQL, is not installed")
     server = conninfo_to_dict(postgres_url.replace("+psycopg", ""))
     with TemporaryDirectory() as name:
         folder = Path(name)
