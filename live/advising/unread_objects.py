@@ -6,7 +6,7 @@ A dump can leave some out, and a recording or an audit log can begin after they 
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from ganger.domain.kube.kinds import NODE
+from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log.events import NodeAdded, NotUnderstood
 from ganger.domain.state.state import State
@@ -48,9 +48,14 @@ def unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
 
 
 def lacks_other_namespaces(state: State) -> bool:
-    """Whether Pods of some namespaces alone were read, though those of others use the same Nodes."""
+    """Whether Pods of some namespaces alone were read, though those of others use the same Nodes.
+
+    An API server says what it does not list. A dump does not, so Pods of only one namespace are the sign.
+    """
     if state.observed is not None and SOME_NAMESPACES in state.observed.lacks:
         return True
+    if state.observed is not None and state.observed.source == "api":
+        return any(lack.startswith(f"{POD.resource} ") for lack in state.observed.lacks)
     return is_list(state) and len({pod.namespace for pod in state.pods.values()}) == 1
 
 

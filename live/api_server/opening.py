@@ -154,7 +154,10 @@ def _lacks(read_in: Mapping[Kind, str | None], optional: Container[str]) -> Iter
 
 
 def _lack(kind: Kind, namespace: str | None) -> str:
-    """What is not known of `kind` since a rule is missing: all of it, or what is outside of `namespace`."""
+    """What is not known of `kind` since a rule is missing: all of it, or what is outside of `namespace`.
+
+    It begins with the resource, which `lacks_other_namespaces` looks for.
+    """
     read = "could not be read" if namespace is None else f"were read in namespace {namespace} only"
     rule = f'`list` on `{kind.plural}` in API group "{kind.group}"'
     return f"{kind.resource} {read}. Missing in a ClusterRole: {rule}"

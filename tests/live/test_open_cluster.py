@@ -9,7 +9,12 @@ from ganger.live.api_server.errors import RequestRefused
 from ganger.live.api_server.lists import Collection
 from ganger.live.api_server.opening import open_cluster
 from ganger.live.files import Source, Tally
+from ganger.live.following import follow
 from ganger.live.needed_kinds import BUILT_IN
+from ganger.replay.comparing.whatif import whatif
+from ganger.store.engine import Store
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
 from scripted_api_server import ScriptedApiServer, made, write_kubeconfig
 
 PODS = "/api/v1/pods"
@@ -89,6 +94,19 @@ def test_with_rights_in_one_namespace_that_is_read(server: ScriptedApiServer, tm
     (lack,) = source.lacks
     rule = '`list` on `pods` in API group ""'
     assert lack == f"pods were read in namespace research only. Missing in a ClusterRole: {rule}"
+
+
+@pytest.mark.parametrize("lists_all", [True, False])
+def test_pods_of_one_namespace_are_all_if_all_were_listed(
+    server: ScriptedApiServer, tmp_path: Path, sqlite_store: Store, lists_all: bool
+) -> None:
+    server.answer(PODS, "list/pages-3" if lists_all else "refused/one-kind-403")
+    server.answer("/api/v1/namespaces/research/pods", "list/pages-3")
+    cluster = Cluster.open(sqlite_store, "default", clock=(clock := VirtualClock(0)))
+    with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url), namespace="research") as source:
+        follow(cluster, clock, [source])
+    assert len(cluster.state.pods) == 1
+    assert whatif(cluster, lambda _: []).unread_pods is not lists_all
 
 
 def test_what_is_forbidden_for_a_moment_only_is_read(server: ScriptedApiServer, tmp_path: Path) -> None:
