@@ -79,6 +79,9 @@ class Adapter(ABC):
     schedules: ClassVar[bool] = True
     """Whether its own scheduler places the Pods. Otherwise they start one by one."""
 
+    minimum_is_size: ClassVar[bool] = False
+    """Whether the minimum of a gang follows from the size of its job, so that it cannot be lowered alone."""
+
     gate: ClassVar[str] = ""
     """What the names of the scheduling gates begin with that its controllers set and remove."""
 

@@ -81,6 +81,7 @@ class Kueue(Adapter):
     kinds = frozenset({("kueue.x-k8s.io", "Workload")})
     schedulers = frozenset({"kueue-admission", "pod-kueue-controller"})
     schedules = False
+    minimum_is_size = True
     gate = "kueue.x-k8s.io/"
     lets_go = "Kueue admits it"
     no_room = re.compile(r'topology "[^"]*" (allows|doesn\'t allow) to fit')

@@ -13,6 +13,7 @@ class LeaderWorkerSet(Adapter):
 
     system = "LeaderWorkerSet"
     schedules = False
+    minimum_is_size = True
 
     def gang_of(self, pod: KeptPod) -> str | None:
         """What the labels say, which also have a key of the group, a hash."""

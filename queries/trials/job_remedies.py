@@ -26,7 +26,14 @@ from ganger.live.jobs.viewing import view_of
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.stages.case import SCHEDULED_KINDS, Case
 from ganger.queries.trials.edit_commands import commands_for
-from ganger.queries.trials.job_size import LOWER_MINIMUM, fewer_pods, field_at, lower_own_minimum, then_delete
+from ganger.queries.trials.job_size import (
+    LOWER_MINIMUM,
+    can_lower_group,
+    fewer_pods,
+    field_at,
+    lower_own_minimum,
+    then_delete,
+)
 from ganger.queries.trials.planned_pods import PlannedJob, is_about_job
 from ganger.worker.object_views import record_of
 
@@ -79,10 +86,9 @@ class _Rewording:
             return self._deletion(change)
         if change.in_template and (self._top is not None or self._is_planned(change)):
             return self._of_template(change)
-        if change.kind == LOWER_MINIMUM and self._top is not None and not self._is_users(change.subjects[0]):
+        if change.kind == LOWER_MINIMUM and not can_lower_group(self._case, change.subjects[0]):
             fewer = fewer_pods(self._case, by=int(change.before or 0) - int(change.after or 0))
-            fewer = fewer or lower_own_minimum(self._case, _as_found(change))
-            return fewer or (None if self._plan.gang else self._with_commands(change))
+            return fewer or lower_own_minimum(self._case, _as_found(change))
         return None if self._is_planned(change) else self._with_commands(change)
 
     def _with_commands(self, change: CandidateChange) -> Remedy:
