@@ -6,11 +6,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from tempfile import NamedTemporaryFile
+from typing import IO
 
 from ganger.cli.errors import CannotDo
 from ganger.cli.options import STANDARD
 from ganger.domain.errors import CorruptLog
 from ganger.store.errors import BadArchive
+
+_PIECE = 1 << 20
 
 
 @contextmanager
@@ -18,6 +21,7 @@ def kept(file: Path, *, folders: bool = False) -> Iterator[Path]:
     """A path at which the content of `file` can be read several times: a pipe is copied first.
 
     Errors in the file become CannotDo with its name. So does a folder, unless `folders` are allowed.
+    They are for what `-f` takes, so a pipe then has the limit of a dump. A backup can have any length.
     """
     if file.is_dir() and not folders:
         raise CannotDo(f"{file} is a folder: give a file in it")
@@ -27,9 +31,24 @@ def kept(file: Path, *, folders: bool = False) -> Iterator[Path]:
             return
         with NamedTemporaryFile() as copy:
             with nullcontext(sys.stdin.buffer) if file == STANDARD else file.open("rb") as source:
-                shutil.copyfileobj(source, copy)
+                if folders:
+                    _copy_dump(source, copy, name_of(file))
+                else:
+                    shutil.copyfileobj(source, copy)
             copy.flush()
             yield Path(copy.name)
+
+
+def _copy_dump(source: IO[bytes], copy: IO[bytes], name: str) -> None:
+    from ganger.live.saved.limits import MOST_OF_DUMP
+
+    while piece := source.read(_PIECE):
+        if copy.tell() + len(piece) > MOST_OF_DUMP:
+            limit = f"{MOST_OF_DUMP >> 30} GiB, the limit for a pipe"
+            raise CannotDo(
+                f"{name} is larger than {limit}: give a log as a file, and a cluster with --context"
+            )
+        copy.write(piece)
 
 
 @contextmanager

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from build import node
-from cli_world import SETTINGS, MemoryCluster
+from cli_world import SETTINGS, Ganger, MemoryCluster
 from ganger.store.engine import Store
 from ganger.store.files.archive import export_log
 from ganger.store.leases import acquire
@@ -71,3 +71,13 @@ def test_a_pipe_that_has_a_name_is_read_once(tmp_path: Path, large_log: bytes) -
     pipe.write_bytes(large_log)
     out, _ = replaying.communicate(timeout=GENEROUS_S)
     assert out.startswith(b"12 events replayed")
+
+
+@pytest.mark.parametrize("words", ["why job/train -f -", "log import -"])
+def test_a_pipe_is_not_copied_beyond_the_limit(
+    ganger: Ganger, monkeypatch: pytest.MonkeyPatch, words: str
+) -> None:
+    monkeypatch.setattr("ganger.live.saved.limits.MOST_OF_DUMP", PIPE)
+    said = ganger.error(*words.split(), stdin="x" * 8 * PIPE)
+    assert said.startswith("error: standard input is larger than 0 GiB, the limit for a pipe: ")
+    assert sys.stdin.buffer.tell() <= 2 * PIPE
