@@ -212,6 +212,7 @@ def with_cause(message: str, cause: str) -> str:
     """The note of an Event. If both do not fit, each gets at least half of it."""
     if not cause:
         return message
+    message = message.removesuffix(".") + "."
     because = cut(f" Because: {cause}", max(NOTE_BYTES // 2, NOTE_BYTES - len(message.encode())))
     return cut(message, NOTE_BYTES - len(because.encode())) + because
 

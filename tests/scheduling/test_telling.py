@@ -143,7 +143,7 @@ def test_every_member_of_a_refused_gang_says_so_and_why(world):
         assert (condition["status"], condition["reason"]) == ("False", "Unschedulable")
         (note,) = world.notes(name)
         message, cause = note.split(" Because: ")
-        assert message == condition["message"]
+        assert message == condition["message"].removesuffix(".") + "."
         assert "cpu" in cause
         assert "hoarder" not in note
         assert "secret" not in note
@@ -330,6 +330,11 @@ def test_events_are_written_at_a_bounded_rate(world):
             writer.advance(world.server, now)
             world.server.serve_all()
         assert len(world.server.events) == written
+
+
+@pytest.mark.parametrize("message", ["2 scheduled, 1 remaining", "2 scheduled, 1 remaining."])
+def test_the_cause_follows_a_full_stop(message):
+    assert with_cause(message, "it needs 9 cpu") == "2 scheduled, 1 remaining. Because: it needs 9 cpu"
 
 
 def test_a_long_message_leaves_room_for_the_cause():
