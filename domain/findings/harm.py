@@ -26,7 +26,7 @@ _KINDS: Final = {
     Harm.FEWER_PODS: "lowerMinimum",
     Harm.RECREATES: "changeScheduler changeTemplate dropConstraint fixTemplate raisePriority renameResource "
     "reorder resubmit tolerate useGangs",
-    Harm.LIFTS_POLICY: "changeLimitRange changePodSecurity deletePolicy",
+    Harm.LIFTS_POLICY: "changeLimitRange changePodSecurity deletePolicy preemptOthers",
     Harm.OTHER_REQUESTS: "dropRequest lowerRequest",
 }
 _HARM_OF: Final = {kind: harm for harm, kinds in _KINDS.items() for kind in kinds.split()}

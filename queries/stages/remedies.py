@@ -113,7 +113,7 @@ class _RemedyTests:
             return remedy
 
     def _searched(self) -> Iterator[Remedy]:
-        from ganger.queries.trials.help_search import help_on
+        from ganger.queries.trials.help_search import help_on, preempting_others
         from ganger.queries.trials.job_remedies import only_bound_pods, remedy_of
         from ganger.queries.trials.planned_pods import is_about_job, planned, selected_by_queue
 
@@ -128,6 +128,12 @@ class _RemedyTests:
             if attempt.outcome == "scheduled":
                 return
             trial.assume([attempt])  # so it waits for what ganger finds, not for what another scheduler said
+            if case.state.schedules and attempt.outcome == "unschedulable":
+                try:
+                    if (flag := preempting_others(trial, goal.kind, goal.key, self._budget)) is not None:
+                        yield self._through_other_stages(flag, is_job=bool(own))
+                except CutOff:
+                    self._cut_off = True
         found = help_on(trial, goal.kind, goal.key, self._budget, job=own, imposed=selected_by_queue(case))
         self._cut_off |= found.cut_off
         for tried in found.changes:

@@ -9,6 +9,7 @@ from ganger.domain.counterfactuals.trials import TrialResult
 from ganger.domain.counterfactuals.would_help import HelpfulChanges, waiting_entity, what_helps
 from ganger.domain.errors import Refused
 from ganger.domain.findings.edits import Edit
+from ganger.domain.findings.finding import Remedy
 from ganger.domain.log.events import PodBound
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -78,3 +79,16 @@ def help_on(
         return what_helps(
             state, kind, key, stored=stored, workload_of=workload_of, fork=fork, imposed=imposed
         )
+
+
+def preempting_others(trial: Trial, kind: str, key: str, budget: SearchBudget) -> Remedy | None:
+    """`--preempt-others`, if the object, which is refused on `trial`, starts with it. Raises CutOff."""
+    state = trial.state
+    if state.observed is None or all(map(state.may_evict, state.pods.values())):
+        return None
+    budget.spend()
+    allowed = trial.fork().assume(state.observed.handed_to(state.schedules, evicts_others=True))
+    evicted = allowed.run(goal_for(allowed.state, kind, key), budget)
+    if not evicted or all(state.may_evict(state.pods[pod]) for pod in evicted if pod in state.pods):
+        return None
+    return Remedy(kind="preemptOthers", phrase=("run ganger schedule with --preempt-others",), evicts=evicted)

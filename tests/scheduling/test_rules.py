@@ -312,6 +312,26 @@ def test_why_names_the_cause(sqlite_store):
     assert codes_of(cluster, "pod", "theirs")[0].startswith("scheduling.")
 
 
+@pytest.mark.parametrize(
+    ("scheduler", "priority", "size", "helps"),
+    [
+        pytest.param("default-scheduler", 9, 2, True, id="only the flag is missing"),
+        pytest.param("default-scheduler", 0, 2, False, id="no higher priority"),
+        pytest.param("default-scheduler", 9, 3, False, id="too large in any case"),
+        pytest.param("ganger", 9, 2, False, id="it preempts without the flag"),
+    ],
+)
+@pytest.mark.parametrize("asked", ["pod/g-0", "podgroup/g"])
+def test_why_names_the_flag_that_would_let_it_preempt(sqlite_store, asked, scheduler, priority, size, helps):
+    world = Scheduled(gpus=2)
+    world.see(pod("low", scheduler=scheduler, on="n"), *gang("g", size, priority=priority))
+    world.run()
+    kind, name = asked.split("/")
+    told = why(stored(world, sqlite_store), kind_named(kind), f"default/{name}", budget=SearchBudget(None))
+    found = [(each.proved, each.evicts) for each in told.would_help if "--preempt-others" in each.change]
+    assert found == ([(True, ("default/low",))] if helps else [])
+
+
 def test_a_gang_with_an_unreadable_minimum_is_found_by_its_name_and_needs_no_pod_group(sqlite_store):
     world = Scheduled()
     world.see(member("odd-0", "two"), member("odd-1", "two"))
