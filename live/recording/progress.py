@@ -85,7 +85,9 @@ class Figures:
             case ListPart():
                 self.bytes_read += arrival.size
                 self.add_objects(scope, len(arrival.seen))
-            case ListEnded() | WatchBegan():
+            case ListEnded():
+                pass  # `listing` lasts until the watch begins or fails: the moment between is no failure
+            case WatchBegan():
                 kind.listing = False
             case WatchBroke(cause=cause):
                 kind.listing = cause == "listing"

@@ -1,0 +1,17 @@
+"""The line that a recorder prints."""
+
+from ganger.domain.kube.kinds import POD
+from ganger.live.api_server.lists import Collection
+from ganger.live.recording.arrivals import ListBegan, ListEnded, Scope, WatchBroke
+from ganger.live.recording.progress import Figures
+
+PODS = Scope.of(Collection(POD))
+
+
+def test_the_moment_between_a_list_and_its_watch_is_no_failure() -> None:
+    figures = Figures()
+    for arrival in (WatchBroke(PODS, 0, "listing"), ListBegan(PODS), ListEnded(PODS, "7")):
+        figures.count(arrival)
+        assert figures.line(Figures(), 1, 0).endswith("; listing: pods")
+    figures.count(WatchBroke(PODS, 0, "forbidden", "no rule"))
+    assert figures.line(Figures(), 1, 0).endswith("; not watched: all")
