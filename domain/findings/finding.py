@@ -82,7 +82,8 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     `summary` says what happens, in a few words: `2 of its 4 Pods cannot be created`. `clauses` say why, one
     fact each. `objects` are those it is about, besides the ones that the clauses name. `agrees` is whether
     ganger finds the same cause as the program which `said` something; None if one of them cannot tell.
-    `remedies` are alternatives. `not_judged` names what may decide and was not read or not judged.
+    `remedies` are alternatives. `not_judged` names what may decide and was not read or not judged. It is
+    `held_by_others` if other jobs may have what this one lacks, so that their end may be enough.
 
     Two fields have codes of other findings, which need not be there. It `results_from` some, which then come
     before it. It only `repeats` others, if they are about its `resource`; views then leave it out.
@@ -100,6 +101,7 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     resource: str | None = None
     results_from: tuple[str, ...] = ()
     repeats: tuple[str, ...] = ()
+    held_by_others: bool = False
 
     @property
     def stage(self) -> Stage:
@@ -114,3 +116,10 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     def needs_change(self) -> bool:
         """Whether the job does not pass it, now or later, unless something changes."""
         return self.status in (Effect.BLOCKS, Effect.WOULD_BLOCK)
+
+    @property
+    def waiting_can_help(self) -> bool | None:
+        """Whether it may pass without a change by a user; None if ganger cannot tell."""
+        if self.needs_change:
+            return self.held_by_others
+        return self.status is Effect.WAITS or None

@@ -165,8 +165,10 @@ def _finding(
         agrees = any(
             gap.quota.name == refusal.name and gap.name in refusal.quantities("limited") for gap in gaps
         )
-    objection = Objection(tuple(clauses), (_raise(gaps), *_wait(case, gaps, uses, users)))
+    waits = tuple(_wait(case, gaps, uses, users))
+    objection = Objection(tuple(clauses), (_raise(gaps), *waits))
     finding = refused(case, _CODE, count, [objection], refusal, agrees=agrees)
+    finding = replace(finding, held_by_others=any(each.kind == "waitForJobs" for each in waits))
     if _refused(demands, quotas, uses, staying=True) > spare_of(case.job):
         return finding
     leaving = ("Pods that are being deleted will free enough",)
@@ -182,7 +184,8 @@ def _reported(case: Case, refusal: CreationRefusal) -> Finding:
     remedy = Remedy(
         kind="raiseQuota", phrase=(f"raise {', '.join(hard)} of ", quota), subjects=(quota.subject,)
     )
-    return refused(case, _CODE, None, [Objection(clauses, (remedy,))], refusal)
+    finding = refused(case, _CODE, None, [Objection(clauses, (remedy,))], refusal)
+    return replace(finding, held_by_others=all(asked.get(name, 0) <= hard[name] for name in hard))
 
 
 def _ref(case: Case, name: str) -> Ref:

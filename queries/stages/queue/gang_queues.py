@@ -127,6 +127,7 @@ class GangQueueCheck(Check):
                 summary=(f"{self.reader.system} holds it",),
                 clauses=(*clauses, (f"assumed: {self.reader.assumed(tree)}",)),
                 remedies=tuple(remedies),
+                held_by_others=any(each.kind == "wait" for each in remedies),
             )
 
     @abstractmethod

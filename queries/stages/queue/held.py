@@ -50,7 +50,7 @@ def _held(waiter: Waiter, system: Adapter) -> Finding:
     if (quorum := waiter.logged.quorum) is not None and 0 < quorum.created < quorum.min_count:
         why = f"{quorum.created} of {quorum.min_count} Pods exist, and {name} waits for all of them"
         return replace(_finding(waiter, system, "notAdmitted", why), summary=("it has too few Pods",))
-    return _finding(waiter, system, "notAdmitted", why)
+    return replace(_finding(waiter, system, "notAdmitted", why), held_by_others=True)
 
 
 def _message(waiter: Waiter) -> str:
@@ -65,9 +65,10 @@ def _blames_quota(waiter: Waiter) -> bool:
 def _over_quota(waiter: Waiter, system: Adapter) -> Finding:
     found = _finding(waiter, system, "quotaExceeded", f"{system.system} says that its queue lacks quota")
     if not (lacking := missing_quota(_message(waiter))):
-        return found
+        return replace(found, held_by_others=True)
     return replace(
         found,
+        held_by_others=any(each.quota is None for each in lacking),
         summary=("its queue lacks quota",),
         clauses=tuple((clause,) for clause in quota_clauses(lacking)),
         remedies=tuple(Remedy(kind="raiseQuota", phrase=(each,)) for each in quota_remedies(lacking)),

@@ -8,13 +8,16 @@ from ganger.domain.explaining.next_try import awaited_victims
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.conditions import was_refused
+from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import LastOutcome
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
+from ganger.queries.stages.scheduling.free_room import FreeRoom
 from ganger.queries.stages.scheduling.placement_words import about_cause, cause_clauses, its_pods
 from ganger.queries.stages.waiter import Standing, Waiter
 
 _OF_GATES = (CauseKind.GATES, CauseKind.MINIMUM, CauseKind.MISSING_GROUP, CauseKind.QUOTA)
+_NOT_OF_ROOM = (CauseKind.MEMBERS, CauseKind.PLUGIN, CauseKind.VOLUMES)
 
 
 class NoRoom(Check):
@@ -50,6 +53,9 @@ class NoRoom(Check):
             clauses=(*clauses, *private_clauses(case.state, told)),
             said=waiter.said,
             agrees=None if waiter.is_logged else waiter.agrees,
+            held_by_others=told.cause is not None
+            and told.cause.kind not in _NOT_OF_ROOM
+            and _may_fit_alone(case, waiter),
         )
         yield about_cause(found, told)
 
@@ -58,6 +64,14 @@ def _preempts(waiter: Waiter) -> bool:
     if waiter.is_logged:
         return waiter.entity is not None and waiter.entity.verdict is LastOutcome.WAITING
     return waiter.analysis.verdict is VerdictKind.WAITING_ON_PREEMPTION
+
+
+def _may_fit_alone(case: Case, waiter: Waiter) -> bool:
+    """Whether empty nodes have enough places for it. Devices are not among the resources of a node."""
+    state, group, needed = case.state, waiter.group, 1
+    if group is not None and group.kind == POD_GROUP and group.parent is None:
+        needed = max(group.min_count - len(state.members_of(group.key).bound), 1)
+    return state.has_claims(waiter.pods) or FreeRoom(state, is_empty=True).places(waiter.pods) >= needed
 
 
 def _refused_pods(case: Case, waiter: Waiter) -> int:

@@ -159,6 +159,7 @@ def _by_preemption(victims: int, then: str, status: Effect) -> Finding:
         status=status,
         summary=("there is room only after a preemption",),
         clauses=((f"there would be room if {so_many(victims, 'Pod')} of lower priority made way{then}",),),
+        held_by_others=True,
     )
 
 
@@ -169,7 +170,9 @@ def _cannot_tell(why: str, names: tuple[str, ...] = ()) -> Finding:
 
 
 def _room(status: Effect, summary: str, *clauses: Phrase) -> Finding:
-    return Finding(code="scheduling.room", status=status, summary=(summary,), clauses=clauses)
+    return Finding(
+        code="scheduling.room", status=status, summary=(summary,), clauses=clauses, held_by_others=True
+    )
 
 
 CHECK = RoomAhead()

@@ -43,11 +43,12 @@ class QueueLimitsCheck(Check):
         remedies: Sequence[Remedy] = (
             list(quota_remedies(ticket, queue, rules)) if ticket.wants_remedies else ()
         )
-        is_short = any(shortages(each) for each in failed)
+        short_flavors = list(filter(None, map(shortages, failed)))
         yield ticket.finding(
-            "quotaExceeded" if is_short else "noFlavor",
+            "quotaExceeded" if short_flavors else "noFlavor",
             list(dict.fromkeys(clauses)) or [(f"no flavor of ClusterQueue {queue.name} serves it",)],
             remedies,
+            held_by_others=any(all(each.request <= each.most for each in short) for short in short_flavors),
         )
 
 

@@ -164,6 +164,8 @@ class Ticket:
         clauses: Sequence[Phrase],
         remedies: Iterable[Remedy] = (),
         status: Effect | None = None,
+        *,
+        held_by_others: bool = False,
     ) -> Finding:
         """It `agrees` if Kueue refuses it, too, and both or neither blame the quota."""
         said = self.said
@@ -176,6 +178,7 @@ class Ticket:
             said=said,
             agrees=is_same or None,
             remedies=tuple(remedies),
+            held_by_others=held_by_others,
         )
 
     @cached_property

@@ -25,13 +25,13 @@ class QueueTurnCheck(Check):
                 ("the queueingStrategy is StrictFIFO, so no job passes one that waits",),
             ]
             remedies = [policy(name, "queueingStrategy", "BestEffortFIFO"), *other_queues(ticket)]
-            yield ticket.finding("behindAnother", clauses, remedies)
+            yield ticket.finding("behindAnother", clauses, remedies, held_by_others=True)
         for key in ticket.admission.blocked_by[:_NAMED]:
             head = ticket.objects.workloads[key]
             name = ticket.objects.local_queues[f"{head.namespace}/{head.queue}"].cluster_queue
             if ticket.objects.cluster_queues[name].queueing_strategy != "StrictFIFO":
                 first = (ticket.job_of(key), f" of ClusterQueue {name} comes first, and takes the quota")
-                yield ticket.finding("behindAnother", [first], other_queues(ticket))
+                yield ticket.finding("behindAnother", [first], other_queues(ticket), held_by_others=True)
                 continue
             clauses = [
                 ("the quota that it needs is idle, but is kept for ", ticket.job_of(key)),
@@ -41,7 +41,7 @@ class QueueTurnCheck(Check):
                 policy(name, "queueingStrategy", "BestEffortFIFO"),
                 policy(name, "preemption.reclaimWithinCohort", "Any"),
             ]
-            yield ticket.finding("borrowingBlocked", clauses, remedies)
+            yield ticket.finding("borrowingBlocked", clauses, remedies, held_by_others=True)
 
 
 CHECK = QueueTurnCheck()
