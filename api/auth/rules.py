@@ -67,6 +67,7 @@ def access_rules() -> Mapping[str, AccessRule]:
         f"POST {_OWN}/replay": _always(PathRight("post", f"{_OWN}/replay"), right_to_see()),
         f"POST {_OWN}/whatif": _always(ResourceRight("create", "pods", subresource="whatif"), right_to_see()),
         **{f"GET {path}": _always(_PAGES) for path in ("/", "/ui/clusters", "/ui/find", "/ui/decisions")},
+        "GET /ui/why": lambda request: [_PAGES, *_overview(request)],
         "GET /ui/quota": _always(_PAGES, PathRight("get", f"{_OWN}/quota")),
         "GET /ui/{kind}": _list_page,
         f"GET /ui/{_IN_NAMESPACE}": partial(_also_of_job, ["why", "history", "map"]),
@@ -112,7 +113,8 @@ def _subresources(names: Sequence[str], request: Request) -> list[Right]:
 
 def _overview(request: Request) -> list[Right]:
     """An empty list for a namespace that the user does not see would say that all is well there."""
-    return [PathRight("get", f"{_OWN}/why"), *map(right_to_see, request.query_params.getlist("namespace"))]
+    namespaces = filter(None, request.query_params.getlist("namespace"))
+    return [PathRight("get", f"{_OWN}/why"), *map(right_to_see, namespaces)]
 
 
 def _also_of_job(names: Sequence[str], request: Request) -> list[Right]:

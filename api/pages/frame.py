@@ -36,11 +36,12 @@ _OF_CHART = ("from", "to", "resource")
 
 
 class PageRoute(PastRoute):
-    """A route whose errors are pages, too. The page of one object needs a slot, since its explanation may
-    take long."""
+    """A route whose errors are pages, too. Those with explanations need a slot, since these may take
+    long."""
 
     def slots(self, request: Request) -> Slots | None:
-        return slots_of(request).questions if "name" in request.path_params else super().slots(request)
+        explains = "name" in request.path_params or self.path == f"{ROOT}/why"
+        return slots_of(request).questions if explains else super().slots(request)
 
     def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
         answer = super().get_route_handler()
@@ -100,6 +101,7 @@ class PageFrame:
         self.chosen = _given(request, "at", "level", *_OF_CHART)
         self._values = _frame(request, at) | {"position": state.position, "time": rfc3339(now)}
         self._values |= {"changed": self.changed, "has_queues": has_queues(state)}
+        self._values["is_real"] = state.observed is not None
         is_over = at is None and state.position > 0 and now - state.at > DAY
         self._values["ended"] = rfc3339(state.at) if is_over else None
 
@@ -160,6 +162,7 @@ def _frame(request: Request, at: str | None) -> dict[str, object]:
         "of_chart": _given(request, *_OF_CHART),
         "kinds": LISTED,
         "has_queues": False,
+        "is_real": False,
         "position": None,
         "stream": None,
     }

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from functools import cache, partial
-from itertools import islice
+from itertools import groupby, islice
 from typing import Annotated, Final, NamedTuple
 
 from fastapi import APIRouter, Query, Request
@@ -33,6 +33,7 @@ from ganger.api.pages.slider import chart_part
 from ganger.api.pages.templating import LATER, with_later_parts
 from ganger.api.pages.would_help import help_part
 from ganger.api.queries import state_for, state_in
+from ganger.api.routers.overview import seen_overview
 from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
 from ganger.domain.errors import NotFound
@@ -132,6 +133,22 @@ def decisions(
     last = page.position if before is None else min(before - 1, page.position)
     found = list(islice(_decisions(request, served.cluster, last), ROWS + 1))
     return page.html("decisions.html", title="Decisions", decisions=found[:ROWS], more=len(found) > ROWS)
+
+
+@router.get("/why")
+def unstarted(request: Request, served: Existing, at: At = None, namespace: str = "") -> Response:
+    """The jobs that have not started, by cause, in one `namespace` or in all."""
+    with state_in(served.cluster, at) as (state, now):
+        page = PageFrame(request, served.cluster, at, state, now)
+    page.repeat(only=namespace)
+    jobs = seen_overview(request, served.cluster, None if at is None else page.moment, namespace or None)
+    causes = [
+        (code, len(rows := [(each.job.subject, each.findings[0]) for each in same]), rows[:ROWS])
+        for code, same in groupby(jobs.items, lambda each: each.code)
+    ]
+    return page.html(
+        "unstarted.html", title="Not started", total=len(jobs.items), lacks=jobs.lacks, causes=causes
+    )
 
 
 @router.get("/quota")

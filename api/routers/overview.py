@@ -15,6 +15,8 @@ from ganger.api.schemas import answers
 from ganger.api.tenants.answers import sight_of
 from ganger.queries.overview import overview_at
 from ganger.queries.overview_items import UnstartedJobs
+from ganger.queries.times.moments import Moment
+from ganger.worker.cluster import Cluster
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 
@@ -27,7 +29,14 @@ Only = Annotated[str | None, Query(min_length=1, description="only this namespac
 def unstarted(request: Request, served: Existing, namespace: Only = None, at: At = None) -> Response:
     """Every job that has not started, with its findings, grouped by cause. It searches for no remedies."""
     then = None if at is None else moment(served.cluster, at)
-    jobs = overview_at(served.cluster, then, namespace, sight_of(request.scope))
+    return json_reply(seen_overview(request, served.cluster, then, namespace))
+
+
+def seen_overview(
+    request: Request, cluster: Cluster, at: Moment | None, namespace: str | None
+) -> UnstartedJobs:
+    """The jobs that have not started, as far as the user sees them."""
+    jobs = overview_at(cluster, at, namespace, sight_of(request.scope))
     if namespace is None and not access_of(request).sees_all:
         jobs = replace(jobs, lacks=(*jobs.lacks, "only the namespaces in which you may list Pods were asked"))
-    return json_reply(jobs)
+    return jobs

@@ -45,6 +45,10 @@ class JobCounts(msgspec.Struct, frozen=True, kw_only=True):
     bound: int
     running: int
 
+    @property
+    def subject(self) -> str:
+        return f"{self.kind}/{self.namespace}/{self.name}"
+
 
 class ShownAdmission(msgspec.Struct, frozen=True, kw_only=True):
     """What Kueue would do with a Workload now: `admitted`, `preempts` or `waits`.

@@ -41,6 +41,7 @@ PAGES = [
     f"/clusters/{GANG}/ui/namespaces/research/pods/llama-pretrain-0",
     f"/clusters/{GANG}/ui/namespaces/research/podgroups/llama-pretrain/whatif?change=delete",
     "/clusters/queues/ui/quota",
+    "/clusters/queues/ui/why",
 ]
 WAITING = PAGES[5]
 
