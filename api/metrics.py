@@ -16,6 +16,7 @@ from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from ganger.api.errors import ServiceUnavailable
+from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.domain.log.events import Event, GroupAttempted
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.domain.state.queue import Lane
@@ -55,6 +56,7 @@ class Metrics:
         self._measuring: asyncio.Future[None] | None = None
         self.registry = CollectorRegistry()
         self._clusters: list[Cluster] = []
+        self.jobs = JobMetrics(self._clusters)
         # It is collected first, since the counters count the attempts which it reads from the logs.
         self.registry.register(_Waiting(self._clusters, refresh=refresh))
         counter, histogram = _attempts, _durations

@@ -19,6 +19,7 @@ from ganger.domain.kube.times import rfc3339
 from ganger.live.recording.progress import RecorderProgress
 from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.worker.clocks import wall_us
+from ganger.worker.cluster import Cluster
 
 REPORT_EVERY_S: Final = 60
 PROGRESS_EVERY_S: Final = 2
@@ -59,15 +60,24 @@ def recording(recorder: Follower, ending: Ending) -> Iterator[None]:
 
 
 @contextmanager
-def monitored(cluster: str, follower: Follower, host: str, port: int | None) -> Iterator[None]:
+def monitored(
+    cluster: Cluster, follower: Follower, host: str, port: int | None, *, names_namespaces: bool
+) -> Iterator[None]:
     """Metrics and probes are answered in the context, if there is a `port`. Raises CannotListen."""
     if port is None:
         yield
         return
     from ganger.api.listening import listen, url_of
+    from ganger.api.monitoring.job_metrics import JobMetrics
     from ganger.api.monitoring.metrics_port import answering, metrics_app
 
-    app = metrics_app(cluster, follower.progress, scheduler=_scheduler_figures(follower))
+    app = metrics_app(
+        cluster.log.stream,
+        follower.progress,
+        scheduler=_scheduler_figures(follower),
+        jobs=JobMetrics([cluster]),
+        names_namespaces=names_namespaces,
+    )
     with listen(host, port) as listener, answering(app, listener):
         note(f"metrics at {url_of(listener)}/metrics")
         yield

@@ -13,13 +13,12 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.state import State
 from ganger.live.jobs.registry import READERS
 from ganger.live.read_kinds.objects import is_kind_read
-from ganger.live.read_kinds.pod_status import trouble_of
 from ganger.queries.lookup.jobs import all_jobs
 from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
 from ganger.queries.past.gaps import not_watched_at
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.equal_jobs import EqualJobs
-from ganger.queries.stages.started import counts_of, has_started
+from ganger.queries.stages.started import counts_of, has_started, plainly_runs
 from ganger.queries.times.moments import Moment
 from ganger.queries.trials.second_opinion import SharedCopy
 from ganger.worker.cluster import Cluster
@@ -58,28 +57,10 @@ def unstarted_jobs(
         for ref in all_jobs(cluster, state, namespace)
         if sees(ref.subject)
     )
-    judged = (_judged(case, equal.findings_of(case), sees) for case in cases if not _plainly_runs(case))
+    judged = (_judged(case, equal.findings_of(case), sees) for case in cases if not plainly_runs(case))
     found = [each for each in judged if not each.started]
     sizes = Counter(each.code for each in found)
     return sorted(found, key=lambda each: (-sizes[each.code], each.code))
-
-
-def _plainly_runs(case: Case) -> bool:
-    """Whether all its Pods run or have succeeded, and nothing hints at another one. It needs no check."""
-    job, state = case.job, case.state
-    if not job.pods or job.missing:
-        return False
-    for pod in job.pods:
-        if pod.phase != "Succeeded" and (
-            pod.phase != "Running" or pod.node not in state.node_records or trouble_of(state, pod)
-        ):
-            return False
-    for part in job.parts:
-        if case.said(part.uid) or (part.facts is not None and (part.facts.suspended or part.facts.failed)):
-            return False
-    sizes = Counter(pod.group for pod in job.pods)
-    leaves = (leaf for root in job.groups for leaf in state.leaves_of(root.kind, root.key))
-    return all(sizes[leaf] >= state.groups[leaf].min_count for leaf in leaves)
 
 
 def _judged(case: Case, findings: list[Finding], sees: Callable[[str], bool]) -> UnstartedJob:

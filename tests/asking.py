@@ -16,6 +16,7 @@ from ganger.queries.why import why_job
 from observed import added, observed
 
 REPORTS = Path(__file__).parent / "stages" / "reports"
+NAMED = Path(__file__).parent / "stages" / "quota" / "named"
 
 
 def report(name: str) -> list[Manifest]:
@@ -39,3 +40,8 @@ def answer(objects: Iterable[Manifest], subject: str, *, forks: int = 0) -> Expl
 def codes(told: Explanation) -> list[tuple[str, str]]:
     """Code and status of each finding, the headline first."""
     return [(finding.code, finding.status.value) for finding in told.findings]
+
+
+def named_case(name: str) -> list[Manifest]:
+    """The objects of a folder of `NAMED`, when Kueue had come to rest."""
+    return json.loads(gzip.decompress((NAMED / name / "after.json.gz").read_bytes()))["items"]

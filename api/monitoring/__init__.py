@@ -1,1 +1,1 @@
-"""What a recorder tells Prometheus and the kubelet."""
+"""What recorders and servers tell Prometheus and the kubelet."""

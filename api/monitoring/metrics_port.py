@@ -1,4 +1,4 @@
-"""The port of a recorder for Prometheus and the kubelet. It needs no token and no store."""
+"""The port of a recorder for Prometheus and the kubelet. It needs no token, and answers without the store."""
 
 import socket
 import time
@@ -15,6 +15,7 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from ganger.api.errors import ServiceUnavailable
+from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.recorder_probes import why_not_live, why_not_ready
 from ganger.api.monitoring.scheduler_metrics import metrics_of
@@ -27,8 +28,11 @@ def metrics_app(
     progress: RecorderProgress,
     steady_s: Callable[[], float] = time.monotonic,
     scheduler: SchedulerFigures | None = None,
+    jobs: JobMetrics | None = None,
+    *,
+    names_namespaces: bool = False,
 ) -> Starlette:
-    """Answers `/metrics`, `/livez` and `/readyz`. The metrics include those of `scheduler`."""
+    """Answers `/metrics`, `/livez` and `/readyz`. The metrics include those of `scheduler` and `jobs`."""
     registry = CollectorRegistry()
     registry.register(RecorderMetrics(cluster, progress, steady_s))
     ProcessCollector(registry=registry)
@@ -41,6 +45,8 @@ def metrics_app(
                 text += await of_scheduler.text()
             except ServiceUnavailable as error:
                 return PlainTextResponse(str(error), 503)
+        if jobs is not None:
+            text += await jobs.text(lambda _cluster, _namespace: names_namespaces)
         return Response(text, headers={"Content-Type": CONTENT_TYPE_LATEST})
 
     async def probe(check: Callable[[Figures, float], list[str]], code: int, _: Request) -> Response:

@@ -6,7 +6,7 @@ from fastapi import APIRouter, Request
 from fastapi.responses import PlainTextResponse, Response
 from prometheus_client import CONTENT_TYPE_LATEST
 
-from ganger.api.auth.access import policy_of
+from ganger.api.auth.access import access_of, policy_of
 from ganger.api.clusters import AllClusters, Clusters
 from ganger.api.errors import log
 from ganger.worker.pool import worker_of
@@ -39,9 +39,12 @@ async def readyz(request: Request, clusters: AllClusters) -> Response:
 
 
 @router.get("/metrics", summary="Metrics for Prometheus", response_class=PlainTextResponse)
-async def metrics(clusters: AllClusters) -> Response:
-    """Attempts and pending Pods, by cluster."""
-    return Response(await clusters.metrics.text(), headers={"Content-Type": CONTENT_TYPE_LATEST})
+async def metrics(request: Request, clusters: AllClusters) -> Response:
+    """Attempts and pending Pods, by cluster. For real clusters also the jobs that have not started."""
+    access = access_of(request)
+    text = await clusters.metrics.text()
+    text += await clusters.metrics.jobs.text(lambda name, place: access.opens(name) and access.sees(place))
+    return Response(text, headers={"Content-Type": CONTENT_TYPE_LATEST})
 
 
 def _ended(clusters: Clusters) -> list[str]:

@@ -1,5 +1,7 @@
 """Amounts of resources as people write them: `191.2 cpu`, `1956 GiB memory`, `8 nvidia.com/gpu`."""
 
+from collections.abc import Iterable
+
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.resources import CPU, Amount, is_in_bytes, quantity_of
 
@@ -46,6 +48,16 @@ def scarce_first(resource: str) -> tuple[int, str]:
 def is_accelerator(resource: str) -> bool:
     """Whether `resource` is a GPU or the like."""
     return any(word in resource.lower() for word in _ACCELERATORS)
+
+
+def gpus_in(requests: Iterable[tuple[str, Amount]]) -> int:
+    """How many GPUs and the like these amounts are."""
+    return sum(int(amount) for name, amount in requests if is_accelerator(name) and not _is_share(name))
+
+
+def _is_share(resource: str) -> bool:
+    """Whether `resource` is a part of a device, such as `nvidia.com/gpumem`."""
+    return "mem" in resource or "core" in resource.rpartition("gpu")[2]
 
 
 def _rounded(amount: int, unit: int) -> str:

@@ -1,7 +1,45 @@
 # Prometheus' alert rules for ganger. The key `groups` also fits the spec of a PrometheusRule.
+# Replace https://ganger.example.com by the address of your ganger server.
 groups:
   - name: ganger
     rules:
+      - alert: GangerJobStuck
+        # Jobs that a user has stopped or that have ended are left out.
+        expr: |
+          max by (cluster, namespace, code) (ganger_unstarted_jobs{waiting_can_help="false",
+            code!~"controller.(suspended|scaledToZero|deleted|failed|childFailed|deadlineExceeded)|queue.(deactivated|finished)"})
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $value }} job(s) in {{ $labels.cluster }}{{ with $labels.namespace }}, namespace {{ . }},{{ end }}
+            cannot start, and waiting will not help: {{ $labels.code }}.
+          page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why?namespace={{ $labels.namespace }}#{{ $labels.code }}
+      - alert: GangerJobWaitsLong
+        expr: |
+          max by (cluster, namespace, code) (ganger_unstarted_longest_wait_seconds{waiting_can_help!="false",
+            code!~"controller.(noJobYet|managedElsewhere|ownerUnknown)|queue.sentElsewhere"}) > 6 * 3600
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: >-
+            A job in {{ $labels.cluster }}{{ with $labels.namespace }}, namespace {{ . }},{{ end }}
+            has waited for {{ $value | humanizeDuration }}: {{ $labels.code }}.
+          page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why?namespace={{ $labels.namespace }}#{{ $labels.code }}
+      - alert: GangerGangShort
+        expr: max by (cluster) (ganger_scheduler_short_gangs) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} gang(s) in {{ $labels.cluster }} hold nodes with fewer Pods than their minimum.'
+          page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why
+      - alert: GangerJobsNotChecked
+        expr: time() - max by (cluster) (ganger_unstarted_checked_timestamp_seconds) > 600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The jobs of {{ $labels.cluster }} are not being checked, so alerts about them may be wrong.
+          page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why
       - alert: GangerRecorderDown
         expr: absent(ganger_recorder_events_total)
         for: 5m
@@ -14,6 +52,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The log of {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind.
+          page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui
       - alert: GangerKindNotWatched
         expr: ganger_recorder_watched == 0
         for: 10m

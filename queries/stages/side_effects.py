@@ -13,7 +13,7 @@ from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.readable_amounts import is_accelerator
+from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.kube.taints import PREFER_NO_SCHEDULE, tolerated
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import so_many
@@ -87,14 +87,9 @@ def _loss(job: Ref, pods: Sequence[Pod], now: int) -> Loss:
     return Loss(
         subject=job.subject,
         pods=len(pods),
-        gpus=sum(int(amount) for name, amount in requests if is_accelerator(name) and not _is_share(name)),
+        gpus=gpus_in(requests),
         run_seconds=sum(max(now - pod.started_us, 0) for pod in pods if pod.started_us is not None) // SECOND,
     )
-
-
-def _is_share(resource: str) -> bool:
-    """Whether `resource` is a part of a device, such as `nvidia.com/gpumem`."""
-    return "mem" in resource or "core" in resource.rpartition("gpu")[2]
 
 
 def _rooms(case: Case, remedy: Remedy, stopped: Sequence[Pod]) -> list[tuple[NodeFacts, Mapping[str, int]]]:

@@ -1,5 +1,6 @@
 """Whether a job has started, and how many of its Pods have come how far."""
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
@@ -50,6 +51,24 @@ def _has_minimum(case: Case, group: Group) -> bool:
     members = (pod for pod in case.job.pods if pod.group == group.key)
     done = sum(pod.phase == "Succeeded" or (pod.bound_to is not None and not pod.terminal) for pod in members)
     return done >= max(group.min_count, 1)
+
+
+def plainly_runs(case: Case) -> bool:
+    """Whether all its Pods run or have succeeded, and nothing hints at another one. It needs no check."""
+    job, state = case.job, case.state
+    if not job.pods or job.missing:
+        return False
+    for pod in job.pods:
+        if pod.phase != "Succeeded" and (
+            pod.phase != "Running" or pod.node not in state.node_records or trouble_of(state, pod)
+        ):
+            return False
+    for part in job.parts:
+        if case.said(part.uid) or (part.facts is not None and (part.facts.suspended or part.facts.failed)):
+            return False
+    sizes = Counter(pod.group for pod in job.pods)
+    leaves = (leaf for root in job.groups for leaf in state.leaves_of(root.kind, root.key))
+    return all(sizes[leaf] >= state.groups[leaf].min_count for leaf in leaves)
 
 
 def counts_of(case: Case) -> JobCounts:

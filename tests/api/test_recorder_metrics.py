@@ -2,7 +2,10 @@
 
 import json
 import re
+import shutil
+import subprocess
 import sys
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -11,8 +14,13 @@ from prometheus_client.parser import text_string_to_metric_families
 from prometheus_client.samples import Sample
 from starlette.testclient import TestClient
 
+from asking import case_of, report
+from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics_port import metrics_app
+from ganger.domain.findings.finding import Stage
 from ganger.live.recording.progress import KindFigures, RecorderProgress
+from ganger.live.scheduling.figures import SchedulerFigures
+from ganger.queries.stages.registry import checks_of
 
 REPO = Path(__file__).parents[2]
 DASHBOARD = json.loads((REPO / "examples/monitoring/dashboard.json").read_text())
@@ -99,13 +107,24 @@ def test_probes(pods: KindFigures | None, age_s: float, live: int, ready: tuple[
     assert client.get("/livez").status_code == live
 
 
+@cache
+def _about_jobs() -> list[Sample]:
+    """What `ganger schedule` adds about jobs and gangs, in a cluster where one job is stuck."""
+    with case_of(report("taint"), "Job/any/tune") as case:
+        jobs = JobMetrics([case.cluster])
+        jobs.patience_s = 60
+        app = metrics_app("prod", RecorderProgress(), scheduler=SchedulerFigures(case.cluster), jobs=jobs)
+        families = text_string_to_metric_families(TestClient(app).get("/metrics").text)
+    return [each for family in families for each in family.samples if re.search("unstarted|short", each.name)]
+
+
 def _not_exported(query: str, text: str) -> set[str]:
-    """The metrics, labels and values of labels that `query` and `text` use, and a recorder lacks."""
-    samples = _samples()
+    """The metrics, labels and values of labels that `query` and `text` use, and a scheduler lacks."""
+    samples = _samples() + _about_jobs()
     bare = re.sub(r'"[^"]*"|\[.*?\]', "", query)
     words = set(re.findall(r"\b[a-z_]\w*\b(?! ?\()", bare)) - {"and", "or", "unless", "offset"}
     metrics = words & {each.name for each in samples}
-    shown = set(re.findall(r"\{\{ ?(?:\$labels\.)?(\w+)", text))
+    shown = set(re.findall(r"\{\{ ?(?:with )?(?:\$labels\.)?(\w+)", text)) - {"end"}
     missing = set() if metrics else set(words)
     for metric in metrics:
         pairs = {pair for each in samples if each.name == metric for pair in each.labels.items()}
@@ -146,6 +165,27 @@ def test_what_is_not_exported_is_seen(query: str, text: str, missing: str) -> No
 def test_every_metric_is_in(path: str) -> None:
     named = set(re.findall(r"ganger_recorder_\w+", (REPO / path).read_text()))
     assert named == {each.name for each in _samples() if each.name.startswith("ganger_")}
+
+
+def test_the_docs_have_every_metric_about_jobs() -> None:
+    named = set(re.findall(r"ganger_\w+", (REPO / "docs/operate.md").read_text()))
+    assert {each.name for each in _about_jobs()} <= named
+
+
+def test_the_alerts_name_only_codes_that_exist() -> None:
+    codes = {code for stage in Stage for check in checks_of(stage) for code in check.codes}
+    patterns = [each for rule in ALERTS for each in re.findall(r'code!~"(.*?)"', rule["expr"])]
+    groups = (each for pattern in patterns for each in re.findall(r"(\w+)\.(?:\((.*?)\)|(\w+))", pattern))
+    named = {f"{stage}.{cause}" for stage, several, one in groups for cause in (several or one).split("|")}
+    assert set() < named <= codes
+
+
+def test_the_alerts_fire_in_prometheus() -> None:
+    if (promtool := shutil.which("promtool")) is None:
+        pytest.skip("promtool is not installed")
+    cases = Path(__file__).with_name("alert_cases.yaml")
+    done = subprocess.run([promtool, "test", "rules", cases], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_the_docs_say_what_to_do_about_every_alert() -> None:

@@ -122,7 +122,19 @@ def test_a_quiet_cluster_does_not_count_as_a_recorder_that_hangs(recorder: Recor
         wait_for(lambda: float(re.findall(r'behind_seconds.*"pods"} (.*)', client.get(url).text)[0]) < 1)
 
 
+@pytest.mark.parametrize(("flags", "namespace"), [((), ""), (("--metrics-namespaces",), "default")])
+def test_the_port_counts_the_jobs_that_wait(recorder: RecordProcess, flags, namespace) -> None:
+    recorder.start("--metrics-port", "0", *flags)
+    recorder.wait_for_note("metrics at ")
+    (url,) = re.findall(r"metrics at (http://127.0.0.1:\S+)", recorder.notes())
+    series = rf'ganger_unstarted_jobs.*code="scheduling\.\w+",namespace="{namespace}".* 1\.0'
+
+    with httpx2.Client(trust_env=False, timeout=60) as client:
+        wait_for(lambda: re.search(series, client.get(url).text))
+
+
 def test_an_address_for_metrics_needs_a_port(ganger: Ganger) -> None:
+    assert "--metrics-namespaces needs --metrics-port" in ganger.error("record", "--metrics-namespaces")
     assert "--metrics-host needs --metrics-port" in ganger.error("record", "--metrics-host", "::")
 
 

@@ -52,6 +52,11 @@ _OPTIONS = (
         help="Address of --metrics-port.",
     ),
     click.option(
+        "--metrics-namespaces",
+        is_flag=True,
+        help="Name the namespaces of waiting jobs on --metrics-port, to all who can reach it.",
+    ),
+    click.option(
         "--retain", type=Retention(), help="Prune events older than this, such as 30d. Default: keep all."
     ),
     click.option(
@@ -81,6 +86,7 @@ def follow_cluster(
     keep: "Keep",
     metrics_port: int | None,
     metrics_host: str,
+    metrics_namespaces: bool,
     retain: int | None,
     serves: bool,
     serving: ServerOptions,
@@ -90,8 +96,9 @@ def follow_cluster(
         _refuse_serve_options()
     elif settings.overrides != NO_OVERRIDES:  # --auth kubernetes would ask without them
         raise click.UsageError("with --serve, put what kubectl's flags say into a context of the kubeconfig")
-    if metrics_port is None and options.is_given("metrics_host"):
-        raise click.UsageError("--metrics-host needs --metrics-port")
+    for option in ("host", "namespaces"):
+        if metrics_port is None and options.is_given(f"metrics_{option}"):
+            raise click.UsageError(f"--metrics-{option} needs --metrics-port")
     with Ending() as ending, notes_from("ganger.recorder"):
         from ganger.cli.open_cluster import open_for_writing
         from ganger.cli.recording import monitored, prepared_server, recording, serve_until
@@ -109,7 +116,7 @@ def follow_cluster(
             if keep == "all":
                 note(KEEPS_ALL)
             with (
-                monitored(settings.cluster, recorder, metrics_host, metrics_port),
+                monitored(cluster, recorder, metrics_host, metrics_port, names_namespaces=metrics_namespaces),
                 nullcontext() if retain is None else retaining(cluster, retain, note),
                 recording(recorder, ending),
             ):

@@ -1,0 +1,129 @@
+"""Metrics about the jobs of a real cluster that have not started, by cause.
+
+Jobs are checked in a thread of their own, and only when a scrape asks. A scrape waits a moment for that, and
+else gets the figures of the last time.
+"""
+
+import asyncio
+import logging
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from threading import Event, Thread
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from prometheus_client import generate_latest
+from prometheus_client.core import GaugeMetricFamily, Metric
+from prometheus_client.registry import Collector
+
+from ganger.domain.errors import GangerError
+from ganger.domain.kube.times import SECOND
+from ganger.worker.cluster import Cluster
+
+if TYPE_CHECKING:
+    from ganger.queries.waiting.by_cause import JobsByCause, JobWithCause
+
+IsNamed = Callable[[str, str], bool]
+"""Whether the reader may learn the name of a namespace, given after that of its cluster."""
+
+_PREFIX: Final = "ganger_unstarted_"
+_LABELS: Final = ("cluster", "namespace", "stage", "code", "waiting_can_help")
+_TRUTH: Final = {True: "true", False: "false", None: "unknown"}
+
+log = logging.getLogger("ganger.metrics")
+
+
+class _JobsFound(NamedTuple):
+    """The jobs `at` a time in microseconds; 0 before the first check has ended."""
+
+    at: int = 0
+    jobs: "Sequence[JobWithCause]" = ()
+
+
+@dataclass
+class _FollowedCluster:
+    cluster: Cluster
+    by_cause: "JobsByCause"
+    found: _JobsFound = field(default_factory=_JobsFound)
+
+
+class JobMetrics:
+    """The metrics of those `clusters` that are real ones. Others keep their States up to date.
+
+    A scrape waits at most `patience_s` seconds for a check. The next check waits `pause` times the cpu of the
+    last one, so checks get at most a tenth of a core.
+    """
+
+    def __init__(self, clusters: Sequence[Cluster]) -> None:
+        self.patience_s = 3.0
+        self.pause = 9
+        self._clusters = clusters
+        self._followed: dict[str, _FollowedCluster] = {}
+        self._is_idle = Event()
+        self._is_idle.set()
+        self._not_before = 0.0
+
+    async def text(self, is_named: IsNamed) -> bytes:
+        """The metrics in Prometheus' text format. Namespaces that are not named are summed up."""
+        if self._is_idle.is_set() and time.monotonic() >= self._not_before:
+            self._is_idle.clear()
+            Thread(target=self._check_all, name="causes", daemon=True).start()  # no exit waits for it
+        return await asyncio.to_thread(self._text, is_named)
+
+    def _text(self, is_named: IsNamed) -> bytes:
+        self._is_idle.wait(self.patience_s)
+        followed = list(self._followed.values())
+        return generate_latest(_OfJobs(followed, is_named)) if followed else b""
+
+    def _check_all(self) -> None:
+        began = time.thread_time()
+        try:
+            for cluster in list(self._clusters):
+                self._check(cluster)
+        finally:
+            self._not_before = time.monotonic() + self.pause * (time.thread_time() - began)
+            self._is_idle.set()
+
+    def _check(self, cluster: Cluster) -> None:
+        name = cluster.log.stream
+        try:
+            if name not in self._followed and cluster.is_observed:
+                from ganger.queries.waiting.by_cause import JobsByCause  # slow to import
+
+                self._followed[name] = _FollowedCluster(cluster, JobsByCause(cluster))
+            if followed := self._followed.get(name):
+                followed.found = _JobsFound(cluster.clock.now(), followed.by_cause.current())
+        except GangerError as error:
+            log.warning("the jobs of cluster %r were not checked: %s", name, error)
+
+
+class _OfJobs(Collector):
+    def __init__(self, followed: Sequence[_FollowedCluster], is_named: IsNamed) -> None:
+        self._followed, self._is_named = followed, is_named
+
+    def collect(self) -> Iterator[Metric]:
+        jobs = _gauge("jobs", "Jobs that have not started, by their main cause")
+        gpus = _gauge("gpus", "GPUs that these jobs ask for")
+        wait = _gauge("longest_wait_seconds", "The longest wait among these jobs")
+        checked = _gauge("checked_timestamp_seconds", "When these figures were found", ("cluster",))
+        for each in self._followed:
+            name, found, now = each.cluster.log.stream, each.found, each.cluster.clock.now()
+            checked.add_metric([name], found.at / SECOND)
+            for labels, same in sorted(self._by_labels(name, found).items()):
+                jobs.add_metric(labels, len(same))
+                gpus.add_metric(labels, sum(job.gpus for job in same))
+                wait.add_metric(labels, max(now - min(job.since for job in same), 0) // SECOND)
+        yield from (jobs, gpus, wait, checked)
+
+    def _by_labels(self, cluster: str, found: _JobsFound) -> "dict[tuple[str, ...], list[JobWithCause]]":
+        by_labels: dict[tuple[str, ...], list[JobWithCause]] = defaultdict(list)
+        for job in found.jobs:
+            namespace = job.ref.namespace if self._is_named(cluster, job.ref.namespace) else ""
+            stage = job.code.partition(".")[0]
+            by_labels[cluster, namespace, stage, job.code, _TRUTH[job.waiting_can_help]].append(job)
+        return by_labels
+
+
+def _gauge(name: str, text: str, labels: Sequence[str] = _LABELS) -> GaugeMetricFamily:
+    return GaugeMetricFamily(_PREFIX + name, text, labels=labels)

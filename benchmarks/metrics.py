@@ -1,0 +1,54 @@
+"""What a scrape of the metrics by cause costs in the record of a large cluster, by what has changed."""
+
+import json
+from contextlib import closing
+from itertools import count
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from benchmarks.busy_dump import write_dump
+from benchmarks.harness import THE_COST, Row, median_ratio
+from ganger.live.files import Tally, opened_source
+from ganger.live.following import follow
+from ganger.live.observer import Observation, Observer
+from ganger.queries.overview import overview_at
+from ganger.queries.waiting.by_cause import JobsByCause
+from ganger.store.engine import open_store
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+
+
+def measure() -> list[Row]:
+    """Each against `why -A` on the same open cluster."""
+    with TemporaryDirectory() as folder:
+        write_dump(file := Path(folder, "cluster.json"), 5000, settings=0)
+        with closing(open_store(f"{folder}/log.db", create=True, durable=False)) as store:
+            cluster = Cluster.open(store, "default", clock=(clock := VirtualClock(0)))
+            with opened_source(file, file.name, Tally()) as source:
+                follow(cluster, clock, [source])
+            by_cause, numbers = JobsByCause(cluster), count()
+
+            def cost(kind: str, namespace: str = "") -> float:
+                def scrape() -> None:
+                    if kind:
+                        _add(cluster, kind, namespace, f"new-{next(numbers)}")
+                    by_cause.current()
+
+                return 1 / median_ratio(scrape, lambda: overview_at(cluster, None, None))
+
+            return [
+                Row("P71", "metrics by cause, no change", "`why -A`", cost(""), THE_COST),
+                Row("P72", "the same after a new Pod", "`why -A`", cost("Pod", "team-1"), THE_COST),
+                Row("P73", "the same after a new Node", "`why -A`", cost("Node"), THE_COST),
+            ]
+
+
+def _add(cluster: Cluster, kind: str, namespace: str, name: str) -> None:
+    manifest = {
+        "apiVersion": "v1",
+        "kind": kind,
+        "metadata": {"name": name, "uid": name, **({"namespace": namespace} if namespace else {})},
+        "spec": {"containers": [{"image": "a", "name": "a"}]} if kind == "Pod" else {},
+    }
+    seen = Observation("ADDED", "", kind, json.dumps(manifest).encode())
+    cluster.append_observed(list(Observer().observe(seen, cluster.clock.now())))

@@ -1,0 +1,170 @@
+"""The jobs of `why -A` for a cluster that moves on, without checking all of them each time.
+
+The events since the last time say what is checked again:
+
+- a Pod, a group, a job or a Kubernetes Event: the job that it belongs to;
+- another object of a namespace, such as a quota: the jobs there that do not plainly run;
+- an object of no namespace, such as a Node: all jobs that do not plainly run.
+
+The Pods of other jobs come and go all the time, and some findings change with time alone. For both, a job
+that has not started is also checked once a minute.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import CLUSTER, Advised, subjects
+from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.state.state import State
+from ganger.live.jobs.ownership import namespaces_in
+from ganger.live.jobs.registry import READER_OF
+from ganger.live.read_kinds.events import KUBE_EVENT
+from ganger.live.read_kinds.pod_status import POD_STATUS
+from ganger.queries.lookup.jobs import all_jobs
+from ganger.queries.stages.case import SCHEDULED_KINDS, Case
+from ganger.queries.stages.equal_jobs import EqualJobs
+from ganger.queries.stages.started import has_started, plainly_runs
+from ganger.queries.trials.second_opinion import SharedCopy
+from ganger.queries.waiting.job_demand import gpus_of, waits_since
+from ganger.store.log import EventLog
+from ganger.worker.cluster import Cluster
+
+AGAIN_AFTER_US: Final = 60 * SECOND
+
+_OF_ONE_JOB: Final = frozenset(
+    (*SCHEDULED_KINDS, POD_STATUS.name, KUBE_EVENT.name, *(kind.partition(".")[0] for kind in READER_OF))
+)
+_MOST_EVENTS: Final = 50_000
+"""To read more takes longer than to check all jobs."""
+
+
+class JobWithCause(NamedTuple):
+    """A job that has not started, with the `code` of its headline. `since` is in microseconds."""
+
+    ref: Ref
+    code: str
+    waiting_can_help: bool | None
+    gpus: int
+    since: int
+
+
+class _CheckedJob(NamedTuple):
+    """`cause` is None if it has started. `names` are those of its objects `at` that time."""
+
+    at: int
+    names: frozenset[str]
+    cause: JobWithCause | None
+
+
+@dataclass
+class _ChangesSince:
+    """The `names` of the objects of jobs that have changed, and the namespaces in which others have.
+
+    The empty namespace has the objects of the cluster. With `everything`, it is not known what has changed.
+    """
+
+    everything: bool = False
+    names: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    shared: set[str] = field(default_factory=set)
+
+    def concern(self, namespace: str) -> bool:
+        """Whether any job of `namespace` may have another cause now."""
+        return self.everything or not self.shared.isdisjoint(("", namespace))
+
+
+class JobsByCause:
+    """Follows the jobs of `cluster`. One thread at a time may use it."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self._position = 0
+        self._checked: dict[str, dict[Ref, _CheckedJob]] = {}
+        """The jobs that do not plainly run, by namespace."""
+
+    def current(self) -> list[JobWithCause]:
+        """The jobs that have not started in the present State of the cluster. Raises StoreError, Expired."""
+        cluster = self._cluster
+        with cluster.lock:
+            now = cluster.clock.now()
+            due = {
+                place for place, jobs in self._checked.items() if any(_is_due(j, now) for j in jobs.values())
+            }
+            is_same = cluster.state.position == self._position and not due
+            state = None if is_same else cluster.state.fork(share_pods=False)
+        if state is not None:
+            self._move_to(state, now, due)
+        return [job.cause for jobs in self._checked.values() for job in jobs.values() if job.cause]
+
+    def _move_to(self, state: State, now: int, due: set[str]) -> None:
+        changes = _changes_in(self._cluster.log, self._position, state.position)
+        places = {*due, *changes.names, *changes.shared, *filter(changes.concern, self._checked)} - {""}
+        if changes.everything:
+            places.update(namespaces_in(state))
+        shared, equal = SharedCopy(self._cluster, state, now), EqualJobs()
+        for place in sorted(places):
+            cases = (
+                Case(self._cluster, state, now, ref, shared=shared)
+                for ref in all_jobs(self._cluster, state, place)
+            )
+            self._checked[place] = dict(self._jobs(cases, changes, equal))
+        self._checked = {place: jobs for place, jobs in self._checked.items() if jobs}
+        self._position = state.position
+
+    def _jobs(
+        self, cases: Iterator[Case], changes: _ChangesSince, equal: EqualJobs
+    ) -> Iterator[tuple[Ref, _CheckedJob]]:
+        for case in cases:
+            if plainly_runs(case):
+                continue
+            place, names = case.ref.namespace, _names_in(case)
+            before = self._checked.get(place, {}).get(case.ref)
+            if (
+                before is None
+                or before.names != names
+                or _is_due(before, case.now)
+                or changes.concern(place)
+                or not names.isdisjoint(changes.names.get(place, ()))
+            ):
+                before = _CheckedJob(case.now, names, _cause_of(case, equal, before and before.cause))
+            yield case.ref, before
+
+
+def _is_due(job: _CheckedJob, now: int) -> bool:
+    return job.cause is not None and now - job.at >= AGAIN_AFTER_US
+
+
+def _names_in(case: Case) -> frozenset[str]:
+    job = case.job
+    leaves = (leaf for root in job.groups for leaf in case.state.leaves_of(root.kind, root.key))
+    keys = (*(part.ref.key for part in job.parts), *(each.key for each in (*job.pods, *job.groups)), *leaves)
+    return frozenset(key.partition("/")[2] for key in keys)
+
+
+def _cause_of(case: Case, equal: EqualJobs, before: JobWithCause | None) -> JobWithCause | None:
+    """Where nothing shows since when the job waits, it does so since it was first found to."""
+    findings = equal.findings_of(case)
+    if has_started(case, findings):
+        return None
+    headline = findings[0]
+    since = waits_since(case, headline) or (case.now if before is None else before.since)
+    return JobWithCause(case.ref, headline.code, headline.waiting_can_help, gpus_of(case), since)
+
+
+def _changes_in(log: EventLog, after: int, until: int) -> _ChangesSince:
+    if after <= log.begins_after() or not 0 <= until - after <= _MOST_EVENTS:
+        return _ChangesSince(everything=True)
+    changes = _ChangesSince()
+    for stored in log.read(after, until):
+        payload = CURRENT.event(stored.type, stored.line).payload
+        refs = [] if isinstance(payload, Advised) else list(map(Ref.of, subjects(payload)))
+        for ref in [each for each in refs if each.namespace] or refs:  # a Pod does not change its node
+            changes.everything |= ref.kind == CLUSTER
+            if ref.kind in _OF_ONE_JOB:
+                changes.names[ref.namespace].add(ref.name)
+            else:
+                changes.shared.add(ref.namespace)
+    return changes

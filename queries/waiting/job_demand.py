@@ -1,0 +1,59 @@
+"""How many GPUs a job that has not started asks for, and since when it waits."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from ganger.domain.explaining.waiting.contention import waiting_since
+from ganger.domain.findings.finding import Finding
+from ganger.domain.kube.readable_amounts import gpus_in
+from ganger.domain.kube.resources import amounts_of, effective_requests
+from ganger.domain.kube.times import parse_rfc3339
+from ganger.live.creation.as_created import as_created
+from ganger.live.creation.missing_pods import creation_of
+from ganger.live.jobs.reader import is_active
+from ganger.live.read_kinds.pod_status import trouble_of
+from ganger.queries.stages.case import Case
+from ganger.queries.trials.admitted_gangs import why_not_planned
+
+
+def gpus_of(case: Case) -> int:
+    """Those of the Pods that it has and lacks. A Pod whose requests are not known counts with none."""
+    job = case.job
+    pods = list(filter(is_active, job.pods))
+    if job.wanted is None and not job.pods:
+        return sum(_said_by_groups(case))
+    missing = (each.role.number * _gpus(each.spec) for each in creation_of(case.state, job).pods)
+    return gpus_in(each for pod in pods for each in pod.spec.shape.requests) + sum(missing)
+
+
+def _said_by_groups(case: Case) -> Iterator[int]:
+    """A Workload of Kueue has the templates of its Pods, and a PodGroup of Volcano their sum."""
+    for group in case.job.groups:
+        spec = case.manifests_at([group.manifest])[group.manifest]["spec"]
+        if not spec.get("podSets"):
+            yield gpus_in(amounts_of(spec.get("requests") or {}).items())
+        elif not why_not_planned(case.cluster, case.state, group):
+            for pods in spec["podSets"]:
+                yield pods["number"] * _gpus(as_created(case.state, group.namespace, pods)["spec"])
+
+
+def _gpus(spec: Mapping[str, Any]) -> int:
+    return gpus_in(effective_requests(spec).items())
+
+
+def waits_since(case: Case, headline: Finding) -> int | None:
+    """When the job began to wait, in microseconds; None if its objects do not show that.
+
+    A job that has Pods may have run for months before it lost one. So its own age counts only without Pods.
+    """
+    job, state = case.job, case.state
+    held = (pod for pod in filter(is_active, job.pods) if pod.phase != "Running" or trouble_of(state, pod))
+    times = [pod.created_us for pod in held]
+    if case.record is not None and (since := waiting_since(state, case.record)) is not None:
+        times.append(since)
+    if headline.said is not None:
+        times.append(headline.said.since)
+    manifest = job.parts[0].manifest if job.parts and not job.pods else None
+    if manifest is not None and (created := manifest["metadata"].get("creationTimestamp")):
+        times.append(parse_rfc3339(created))
+    return min(filter(None, times), default=None)

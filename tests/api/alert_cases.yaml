@@ -1,0 +1,84 @@
+# For `promtool test rules`.
+rule_files: [../../examples/monitoring/alerts.yaml]
+tests:
+  - name: only a cause that needs a change alerts, and only once for two servers
+    interval: 1m
+    input_series:
+      - series: ganger_unstarted_jobs{instance="a", cluster="prod", namespace="ml", code="startup.imagePull", waiting_can_help="false"}
+        values: 2x30
+      - series: ganger_unstarted_jobs{instance="b", cluster="prod", namespace="ml", code="startup.imagePull", waiting_can_help="false"}
+        values: 2x30
+      - series: ganger_unstarted_jobs{cluster="prod", namespace="ml", code="scheduling.resources", waiting_can_help="true"}
+        values: 9x30
+      - series: ganger_unstarted_jobs{cluster="prod", namespace="ml", code="controller.suspended", waiting_can_help="false"}
+        values: 1x30
+      - series: ganger_unstarted_jobs{cluster="prod", namespace="ml", code="creation.webhookFailed", waiting_can_help="false"}
+        values: 1x10 stale
+      - series: ganger_unstarted_jobs{cluster="test", code="queue.quotaExceeded", waiting_can_help="false"}
+        values: 1x30
+    alert_rule_test:
+      - {eval_time: 14m, alertname: GangerJobStuck, exp_alerts: []}
+      - eval_time: 15m
+        alertname: GangerJobStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: prod, namespace: ml, code: startup.imagePull}
+            exp_annotations:
+              summary: "2 job(s) in prod, namespace ml, cannot start, and waiting will not help: startup.imagePull."
+              page: https://ganger.example.com/clusters/prod/ui/why?namespace=ml#startup.imagePull
+          - exp_labels: {severity: warning, cluster: test, code: queue.quotaExceeded}
+            exp_annotations:
+              summary: "1 job(s) in test cannot start, and waiting will not help: queue.quotaExceeded."
+              page: https://ganger.example.com/clusters/test/ui/why?namespace=#queue.quotaExceeded
+  - name: any other wait alerts after six hours, except that for the schedule of a CronJob
+    interval: 1m
+    input_series:
+      - series: ganger_unstarted_longest_wait_seconds{cluster="prod", namespace="ml", code="scheduling.resources", waiting_can_help="true"}
+        values: 0+60x400
+      - series: ganger_unstarted_longest_wait_seconds{cluster="prod", namespace="ml", code="controller.noJobYet", waiting_can_help="true"}
+        values: 0+60x400
+    alert_rule_test:
+      - {eval_time: 6h, alertname: GangerJobWaitsLong, exp_alerts: []}
+      - eval_time: 6h30m
+        alertname: GangerJobWaitsLong
+        exp_alerts:
+          - exp_labels: {severity: info, cluster: prod, namespace: ml, code: scheduling.resources}
+            exp_annotations:
+              summary: "A job in prod, namespace ml, has waited for 6h 30m 0s: scheduling.resources."
+              page: https://ganger.example.com/clusters/prod/ui/why?namespace=ml#scheduling.resources
+  - name: a gang stays short under the replica that leads
+    interval: 1m
+    input_series:
+      - {series: 'ganger_scheduler_short_gangs{instance="a", cluster="prod"}', values: 0 1 0 1x10}
+      - {series: 'ganger_scheduler_short_gangs{instance="b", cluster="prod"}', values: 0x13}
+    alert_rule_test:
+      - {eval_time: 7m, alertname: GangerGangShort, exp_alerts: []}
+      - eval_time: 8m
+        alertname: GangerGangShort
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: prod}
+            exp_annotations:
+              summary: 1 gang(s) in prod hold nodes with fewer Pods than their minimum.
+              page: https://ganger.example.com/clusters/prod/ui/why
+  - name: the recorder falls behind, and the jobs are not checked any more
+    interval: 1m
+    input_series:
+      - {series: 'ganger_recorder_behind_seconds{cluster="prod", resource="pods"}', values: 0+60x20}
+      - {series: 'ganger_recorder_watched{cluster="prod", resource="pods"}', values: 1x20}
+      - {series: 'ganger_unstarted_checked_timestamp_seconds{cluster="prod"}', values: 0x20}
+      - {series: 'ganger_unstarted_checked_timestamp_seconds{cluster="test"}', values: 0+60x20}
+    alert_rule_test:
+      - {eval_time: 6m, alertname: GangerRecorderBehind, exp_alerts: []}
+      - eval_time: 7m
+        alertname: GangerRecorderBehind
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: prod}
+            exp_annotations:
+              summary: The log of prod is 7m 0s behind.
+              page: https://ganger.example.com/clusters/prod/ui
+      - eval_time: 16m
+        alertname: GangerJobsNotChecked
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: prod}
+            exp_annotations:
+              summary: The jobs of prod are not being checked, so alerts about them may be wrong.
+              page: https://ganger.example.com/clusters/prod/ui/why

@@ -1,0 +1,136 @@
+"""The jobs behind the metrics are those of `why -A`, and only what has changed is checked again."""
+
+import pytest
+
+from asking import REPORTS, named_case, report
+from build import group, node, pod
+from creating import CREATED
+from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.domain.log.events import ClusterObserved
+from ganger.live.observer import Observer
+from ganger.queries.overview import overview_at
+from ganger.queries.stages.equal_jobs import EqualJobs
+from ganger.queries.waiting.by_cause import JobsByCause
+from job_objects import NODE, TEMPLATE, batch_job, made
+from job_objects import pod as pod_of
+from live_cluster import Live
+from observed import added, observed, recorded, refused
+from record_writing import seen
+from rounds import sample
+
+HISTORIES = {
+    **{each.name: lambda name=each.name: added(*report(name)) for each in sorted(REPORTS.glob("*/"))},
+    **{
+        name: lambda name=name: recorded(name)
+        for name in ("kueue/preempted", "volcano/preempted", "lws/lacks-gpus", "jobset/no-room-for-one")
+    },
+}
+
+
+def _listed(cluster):
+    return {each.job.name: each.code for each in overview_at(cluster, None, None).items}
+
+
+def _codes(by_cause):
+    return {each.ref.name: each.code for each in by_cause.current()}
+
+
+@pytest.mark.parametrize("name", sample(HISTORIES, every=13))
+def test_after_each_event_the_jobs_are_those_of_why(name, tmp_path, sqlite_store):
+    live = Live(sqlite_store)
+    at_once, later = JobsByCause(live.cluster), JobsByCause(live.cluster)
+    with observed(tmp_path, HISTORIES[name]()) as source:
+        payloads = [source.event(each + 1).payload for each in range(source.position)]
+        live.clock.advance_to(source.state.at)
+    for payload in payloads:
+        live.cluster.append_observed([payload])
+        assert _codes(at_once).keys() == _listed(live.cluster).keys(), payload
+    _codes(later)
+    live.clock.advance_to(live.clock.now() + 3600 * SECOND)
+    assert _codes(at_once) == _codes(later) == _listed(live.cluster)
+
+
+@pytest.mark.parametrize(
+    ("objects", "code", "can_help", "gpus"),
+    [
+        pytest.param(report("fragmented"), "scheduling.resources", True, 4, id="others have the nodes"),
+        pytest.param(report("taint"), "scheduling.resources", False, 8, id="not even empty nodes"),
+        pytest.param(report("init-waits"), "startup.initRunning", True, 12, id="under way"),
+        pytest.param(report("init-image"), "startup.imagePull", False, 12, id="bound Pods"),
+        pytest.param(report("no-service-account"), "creation.serviceAccountMissing", False, 8, id="no Pods"),
+        pytest.param(report("quota-half-created"), "creation.quotaExceeded", False, 12, id="some Pods"),
+        pytest.param(named_case("own-queue-full"), "queue.quotaExceeded", True, 8, id="others have quota"),
+        pytest.param(named_case("larger-than-quota"), "queue.quotaExceeded", False, 12, id="too large"),
+    ],
+)
+def test_what_is_known_of_a_job(objects, code, can_help, gpus, tmp_path):
+    with observed(tmp_path, added(*objects), listed=True) as cluster:
+        (job,) = JobsByCause(cluster).current()
+    assert (job.code, job.waiting_can_help, job.gpus) == (code, can_help, gpus)
+
+
+@pytest.mark.parametrize("name", ["kueue/not-admitted-quota", "volcano/gang-lacks-gpus"])
+def test_a_gang_without_pods_and_job_says_its_gpus_itself(name, tmp_path):
+    changes = [each for each in recorded(name) if each["object"]["kind"] not in ("Job", "Pod")]
+    with observed(tmp_path, changes, listed=True) as cluster:
+        assert [each.gpus > 0 for each in JobsByCause(cluster).current()] == [True]
+
+
+class World:
+    """A recorded cluster, and the names of the jobs that were checked for it."""
+
+    def __init__(self, store, monkeypatch):
+        self.live, self.observer, self.checked = Live(store), Observer(), []
+        self.live.cluster.append_observed([ClusterObserved(source="watch")])
+        self.by_cause, findings_of = JobsByCause(self.live.cluster), EqualJobs.findings_of
+        monkeypatch.setattr(
+            EqualJobs,
+            "findings_of",
+            lambda equal, case: self.checked.append(case.ref.key) or findings_of(equal, case),
+        )
+
+    def after(self, *objects, change="ADDED", seconds=0):
+        """The jobs that are checked after a change."""
+        self.live.clock.advance_to(self.live.clock.now() + seconds * SECOND)
+        for each in objects:
+            payloads = self.observer.observe(seen(each, change), self.live.clock.now())
+            self.live.cluster.append_observed(list(payloads))
+        self.checked.clear()
+        self.jobs = {each.ref.key: each for each in self.by_cause.current()}
+        return sorted(self.checked)
+
+
+@pytest.fixture
+def world(sqlite_store, monkeypatch):
+    return World(sqlite_store, monkeypatch)
+
+
+def test_only_what_a_change_concerns_is_checked_again(world):
+    def waiting(name, namespace):
+        return refused(pod(name, gpu=8, namespace=namespace), "0/1 nodes are available")
+
+    running = pod("runs", gpu=4, node="n", namespace="a") | {"status": {"phase": "Running"}}
+    quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "q", "namespace": "a"}}
+    every = ["a/one", "a/two", "b/three"]
+    assert (
+        world.after(node("n", gpu=8), running, *(waiting(*each.split("/")[::-1]) for each in every)) == every
+    )
+    assert world.after(seconds=59) == []
+    assert world.after(group("g", 2, namespace="a")) == ["a/g"]
+    assert world.after(group("g", 2, namespace="a"), change="DELETED") == []
+    assert sorted(world.jobs) == every
+    assert world.after(quota) == ["a/one", "a/two"]
+    assert world.after(seconds=1) == ["b/three"]
+    assert world.after(node("m", gpu=8)) == every
+    assert {each.code for each in world.jobs.values()} == {"scheduling.fits"}
+
+
+def test_a_job_waits_since_it_was_made_unless_it_has_run(world):
+    web = made("StatefulSet", "web", replicas=2, template=TEMPLATE)
+    pods = pod_of("web-0", web), pod_of("web-1", web)
+    world.after(NODE, batch_job(suspend=True), web, *pods)
+    assert {name: each.since for name, each in world.jobs.items()} == {"team/train": parse_rfc3339(CREATED)}
+    world.after(pods[1], change="DELETED", seconds=1000)
+    lost = world.live.clock.now()
+    world.after(seconds=1000)
+    assert world.jobs["team/web"].since == lost
