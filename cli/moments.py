@@ -81,7 +81,7 @@ def moment_of(
     try:
         return moments.moment_of(cluster, text, may_precede=may_precede)
     except ValueError as error:
-        context = click.get_current_context()
+        context = click.get_current_context(silent=True)
         raise click.BadParameter(f"{text!r} {error}", context, param_hint=option) from error
 
 

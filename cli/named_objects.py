@@ -4,7 +4,6 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from ganger.cli.console import note
-from ganger.cli.options import is_given
 from ganger.cli.targets import NamedObject, NameParts, split_name
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD, POD_GROUP, WORKLOAD, Kind, known_kind
@@ -17,18 +16,18 @@ if TYPE_CHECKING:
 
 
 def find_object(
-    cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None
+    cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
 ) -> tuple[Kind, str]:
     """The object that `words` mean, as of `position`. Notes say which one it is where they do not.
 
-    It can be in another namespace than `namespace`, which is the default one, unless the user has named one.
+    It can be in another namespace than `namespace`, unless `words` name one or it must be there `only`.
     """
     from ganger.queries.lookup.find import key_of
     from ganger.queries.lookup.made_by import made_by
     from ganger.queries.lookup.named_like import named_like
 
     parts = split_name(words)
-    only = parts.namespace is not None or is_given("namespace")
+    only |= parts.namespace is not None
     namespace, name = parts.namespace or namespace, parts.name.lower()
     state = cluster.state if position is None else cluster.state_at(position)
     kind = None if parts.kind is None else _kind_of_gang(parts.kind)
@@ -44,15 +43,15 @@ def find_object(
 
 
 def find_asked(
-    cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None
+    cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
 ) -> Ref | tuple[Kind, str]:
     """The job that `words` mean, or else an object as `find_gang` finds it."""
     from ganger.queries.lookup.named_jobs import JobFinder
 
     parts = split_name(words)
     if parts.kind is not None and _kind_of_gang(parts.kind) is not None:
-        return find_gang(cluster, words, namespace, position)
-    only = parts.namespace is not None or is_given("namespace")
+        return find_gang(cluster, words, namespace, position, only=only)
+    only |= parts.namespace is not None
     namespace, name = parts.namespace or namespace, parts.name.lower()
     state = cluster.state if position is None else cluster.state_at(position)
     finder = JobFinder(cluster, state, namespace, only=only)
@@ -91,12 +90,12 @@ def _note_lost_pods(cluster: "Cluster", state: "State", job: str, namespace: str
 
 
 def find_gang(
-    cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None
+    cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
 ) -> tuple[Kind, str]:
     """As `find_object`. But a Workload of Kubernetes 1.35 means its gangs, and first one that waits."""
     from ganger.queries.lookup.find import gangs_of_workload
 
-    kind, key = find_object(cluster, words, namespace, position)
+    kind, key = find_object(cluster, words, namespace, position, only=only)
     if kind is not WORKLOAD:
         return kind, key
     gangs = gangs_of_workload(cluster, cluster.state if position is None else cluster.state_at(position), key)

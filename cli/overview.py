@@ -1,8 +1,8 @@
 """`ganger why` without a name."""
 
 from ganger.cli.console import note, print_json, print_text
-from ganger.cli.moments import moment_of
 from ganger.cli.settings import Settings
+from ganger.cli.source.choose import open_questions
 from ganger.cli.text.overview import render_overview
 
 
@@ -10,16 +10,8 @@ def print_overview(
     settings: Settings, namespace: str | None, *, at: str | None, server: str | None, output: str | None
 ) -> int:
     """Print the jobs that have not started, in `namespace` or in all; return the exit code."""
-    if server is not None:
-        from ganger.cli.source.client import Client
-
-        jobs = Client(server, settings.cluster).overview(namespace, at=at)
-    else:
-        from ganger.cli.open_cluster import open_for_reading
-        from ganger.queries.overview import overview_at
-
-        with open_for_reading(settings) as cluster:
-            jobs = overview_at(cluster, moment_of(cluster, at), namespace)
+    with open_questions(settings, server) as questions:
+        jobs = questions.overview(namespace, at=at)
     for gap in jobs.not_watched or ():
         note(f"This may be out of date: {gap}")
     for sentence in jobs.lacks:

@@ -21,6 +21,21 @@ class NamedObject(NamedTuple):
         return self.kind.key_of(self.namespace, self.name)
 
 
+class Target(NamedTuple):
+    """The `words` for a job or an object. It is looked for in `namespace` first, or there `only`."""
+
+    words: tuple[str, ...]
+    namespace: str
+    only: bool
+
+
+class Period(NamedTuple):
+    """Two moments as the user wrote them; None is no limit."""
+
+    since: str | None = None
+    until: str | None = None
+
+
 class NameParts(NamedTuple):
     """What a user says of an object; None is what he leaves out."""
 
@@ -96,4 +111,4 @@ def _target(kind: Kind, namespace: str, text: str) -> NamedObject:
 
 
 def _usage(text: str) -> click.UsageError:
-    return click.UsageError(text, click.get_current_context())
+    return click.UsageError(text, click.get_current_context(silent=True))

@@ -4,10 +4,9 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import note, print_json
-from ganger.cli.moments import moment_of
 from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.source.choose import open_questions
 from ganger.cli.text.quota import quota_lines
-from ganger.queries.quota.listing import QuotaListing
 
 
 @click.command()
@@ -27,7 +26,8 @@ def command(
 
     With the name of a QUEUE or a cohort, it prints only that part of the tree, with all its jobs.
     """
-    found = _listing(settings, server=server, at=at, queue=queue)
+    with open_questions(settings, server) as questions:
+        found = questions.quota(at=at, queue=queue)
     for gap in found.not_watched or ():
         note(f"This may be out of date: {gap}")
     if output == "json":
@@ -37,20 +37,3 @@ def command(
         print("\n".join(quota_lines(found, all_jobs=queue is not None)))
     for sentence in found.notes:
         note(sentence)
-
-
-def _listing(settings: Settings, *, server: str | None, at: str | None, queue: str | None) -> QuotaListing:
-    if server is not None:
-        from ganger.cli.source.client import Client
-
-        return Client(server, settings.cluster).quota(at=at, queue=queue)
-    from ganger.cli.open_cluster import open_for_reading
-    from ganger.queries.quota.tree import part_of, quota_of
-
-    with open_for_reading(settings) as cluster:
-        moment = moment_of(cluster, at)
-        if moment is None:
-            found = quota_of(cluster, cluster.state, cluster.clock.now())
-        else:
-            found = quota_of(cluster, cluster.state_at(moment.position), moment.now)
-    return part_of(found, queue=queue)

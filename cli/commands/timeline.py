@@ -103,7 +103,8 @@ def _timeline(
     with open_for_reading(settings) as cluster:
         first = moment_of(cluster, since, "--from", may_precede=True)
         last = moment_of(cluster, until, "--to")
-        found = find_object(cluster, words, namespace, last and last.position) if words else None
+        only = options.is_given("namespace")
+        found = find_object(cluster, words, namespace, last and last.position, only=only) if words else None
         return timeline(cluster, first, last, points=points, about=found)
 
 

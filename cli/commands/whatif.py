@@ -1,27 +1,18 @@
 """`ganger whatif`."""
 
-from collections.abc import Sequence
-from dataclasses import dataclass
-from typing import Any
-
 import click
 
 from ganger.cli import options
 from ganger.cli.commands.delete import target_in
 from ganger.cli.console import note, print_json, print_text
-from ganger.cli.errors import CannotDo
-from ganger.cli.files import Manifests, naming_the_place, read_configuration, read_manifests
-from ganger.cli.moments import moment_of
-from ganger.cli.named_objects import existing
+from ganger.cli.files import naming_the_place, read_configuration, read_manifests
 from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
+from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import NamedObject, parse_named
 from ganger.queries.times.moments import span_of
 from ganger.queries.trials.read_edits import declared_for
-from ganger.replay.comparing.node_changes import NodeChanges, NodesLike
-from ganger.replay.comparing.submitted_jobs import apply_any
-from ganger.replay.comparing.whatif import DEADLINE_S, WhatIf, as_wanted, whatif
-from ganger.worker.batch import RequestOutcome
-from ganger.worker.cluster import Cluster
+from ganger.replay.comparing.whatif import DEADLINE_S
 
 
 def _read_span(context: click.Context, parameter: click.Parameter, text: str | None) -> str | None:
@@ -103,23 +94,15 @@ def command(
 
     if save is not None and server is None and settings.observed is not None:
         raise click.UsageError("--save needs a cluster of the store: use `ganger log import` first")
-    changes = _Changes(
-        nodes=_node_changes(add_nodes, like, cordon, drain),
+    changes = AskedChanges(
+        nodes=node_changes(add_nodes, like, cordon, drain),
         namespace=namespace,
         config=None if config is None else read_configuration(config),
         delete=_targets(deleted, deleted_files, namespace, recursive=recursive),
         apply=read_manifests(files, recursive=recursive, also=declared_for) if files else None,
     )
-    found = _found(
-        settings,
-        changes,
-        at=at,
-        span=span,
-        deadline=deadline,
-        save=save,
-        server=server,
-        all_waiting=all_waiting,
-    )
+    with open_questions(settings, server, writable=save is not None) as questions:
+        found = questions.whatif(Simulation(changes, at, span, deadline, save, all_waiting))
     if output == "json":
         print_json(found)
     else:
@@ -130,102 +113,6 @@ def command(
         )
         note(f"Saved as cluster {save}: ganger --cluster {save} {commands}")
     return 0 if found.same else 1
-
-
-@dataclass(frozen=True)
-class _Changes:
-    """The changes to simulate."""
-
-    namespace: str
-    config: Manifests | None
-    delete: Sequence[NamedObject]
-    apply: Manifests | None
-    nodes: NodeChanges
-
-    @property
-    def manifests(self) -> list[dict[str, Any]]:
-        """Those to apply. One that names no namespace is in `namespace`."""
-        manifests = as_wanted(self.apply or ())
-        for metadata in (each.get("metadata") for each in manifests):
-            if isinstance(metadata, dict) and not metadata.get("namespace") and self.namespace != "default":
-                metadata["namespace"] = self.namespace
-        return manifests
-
-    def make(self, cluster: Cluster) -> list[RequestOutcome]:
-        """Make the changes in `cluster`. Raises NotFound, and CannotDo with the place of a refused
-        manifest."""
-        outcomes: list[RequestOutcome] = []
-        if self.config is not None:
-            with naming_the_place(self.config):
-                outcomes.append(cluster.configure(self.config[0]))
-        if self.delete:
-            outcomes += cluster.delete(existing(cluster, self.delete))
-        if self.apply is not None:
-            with naming_the_place(self.apply):
-                outcomes += apply_any(cluster, self.manifests)
-        return outcomes
-
-
-def _found(
-    settings: Settings,
-    changes: _Changes,
-    *,
-    at: str | None,
-    span: str | None,
-    deadline: float,
-    save: str | None,
-    server: str | None,
-    all_waiting: bool,
-) -> WhatIf:
-    if server is not None:
-        from ganger.cli.source.client import Client
-
-        question = {
-            "at": at,
-            "apply": changes.manifests,
-            "delete": [
-                {"kind": kind.name, "namespace": namespace, "name": name}
-                for kind, namespace, name in changes.delete
-            ],
-            "configuration": None if changes.config is None else changes.config[0],
-            "for": span,
-            "deadlineSeconds": deadline,
-            "save": save,
-        }
-        # A server of an earlier release refuses these fields, so they are sent only if they are used.
-        newer = {
-            "addNodes": [{"count": each.number, "like": each.like} for each in changes.nodes.add],
-            "cordon": changes.nodes.cordon,
-            "drain": changes.nodes.drain,
-            "allWaiting": all_waiting,
-        }
-        used = {field: value for field, value in newer.items() if value}
-        return Client(server, settings.cluster).whatif({**question, **used})
-    from ganger.cli.open_cluster import open_for_reading
-
-    with open_for_reading(settings, writable=save is not None) as cluster:
-        return whatif(
-            cluster,
-            changes.make,
-            at=moment_of(cluster, at),
-            span_us=None if span is None else span_of(span),
-            deadline_s=deadline,
-            save=save,
-            nodes=changes.nodes,
-            all_waiting=all_waiting,
-        )
-
-
-def _node_changes(
-    numbers: Sequence[int], like: Sequence[str], cordon: Sequence[str], drain: Sequence[str]
-) -> NodeChanges:
-    """A node can also be named as kubectl prints it: `node/n1`."""
-    if len(numbers) != len(like):
-        raise CannotDo("give --add-nodes N and --like NODE together, once for each kind of node")
-    like, cordon, drain = ([name.removeprefix("node/") for name in names] for names in (like, cordon, drain))
-    changes = NodeChanges(list(map(NodesLike, numbers, like)), cordon, drain)
-    changes.check()
-    return changes
 
 
 def _targets(

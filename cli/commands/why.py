@@ -4,12 +4,10 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import print_json, print_text
-from ganger.cli.moments import moment_of
-from ganger.cli.named_objects import find_asked, job_in
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.targets import parse_target
-from ganger.domain.explaining.explanation import LEVELS, Explanation, at_level
-from ganger.domain.findings.phrase import Ref
+from ganger.cli.source.choose import open_questions
+from ganger.cli.targets import Target
+from ganger.domain.explaining.explanation import LEVELS, at_level
 
 
 def _check_level(context: click.Context, parameter: click.Parameter, level: int) -> int:
@@ -73,46 +71,11 @@ def command(
         raise click.UsageError("give either a name or -A, not both")
     from ganger.cli.text.why import render_why
 
-    wanted = deadline if level else 0.0
-    explanation, is_job = _explanation(
-        settings, words, namespace, at=at, level=level, deadline=wanted, server=server
-    )
+    target = Target(words, namespace, options.is_given("namespace"))
+    with open_questions(settings, server) as questions:
+        explanation, is_job = questions.why(target, at=at, level=level, deadline=deadline if level else 0.0)
     if output == "json":
         print_json(at_level(explanation, level))
     else:
         print_text(render_why(explanation, level=level, searched=deadline != 0))
     return 0 if (explanation.started if is_job else explanation.placed) else 1
-
-
-def _explanation(
-    settings: Settings,
-    words: tuple[str, ...],
-    namespace: str,
-    *,
-    at: str | None,
-    level: int,
-    deadline: float | None,
-    server: str | None,
-) -> tuple[Explanation, bool]:
-    """The answer, and whether it is about a job."""
-    if server is not None:
-        from ganger.cli.source.client import Client
-
-        job = job_in(words)
-        kind, place, name = job or parse_target(words, namespace)
-        assert kind is not None
-        client = Client(server, settings.cluster)
-        told = client.why(kind, place or namespace, name, at=at, level=max(level, 1), deadline=deadline)
-        return told, job is not None and told.job is not None
-    from ganger.cli.open_cluster import open_for_reading
-    from ganger.queries.past.gaps import naming_gaps
-    from ganger.queries.why import until, why, why_job
-
-    with open_for_reading(settings) as cluster:
-        position, now = moment_of(cluster, at) or (None, None)
-        with naming_gaps(cluster.log, now or cluster.clock.now()):
-            asked = find_asked(cluster, words, namespace, position)
-        budget = until(deadline)
-        if isinstance(asked, Ref):
-            return why_job(cluster, asked, position=position, now=now, level=level, budget=budget), True
-        return why(cluster, *asked, position=position, now=now, level=level, budget=budget), False

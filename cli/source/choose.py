@@ -1,15 +1,22 @@
-"""Choosing where commands read objects: the store, or a server."""
+"""Choosing where commands read objects and ask questions: the store, or a server."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import TYPE_CHECKING, TypeAlias
 
 from ganger.cli.moments import moment_of
 from ganger.cli.settings import Settings
-from ganger.cli.source.objects import Objects
+
+if TYPE_CHECKING:
+    from ganger.cli.source.local_questions import LocalQuestions
+    from ganger.cli.source.objects import Objects
+    from ganger.cli.source.remote_questions import RemoteQuestions
+
+Questions: TypeAlias = "LocalQuestions | RemoteQuestions"
 
 
 @contextmanager
-def open_objects(settings: Settings, *, server: str | None, at: str | None = None) -> Iterator[Objects]:
+def open_objects(settings: Settings, *, server: str | None, at: str | None = None) -> "Iterator[Objects]":
     """The objects of a cluster, now or as of `at`.
 
     Raises StoreMissing if there is no store, and a usage error if `at` is not a moment.
@@ -24,3 +31,18 @@ def open_objects(settings: Settings, *, server: str | None, at: str | None = Non
 
     with open_for_reading(settings) as cluster:
         yield LocalObjects(cluster, moment_of(cluster, at))
+
+
+@contextmanager
+def open_questions(settings: Settings, server: str | None, *, writable: bool = False) -> Iterator[Questions]:
+    """What answers `why`, `history`, `quota` and `whatif`. Raises as `open_for_reading`."""
+    if server is not None:
+        from ganger.cli.source.remote_questions import RemoteQuestions
+
+        yield RemoteQuestions(server, settings.cluster)
+        return
+    from ganger.cli.open_cluster import open_for_reading
+    from ganger.cli.source.local_questions import LocalQuestions
+
+    with open_for_reading(settings, writable=writable) as cluster:
+        yield LocalQuestions(cluster)

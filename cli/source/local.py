@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from ganger.cli.named_objects import find_object
+from ganger.cli.options import is_given
 from ganger.cli.source.objects import Shown
 from ganger.cli.targets import NamedObject, names_one, parse_named
 from ganger.domain.explaining.kube_events import KubeEvent
@@ -40,7 +41,7 @@ class LocalObjects:
         """The objects that `words` mean; a single one by all names that `why` knows. Raises NotFound."""
         if not names_one(words):
             return parse_named(words, namespace)
-        kind, key = find_object(self._cluster, words, namespace, self._position)
+        kind, key = find_object(self._cluster, words, namespace, self._position, only=is_given("namespace"))
         place, _, name = key.rpartition("/")
         return [NamedObject(kind, place, name)]
 

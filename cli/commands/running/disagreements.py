@@ -59,7 +59,7 @@ def command(
         )
         entity = None
         if words:
-            kind, key = find_object(cluster, words, namespace, None)
+            kind, key = find_object(cluster, words, namespace, None, only=options.is_given("namespace"))
             entity = f"{kind.name}/{key}"
         found = disagreements(cluster, since=first, until=last, entity=entity, limit=limit)
     if output == "json":

@@ -1,0 +1,72 @@
+"""What a user asks `whatif` to simulate."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from ganger.cli.errors import CannotDo
+from ganger.cli.files import Manifests, naming_the_place
+from ganger.cli.named_objects import existing
+from ganger.cli.targets import NamedObject
+from ganger.replay.comparing.node_changes import NodeChanges, NodesLike
+from ganger.replay.comparing.submitted_jobs import apply_any
+from ganger.replay.comparing.whatif import DEADLINE_S, as_wanted
+from ganger.worker.batch import RequestOutcome
+from ganger.worker.cluster import Cluster
+
+
+@dataclass(frozen=True)
+class AskedChanges:
+    """The changes to simulate."""
+
+    namespace: str
+    config: Manifests | None
+    delete: Sequence[NamedObject]
+    apply: Manifests | None
+    nodes: NodeChanges
+
+    @property
+    def manifests(self) -> list[dict[str, Any]]:
+        """Those to apply. One that names no namespace is in `namespace`."""
+        manifests = as_wanted(self.apply or ())
+        for metadata in (each.get("metadata") for each in manifests):
+            if isinstance(metadata, dict) and not metadata.get("namespace") and self.namespace != "default":
+                metadata["namespace"] = self.namespace
+        return manifests
+
+    def make(self, cluster: Cluster) -> list[RequestOutcome]:
+        """Make the changes in `cluster`. Raises NotFound, and CannotDo with the place of a refused
+        manifest."""
+        outcomes: list[RequestOutcome] = []
+        if self.config is not None:
+            with naming_the_place(self.config):
+                outcomes.append(cluster.configure(self.config[0]))
+        if self.delete:
+            outcomes += cluster.delete(existing(cluster, self.delete))
+        if self.apply is not None:
+            with naming_the_place(self.apply):
+                outcomes += apply_any(cluster, self.manifests)
+        return outcomes
+
+
+class Simulation(NamedTuple):
+    """`changes`, with the options of `ganger whatif` as the user wrote them."""
+
+    changes: AskedChanges
+    at: str | None = None
+    span: str | None = None
+    deadline: float = DEADLINE_S
+    save: str | None = None
+    all_waiting: bool = False
+
+
+def node_changes(
+    numbers: Sequence[int], like: Sequence[str], cordon: Sequence[str], drain: Sequence[str]
+) -> NodeChanges:
+    """A node can also be named as kubectl prints it: `node/n1`."""
+    if len(numbers) != len(like):
+        raise CannotDo("give --add-nodes N and --like NODE together, once for each kind of node")
+    like, cordon, drain = ([name.removeprefix("node/") for name in names] for names in (like, cordon, drain))
+    changes = NodeChanges(list(map(NodesLike, numbers, like)), cordon, drain)
+    changes.check()
+    return changes

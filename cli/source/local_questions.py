@@ -1,0 +1,126 @@
+"""Questions to a cluster that is open in this process. Each imports only what it needs."""
+
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
+
+from ganger.cli.moments import moment_of
+from ganger.cli.named_objects import find_asked, find_object, job_in
+from ganger.cli.targets import Period, Target, split_name
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import known_kind
+from ganger.worker.cluster import Cluster
+
+if TYPE_CHECKING:
+    from ganger.cli.source.changes import Simulation
+    from ganger.domain.explaining.explanation import Explanation
+    from ganger.queries.overview_items import UnstartedJobs
+    from ganger.queries.past.history import Entry
+    from ganger.queries.quota.listing import QuotaListing
+    from ganger.queries.story.excerpt import Excerpt
+    from ganger.queries.story.items import StoryPage
+    from ganger.replay.comparing.whatif import WhatIf
+
+
+class LocalQuestions:
+    """`at` is a moment as the user wrote it, or None for now. Raises NotFound, Expired and usage errors."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+
+    def why(
+        self, target: Target, *, at: str | None, level: int, deadline: float | None
+    ) -> "tuple[Explanation, bool]":
+        """The answer, and whether it is about a job."""
+        from ganger.queries.past.gaps import naming_gaps
+        from ganger.queries.why import until, why, why_job
+
+        cluster = self.cluster
+        position, now = moment_of(cluster, at) or (None, None)
+        with naming_gaps(cluster.log, now or cluster.clock.now()):
+            asked = find_asked(cluster, target.words, target.namespace, position, only=target.only)
+        budget = until(deadline)
+        if isinstance(asked, Ref):
+            return why_job(cluster, asked, position=position, now=now, level=level, budget=budget), True
+        return why(cluster, *asked, position=position, now=now, level=level, budget=budget), False
+
+    def overview(self, namespace: str | None, *, at: str | None) -> "UnstartedJobs":
+        """The jobs that have not started, in `namespace` or in all."""
+        from ganger.queries.overview import overview_at
+
+        return overview_at(self.cluster, moment_of(self.cluster, at), namespace)
+
+    def quota(self, *, at: str | None, queue: str | None) -> "QuotaListing":
+        """The tree of queues, or the part around `queue`."""
+        from ganger.queries.quota.tree import part_of, quota_of
+
+        cluster = self.cluster
+        if (moment := moment_of(cluster, at)) is None:
+            found = quota_of(cluster, cluster.state, cluster.clock.now())
+        else:
+            found = quota_of(cluster, cluster.state_at(moment.position), moment.now)
+        return part_of(found, queue=queue)
+
+    def history(self, target: Target, period: Period) -> "Iterable[Entry]":
+        """The oldest first."""
+        return self._excerpt(target, period).entries()
+
+    def story(
+        self,
+        target: Target,
+        period: Period,
+        *,
+        types: Sequence[str] = (),
+        newest_first: bool,
+        limit: int | None,
+        before: int | None = None,
+    ) -> "StoryPage":
+        """At most `limit` items, of those `before` a position."""
+        from ganger.queries.story.story import story_of
+
+        excerpt = self._excerpt(target, period)
+        return story_of(
+            excerpt, before=before, limit=limit, most_rejections=None, types=types, newest_first=newest_first
+        )
+
+    def whatif(self, asked: "Simulation") -> "WhatIf":
+        """Only `asked.save` writes to the store."""
+        from ganger.queries.times.moments import span_of
+        from ganger.replay.comparing.whatif import whatif
+
+        return whatif(
+            self.cluster,
+            asked.changes.make,
+            at=moment_of(self.cluster, asked.at),
+            span_us=None if asked.span is None else span_of(asked.span),
+            deadline_s=asked.deadline,
+            save=asked.save,
+            nodes=asked.changes.nodes,
+            all_waiting=asked.all_waiting,
+        )
+
+    def _excerpt(self, target: Target, period: Period) -> "Excerpt":
+        from ganger.queries.lookup.find import missing
+        from ganger.queries.story.excerpt import Edge, Excerpt
+
+        cluster = self.cluster
+        since = moment_of(cluster, period.since, "--since", may_precede=True)
+        until = moment_of(cluster, period.until, "--until/--at")
+        ref = self._with_history(target, until and until.position)
+        first = Edge.of(period.since, since and since.now)
+        excerpt = Excerpt(cluster, ref, first, Edge.of(period.until, until and until.now))
+        if not excerpt.subjects and (kind := known_kind(ref.kind)) is not None:
+            raise missing(cluster.state, kind, ref.key)
+        return excerpt.existing()
+
+    def _with_history(self, target: Target, position: int | None) -> Ref:
+        job = job_in(target.words)
+        find = find_object if job is None and split_name(target.words).kind is not None else find_asked
+        found = find(self.cluster, target.words, target.namespace, position, only=target.only)
+        if isinstance(found, Ref):
+            return found
+        ref = Ref.of(f"{found[0].name}/{found[1]}")
+        if job is None or job.kind is None:
+            return ref
+        from ganger.queries.story.job_subjects import job_behind
+
+        return job_behind(self.cluster, ref, job.kind, job.name.lower())

@@ -1,0 +1,78 @@
+"""The questions of `LocalQuestions`, asked of a server."""
+
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
+
+from ganger.cli.named_objects import job_in
+from ganger.cli.source.client import Client
+from ganger.cli.targets import Period, Target, parse_target
+from ganger.domain.explaining.explanation import Explanation
+from ganger.domain.kube.kinds import Kind
+from ganger.queries.past.history import Entry
+from ganger.queries.story.items import StoryPage
+from ganger.replay.comparing.whatif import WhatIf
+
+if TYPE_CHECKING:
+    from ganger.cli.source.changes import Simulation
+
+
+class RemoteQuestions:
+    """A name needs its kind here. Raises FromServer and CannotDo."""
+
+    def __init__(self, url: str, cluster: str) -> None:
+        self._client = Client(url, cluster)
+        self.overview = self._client.overview
+        self.quota = self._client.quota
+
+    def why(
+        self, target: Target, *, at: str | None, level: int, deadline: float | None
+    ) -> tuple[Explanation, bool]:
+        told = self._client.why(*_in_path(target), at=at, level=max(level, 1), deadline=deadline)
+        return told, job_in(target.words) is not None and told.job is not None
+
+    def history(self, target: Target, period: Period) -> Iterable[Entry]:
+        return self._client.history(*_in_path(target), since=period.since, until=period.until)
+
+    def story(
+        self,
+        target: Target,
+        period: Period,
+        *,
+        types: Sequence[str] = (),
+        newest_first: bool,
+        limit: int | None,
+        before: int | None = None,
+    ) -> StoryPage:
+        query = {**period._asdict(), "type": types, "before": None if before is None else str(before)}
+        return self._client.story(*_in_path(target), query, newest_first=newest_first, limit=limit)
+
+    def whatif(self, asked: "Simulation") -> WhatIf:
+        changes = asked.changes
+        question = {
+            "at": asked.at,
+            "apply": changes.manifests,
+            "delete": [
+                {"kind": kind.name, "namespace": namespace, "name": name}
+                for kind, namespace, name in changes.delete
+            ],
+            "configuration": None if changes.config is None else changes.config[0],
+            "for": asked.span,
+            "deadlineSeconds": asked.deadline,
+            "save": asked.save,
+        }
+        # A server of an earlier release refuses these fields, so they are sent only if they are used.
+        newer = {
+            "addNodes": [{"count": each.number, "like": each.like} for each in changes.nodes.add],
+            "cordon": changes.nodes.cordon,
+            "drain": changes.nodes.drain,
+            "allWaiting": asked.all_waiting,
+        }
+        return self._client.whatif({**question, **{field: value for field, value in newer.items() if value}})
+
+
+def _in_path(target: Target) -> tuple[Kind | str, str, str]:
+    """Kind, namespace and name."""
+    job = job_in(target.words)
+    if job is None or job.kind is None:
+        return parse_target(target.words, target.namespace)
+    return job.kind, job.namespace or target.namespace, job.name
