@@ -70,9 +70,11 @@ def parse_target(words: tuple[str, ...], namespace: str) -> NamedObject:
     return target
 
 
-def parse_named(words: tuple[str, ...], namespace: str) -> list[NamedObject]:
+def parse_named(
+    words: tuple[str, ...], namespace: str, find: Callable[[str], Kind] = kind_named
+) -> list[NamedObject]:
     """The objects in `KIND NAME…` or `KIND/NAME…`. Raises NotFound for an unknown kind."""
-    targets = parse_targets(words, namespace)
+    targets = parse_targets(words, namespace, find)
     if not all(target.name for target in targets):
         raise _usage("give objects as KIND NAME or KIND/NAME")
     return targets

@@ -16,8 +16,8 @@ from ganger.api.errors import bad_value, wrong_field
 from ganger.api.queries import AT, moment
 from ganger.api.replies import json_reply
 from ganger.api.schemas import RequestBody, answers, body_of
-from ganger.domain.kube.kinds import kind_named
 from ganger.queries.times.moments import span_of
+from ganger.replay.comparing.deleted_jobs import delete_any, kind_to_delete
 from ganger.replay.comparing.node_changes import NodeChanges, NodesLike
 from ganger.replay.comparing.submitted_jobs import apply_any
 from ganger.replay.comparing.whatif import DEADLINE_S, WhatIf, as_wanted, whatif
@@ -28,7 +28,7 @@ router = APIRouter(prefix="/ganger/v1", tags=["ganger"])
 
 
 class ObjectToDelete(RequestBody, extra="forbid"):
-    """An object to delete."""
+    """An object or a job to delete."""
 
     kind: str
     namespace: str = "default"
@@ -94,9 +94,8 @@ def _answer(cluster: Cluster, question: WhatIfRequest, request: Request) -> Any:
         outcomes: list[RequestOutcome] = []
         if question.configuration is not None:
             outcomes.append(fork.configure(question.configuration))
-        if question.delete:
-            kinds = [(kind_named(each.kind), each) for each in question.delete]
-            outcomes += fork.delete([(kind, kind.key_of(each.namespace, each.name)) for kind, each in kinds])
+        kinds = [(kind_to_delete(each.kind), each) for each in question.delete]
+        outcomes += delete_any(fork, [(kind, kind.key_of(each.namespace, each.name)) for kind, each in kinds])
         return outcomes + apply_any(fork, as_wanted(question.apply))
 
     return whatif(

@@ -12,6 +12,7 @@ from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import NamedObject, parse_named
 from ganger.queries.times.moments import span_of
 from ganger.queries.trials.read_edits import declared_for
+from ganger.replay.comparing.deleted_jobs import kind_to_delete
 from ganger.replay.comparing.whatif import DEADLINE_S
 
 
@@ -29,7 +30,11 @@ def _read_span(context: click.Context, parameter: click.Parameter, text: str | N
 @options.files_option
 @options.recursive_option
 @click.option(
-    "--delete", "deleted", metavar="KIND/NAME", multiple=True, help="Delete an object; can be repeated."
+    "--delete",
+    "deleted",
+    metavar="KIND/NAME",
+    multiple=True,
+    help="Delete an object or a job; can be repeated.",
 )
 @click.option(
     "--delete-file",
@@ -119,7 +124,7 @@ def _targets(
     words: tuple[str, ...], files: tuple[str, ...], namespace: str, *, recursive: bool
 ) -> list[NamedObject]:
     """The objects to delete, from names and manifests."""
-    targets = parse_named(words, namespace) if words else []
+    targets = parse_named(words, namespace, kind_to_delete) if words else []
     if files:
         manifests = read_manifests(files, recursive=recursive)
         with naming_the_place(manifests):

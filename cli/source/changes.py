@@ -8,6 +8,8 @@ from ganger.cli.errors import CannotDo
 from ganger.cli.files import Manifests, naming_the_place
 from ganger.cli.named_objects import existing
 from ganger.cli.targets import NamedObject
+from ganger.domain.kube.kinds import KINDS
+from ganger.replay.comparing.deleted_jobs import delete_any
 from ganger.replay.comparing.node_changes import NodeChanges, NodesLike
 from ganger.replay.comparing.submitted_jobs import apply_any
 from ganger.replay.comparing.whatif import DEADLINE_S, as_wanted
@@ -41,8 +43,8 @@ class AskedChanges:
         if self.config is not None:
             with naming_the_place(self.config):
                 outcomes.append(cluster.configure(self.config[0]))
-        if self.delete:
-            outcomes += cluster.delete(existing(cluster, self.delete))
+        existing(cluster, (each for each in self.delete if each.kind in KINDS))
+        outcomes += delete_any(cluster, [(each.kind, each.key) for each in self.delete])
         if self.apply is not None:
             with naming_the_place(self.apply):
                 outcomes += apply_any(cluster, self.manifests)

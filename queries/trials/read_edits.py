@@ -69,7 +69,7 @@ def read_edit(state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edi
     elif reader is None:
         return [ObjectGone(key=key, kind=kind.name, uid=known.uid)]
     else:
-        return list(_deletion_of(view_of(state, manifests_at, ref)))
+        return list(deletion_of(view_of(state, manifests_at, ref)))
     body = Raw(canonical(manifest))
     seen = ObjectObserved(key=key, kind=kind.name, object=body, uid=uid if known is None else known.uid)
     facts = None if reader is None else facts_in(reader, manifest)
@@ -90,7 +90,7 @@ def _applied(kind: ReadKind, ref: Ref, wanted: Mapping[str, Any], known: Mapping
     return manifest
 
 
-def _deletion_of(job: JobView) -> Iterator[Payload]:
+def deletion_of(job: JobView) -> Iterator[Payload]:
     """The events with which a job goes, and all that it owns."""
     yield from map(_gone, job.pods)
     for group in job.groups:

@@ -81,7 +81,8 @@ class Admissions:
         held = {key for key, each in turns.objects.workloads.items() if holds_quota(each)} - {*turns.evicted}
         for key in self._differing:
             if (ref := self._ref(key)) is not None and (key in turns.admitted or key not in turns.evicted):
-                self._submissions[key] = submitted(fork, ref, self._answer(key, is_held=key in held))
+                answer = self._answer(key, is_held=key in held)
+                self._submissions[key] = submitted(self._without, fork, ref, answer)
         settled = (key for key in turns.jobs if key not in held or key in self._submissions)
         return {turns.jobs[key]: self._submissions.get(key) for key in settled}
 

@@ -3,6 +3,7 @@
 A fork has no controller for jobs. The Pods of a job are made once, if no stage before scheduling stops it.
 """
 
+import dataclasses
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
@@ -123,32 +124,33 @@ class Submission(NamedTuple):
 
 
 def submit(
-    changed: Fork, outcomes: Iterable[RequestOutcome], queued: Mapping[Ref, Submission | None]
+    without: Fork, changed: Fork, outcomes: Iterable[RequestOutcome], queued: Mapping[Ref, Submission | None]
 ) -> list[Submission]:
     """Let the controllers of the jobs among `outcomes` act, in order, unless Kueue has `queued` them."""
     jobs = {
         Ref.of(f"{each.kind.name}/{each.key}"): None for each in outcomes if each.kind.qualified in READER_OF
     }
-    return [queued.get(ref) or submitted(changed, ref) for ref in jobs]
+    return [queued.get(ref) or submitted(without, changed, ref) for ref in jobs]
 
 
 def release(
     without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome], queued: Container[Ref]
 ) -> Iterator[Submission]:
-    """Let the controllers of other jobs act that were stopped, if `outcomes` have a quota or the like."""
+    """Let the controllers of other jobs act that were stopped, if `outcomes` have or free a quota."""
     read = [each for each in outcomes if each.object is not None and declared_for(each.object) is not None]
     own = {Ref.of(f"{each.kind.name}/{each.key}") for each in read if each.kind.qualified in READER_OF}
     places = {ref.namespace for each in read if (ref := Ref.of(f"{each.kind.name}/{each.key}")) not in own}
+    places.update(each.key.partition("/")[0] for each in outcomes if each.object is None and "/" in each.key)
     for namespace in [""] if "" in places else sorted(places):
         for ref in all_jobs(without.cluster, without.state, namespace or None):
             before = case_in(without, ref)
             if ref not in own and ref not in queued and before.job.missing and _stops(findings_of(before)):
-                yield submitted(changed, ref)
+                yield submitted(without, changed, ref)
 
 
-def submitted(fork: Fork, ref: Ref, queue: QueueAnswer | None = None) -> Submission:
-    """Let the controller of a job act. `queue` is the answer of Kueue, if that is known."""
-    case = case_in(fork, ref)
+def submitted(without: Fork, fork: Fork, ref: Ref, queue: QueueAnswer | None = None) -> Submission:
+    """Let the controller of a job act in `fork`. `queue` is the answer of Kueue, if that is known."""
+    case = dataclasses.replace(case_in(fork, ref), original=case_in(without, ref))
     job, facts = case.job, case.job.parts[0].facts if case.job.parts else None
     found = (each for each in findings_of(case) if not each.code.endswith(".nothingFound"))
     findings = [each for each in found if each.needs_change or each.status is Effect.UNKNOWN]

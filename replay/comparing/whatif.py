@@ -160,7 +160,7 @@ def whatif(
     kueue = Admissions(without, changed, outcomes) if Admissions.apply_to(changed, outcomes) else None
     queued = kueue.act() if kueue else {}
     released = list(release(without, changed, outcomes, queued))
-    submissions = submit(changed, outcomes, queued)
+    submissions = submit(without, changed, outcomes, queued)
     edited = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
     evictions = tuple(taint_evictions(without.state, changed.state, sorted(edited)))
     until = None if span_us is None else start + span_us

@@ -1,0 +1,47 @@
+"""A job that `whatif` deletes gives back all that it holds."""
+
+import json
+
+import pytest
+
+from asking import named_case, report
+from cli_world import Ganger
+from creating import job, spec_of, thing
+from job_objects import NODE, pod
+
+
+def _under_a_quota():
+    old, quota = job(spec_of({"cpu": "1"}), 1, name="old"), {"requests.cpu": "1"}
+    cap = thing("ResourceQuota", "cap", spec={"hard": quota}, status={"hard": quota, "used": quota})
+    return [NODE, cap, old, pod("old-0", old), job(spec_of({"cpu": "1"}), 1)]
+
+
+@pytest.fixture
+def whatif(tmp_path, capsys, monkeypatch):
+    def run(objects, *words):
+        file = tmp_path / "cluster.json"
+        file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+        return Ganger(capsys, monkeypatch)("whatif", "--from", str(file), *words)
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("objects", "deleted"),
+    [
+        pytest.param(report("two-half-started"), "job/team-bh/rival", id="nodes"),
+        pytest.param(named_case("own-queue-full"), "jobs/n02/old", id="quota of Kueue"),
+        pytest.param(_under_a_quota(), "job/team/old", id="a ResourceQuota"),
+    ],
+)
+def test_the_job_that_waits_for_it_starts(whatif, objects, deleted):
+    jobs = json.loads(whatif(objects, "--delete", deleted, "-o", "json").out)["jobs"]
+    started = [each["job"] for each in jobs if each["effect"] == "starts"]
+    assert len(started) == 1, jobs
+    assert any(name in started[0] for name in ("tune", "train"))
+
+
+def test_a_job_that_does_not_exist_is_an_error_with_similar_names(whatif):
+    code, out, err = whatif(_under_a_quota(), "--delete", "job/olt", "-n", "team")
+    assert (code, out) == (2, "")
+    assert err.endswith("similar: job/old\n")
