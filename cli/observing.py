@@ -10,7 +10,7 @@ from ganger.cli.archives import kept, name_of
 from ganger.cli.console import Bar, note, progress
 from ganger.cli.errors import CannotDo
 from ganger.cli.files import counted
-from ganger.cli.settings import DEFAULT_CLUSTER, ObservedCluster
+from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedCluster
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.live.advising.unread_objects import LISTS
@@ -128,13 +128,17 @@ def _sources(observed: ObservedCluster, opened: ExitStack, tally: Tally) -> list
         from ganger.live.api_server.opening import open_cluster
 
         running = open_cluster(
-            observed.context, observed.kubeconfig, overrides=observed.overrides, tally=tally
+            observed.context,
+            observed.kubeconfig,
+            namespace=observed.namespace,
+            overrides=observed.overrides,
+            tally=tally,
         )
         return [opened.enter_context(running)]
-    sources = []
+    sources, namespace = [], observed.namespace or DEFAULT_NAMESPACE
     for file in observed.files:
         path = opened.enter_context(kept(file, folders=True))
-        sources.append(opened.enter_context(opened_source(path, name_of(file), tally, observed.namespace)))
+        sources.append(opened.enter_context(opened_source(path, name_of(file), tally, namespace)))
     return sources
 
 

@@ -169,8 +169,9 @@ def observed_options(*names: str, files: str = "--from") -> Decorator:
             overrides = _settings(click.get_current_context()).overrides
             asked = ObservedCluster(sources, context, kubeconfig, overrides)
             if asked != ObservedCluster():
-                namespace = options.get("namespace") or asked.namespace
-                _observe(replace(asked, namespace=namespace), options.get("server"))
+                _observe(asked, options.get("server"))
+            if is_given("namespace"):
+                _observe_in(options["namespace"])
             return command(*args, **_in_namespace_of_context(options))
 
         for option in (
@@ -211,6 +212,12 @@ def _observe(cluster: ObservedCluster, server: object) -> None:
     if cluster.files and cluster.overrides != NO_OVERRIDES:
         raise click.UsageError("kubectl's flags are for a running cluster, not for a file", context)
     context.obj = replace(_settings(context), observed=cluster)
+
+
+def _observe_in(namespace: str) -> None:
+    context = click.get_current_context()
+    if (observed := _settings(context).observed) is not None:
+        context.obj = replace(_settings(context), observed=replace(observed, namespace=namespace))
 
 
 def _in_namespace_of_context(options: dict[str, Any]) -> dict[str, Any]:

@@ -20,8 +20,8 @@ class ObservedCluster:
     context: str | None = None
     kubeconfig: Path | None = None
     overrides: Overrides = NO_OVERRIDES
-    namespace: str = "default"
-    """That of the objects in `files` which name none."""
+    namespace: str | None = None
+    """What `-n` says. Objects in `files` that name none are in it. If a user may not list all, it is read."""
 
 
 @dataclass(frozen=True)

@@ -135,6 +135,16 @@ def test_a_running_cluster_and_its_namespace(
     assert told.err.endswith(err)
 
 
+def test_with_rights_in_one_namespace_the_given_one_is_read(ganger: Ganger, folder: Path) -> None:
+    with small_cluster(ScriptedApiServer()).running() as server:
+        server.answer("/api/v1/pods", "refused/one-kind-403")
+        server.answer("/api/v1/namespaces/research/pods", "list/pages-3")
+        told = ganger(
+            "get", "pods", "-n", "research", "--kubeconfig", str(write_kubeconfig(folder, server.url))
+        )
+    assert "pods were read in namespace research only" in told.err
+
+
 def test_a_file_and_the_running_cluster(ganger: Ganger, folder: Path, kubeconfig: Path) -> None:
     first = dump(folder / "first.yaml", *NODES)
     told = ganger("diff", "--from", first, "--kubeconfig", str(kubeconfig), "-o", "json")
