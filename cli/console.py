@@ -5,6 +5,7 @@ import os
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Literal, TextIO
 
 from ganger.queries.tables.unsafe_characters import escaped, visible
@@ -44,6 +45,8 @@ GAP = "   "
 FURTHER_LINE = "| "
 """Stands before each further line of a message, which could otherwise look like a line of ganger."""
 
+_COLLECTED: ContextVar[list[str] | None] = ContextVar("notes", default=None)
+
 
 def one_line(text: str) -> str:
     """`text` with visible characters for unsafe ones, and for its line breaks."""
@@ -51,8 +54,22 @@ def one_line(text: str) -> str:
 
 
 def note(text: str) -> None:
-    """Print a note to standard error."""
+    """Print a note to standard error, unless notes are collected."""
+    if (collected := _COLLECTED.get()) is not None:
+        collected.append(text)
+        return
     print(visible(text).rstrip("\n").replace("\n", f"\n  {FURTHER_LINE}"), file=sys.stderr)
+
+
+@contextmanager
+def collected_notes() -> Iterator[list[str]]:
+    """A list that gets the notes of this thread in the context."""
+    notes: list[str] = []
+    token = _COLLECTED.set(notes)
+    try:
+        yield notes
+    finally:
+        _COLLECTED.reset(token)
 
 
 def warn(text: str) -> None:

@@ -4,8 +4,9 @@ import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from io import BytesIO
 from pathlib import Path
-from typing import Any, overload
+from typing import Any, BinaryIO, NamedTuple, overload
 
 from msgspec.structs import replace
 
@@ -20,6 +21,16 @@ from ganger.live.saved.skipped_kinds import CHANGE_PODS, is_skipped
 from ganger.store.errors import BadArchive
 
 STANDARD_INPUT = "-"
+
+
+class PastedText(NamedTuple):
+    """Manifests that are in no file. Messages call them `name`."""
+
+    name: str
+    text: str
+
+    def __str__(self) -> str:
+        return self.name
 
 
 class Manifests(Sequence[dict[str, Any]]):
@@ -53,7 +64,10 @@ class Manifests(Sequence[dict[str, Any]]):
 
 
 def read_manifests(
-    paths: Sequence[str], *, recursive: bool = False, also: Callable[[dict[str, Any]], object] | None = None
+    paths: Sequence[str | PastedText],
+    *,
+    recursive: bool = False,
+    also: Callable[[dict[str, Any]], object] | None = None,
 ) -> Manifests:
     """The manifests in `paths`. The files of a folder are read in the order of their names; `-` is standard
     input. Kinds that do not matter for scheduling are skipped, and a note counts them. A job stands for
@@ -74,7 +88,7 @@ def read_manifests(
                 documents += _with_pods_for_job(document)
     if not documents:
         others = f" that matter for scheduling (skipped: {counted(skipped)})" if skipped else ""
-        raise CannotDo(f"no objects found in {', '.join(paths)}{others}")
+        raise CannotDo(f"no objects found in {', '.join(map(str, paths))}{others}")
     if skipped:
         note(f"skipped: {counted(skipped)}")
     for kind in sorted(CHANGE_PODS & skipped.keys()):
@@ -121,13 +135,21 @@ def counted(kinds: Counter[str]) -> str:
     return ", ".join(so_many(count, kind) for kind, count in ranked)
 
 
-def _documents_in(path: str, *, recursive: bool) -> Iterator[Document]:
-    is_piped = path == STANDARD_INPUT
-    if not is_piped and not Path(path).exists():
+def _opened(path: str | PastedText) -> tuple[Path | BinaryIO, str]:
+    """What to read, and its name."""
+    if isinstance(path, PastedText):
+        return BytesIO(path.text.encode()), path.name
+    if path == STANDARD_INPUT:
+        return sys.stdin.buffer, "standard input"
+    if not Path(path).exists():
         raise CannotDo(f"{path} does not exist")
-    name = "standard input" if is_piped else path
+    return Path(path), path
+
+
+def _documents_in(path: str | PastedText, *, recursive: bool) -> Iterator[Document]:
+    source, name = _opened(path)
     try:
-        saved = read_saved(sys.stdin.buffer if is_piped else Path(path), name, recursive=recursive)
+        saved = read_saved(source, name, recursive=recursive)
     except BadArchive as error:
         raise CannotDo(f"{name}, {error}") from error
     if sum(file.most_values() for file in saved.files) > MOST_VALUES:  # all are kept as plain data

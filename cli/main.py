@@ -63,6 +63,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "record": "Record a running cluster, so that you can ask about its past.",
         "schedule": "Schedule the gangs of a running cluster, and record it.",
         "disagreements": "Print where ganger and the scheduler of a cluster decide differently.",
+        "mcp": "Answer the questions of an agent, as an MCP server on standard input and output.",
         "dump-command": "Print the kubectl command that saves all that an answer needs.",
     },
     "Simulation": {

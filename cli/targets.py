@@ -21,7 +21,7 @@ class NamedObject(NamedTuple):
         return self.kind.key_of(self.namespace, self.name)
 
 
-class Target(NamedTuple):
+class AskedName(NamedTuple):
     """The `words` for a job or an object. It is looked for in `namespace` first, or there `only`."""
 
     words: tuple[str, ...]
@@ -29,7 +29,7 @@ class Target(NamedTuple):
     only: bool
 
 
-class Period(NamedTuple):
+class AskedPeriod(NamedTuple):
     """Two moments as the user wrote them; None is no limit."""
 
     since: str | None = None

@@ -45,6 +45,7 @@ class Request(NamedTuple):
     query: dict[str, str]
     headers: dict[str, str]
     body: bytes = b""
+    method: str = "GET"
 
 
 def recordings() -> list[str]:
@@ -192,7 +193,7 @@ def _request(lines: BinaryIO) -> Request | None:
     url = urlsplit(head[0].split()[1])
     headers = {name.lower(): value for name, _, value in (line.partition(": ") for line in head[1:])}
     body = lines.read(int(headers.get("content-length", 0)))
-    return Request(url.path, dict(parse_qsl(url.query)), headers, body)
+    return Request(url.path, dict(parse_qsl(url.query)), headers, body, head[0].split()[0])
 
 
 @cache

@@ -12,7 +12,7 @@ from ganger.cli.console import print_json, print_text
 from ganger.cli.moments import MomentText
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
-from ganger.cli.targets import Period, Target
+from ganger.cli.targets import AskedName, AskedPeriod
 from ganger.domain.log.events import PAYLOADS
 from ganger.queries.past.history import Entry
 from ganger.queries.tables.unsafe_characters import escaped
@@ -58,7 +58,7 @@ def command(
     """
     from ganger.cli.text.history import render_history, render_story
 
-    target, period = Target(words, namespace, options.is_given("namespace")), Period(since, until)
+    target, period = AskedName(words, namespace, options.is_given("namespace")), AskedPeriod(since, until)
     with open_questions(settings, server) as questions:
         if story:
             page = questions.story(target, period, types=types, newest_first=order == "newest", limit=limit)

@@ -6,7 +6,7 @@ from ganger.cli import options
 from ganger.cli.console import print_json, print_text
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
-from ganger.cli.targets import Target
+from ganger.cli.targets import AskedName
 from ganger.domain.explaining.explanation import LEVELS, at_level
 
 
@@ -71,7 +71,7 @@ def command(
         raise click.UsageError("give either a name or -A, not both")
     from ganger.cli.text.why import render_why
 
-    target = Target(words, namespace, options.is_given("namespace"))
+    target = AskedName(words, namespace, options.is_given("namespace"))
     with open_questions(settings, server) as questions:
         explanation, is_job = questions.why(target, at=at, level=level, deadline=deadline if level else 0.0)
     if output == "json":

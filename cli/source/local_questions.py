@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from ganger.cli.moments import moment_of
 from ganger.cli.named_objects import find_asked, find_object, job_in
-from ganger.cli.targets import Period, Target, split_name
+from ganger.cli.targets import AskedName, AskedPeriod, split_name
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import known_kind
 from ganger.worker.cluster import Cluster
@@ -28,7 +28,7 @@ class LocalQuestions:
         self.cluster = cluster
 
     def why(
-        self, target: Target, *, at: str | None, level: int, deadline: float | None
+        self, target: AskedName, *, at: str | None, level: int, deadline: float | None
     ) -> "tuple[Explanation, bool]":
         """The answer, and whether it is about a job."""
         from ganger.queries.past.gaps import naming_gaps
@@ -60,14 +60,14 @@ class LocalQuestions:
             found = quota_of(cluster, cluster.state_at(moment.position), moment.now)
         return part_of(found, queue=queue)
 
-    def history(self, target: Target, period: Period) -> "Iterable[Entry]":
+    def history(self, target: AskedName, period: AskedPeriod) -> "Iterable[Entry]":
         """The oldest first."""
         return self._excerpt(target, period).entries()
 
     def story(
         self,
-        target: Target,
-        period: Period,
+        target: AskedName,
+        period: AskedPeriod,
         *,
         types: Sequence[str] = (),
         newest_first: bool,
@@ -98,7 +98,7 @@ class LocalQuestions:
             all_waiting=asked.all_waiting,
         )
 
-    def _excerpt(self, target: Target, period: Period) -> "Excerpt":
+    def _excerpt(self, target: AskedName, period: AskedPeriod) -> "Excerpt":
         from ganger.queries.lookup.find import missing
         from ganger.queries.story.excerpt import Edge, Excerpt
 
@@ -112,7 +112,7 @@ class LocalQuestions:
             raise missing(cluster.state, kind, ref.key)
         return excerpt.existing()
 
-    def _with_history(self, target: Target, position: int | None) -> Ref:
+    def _with_history(self, target: AskedName, position: int | None) -> Ref:
         job = job_in(target.words)
         find = find_object if job is None and split_name(target.words).kind is not None else find_asked
         found = find(self.cluster, target.words, target.namespace, position, only=target.only)

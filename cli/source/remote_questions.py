@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from ganger.cli.named_objects import job_in
 from ganger.cli.source.client import Client
-from ganger.cli.targets import Period, Target, parse_target
+from ganger.cli.targets import AskedName, AskedPeriod, parse_target
 from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.kube.kinds import Kind
 from ganger.queries.past.history import Entry
@@ -25,18 +25,18 @@ class RemoteQuestions:
         self.quota = self._client.quota
 
     def why(
-        self, target: Target, *, at: str | None, level: int, deadline: float | None
+        self, target: AskedName, *, at: str | None, level: int, deadline: float | None
     ) -> tuple[Explanation, bool]:
         told = self._client.why(*_in_path(target), at=at, level=max(level, 1), deadline=deadline)
         return told, job_in(target.words) is not None and told.job is not None
 
-    def history(self, target: Target, period: Period) -> Iterable[Entry]:
+    def history(self, target: AskedName, period: AskedPeriod) -> Iterable[Entry]:
         return self._client.history(*_in_path(target), since=period.since, until=period.until)
 
     def story(
         self,
-        target: Target,
-        period: Period,
+        target: AskedName,
+        period: AskedPeriod,
         *,
         types: Sequence[str] = (),
         newest_first: bool,
@@ -70,7 +70,7 @@ class RemoteQuestions:
         return self._client.whatif({**question, **{field: value for field, value in newer.items() if value}})
 
 
-def _in_path(target: Target) -> tuple[Kind | str, str, str]:
+def _in_path(target: AskedName) -> tuple[Kind | str, str, str]:
     """Kind, namespace and name."""
     job = job_in(target.words)
     if job is None or job.kind is None:

@@ -42,7 +42,7 @@ _EFFECTS = {
 def render_whatif(found: WhatIf, *, all_waiting: bool = False) -> Text:
     """`found` as text. With `all_waiting`, each job that still waits is named."""
     page = TextLines()
-    page.line(_summary(found))
+    page.line(summary_of(found))
     page.gap()
     page.line(("What if  ", LABEL), listed(found.changes, what="changes") or "no change")
     page.line(("Fork     ", LABEL), _fork(found))
@@ -51,10 +51,8 @@ def render_whatif(found: WhatIf, *, all_waiting: bool = False) -> Text:
     page.gap()
     for job in found.submitted:
         _submitted(page, job)
-    jobs = {each.workload: each.job for each in found.admissions if each.job}
-    for outcome in found.admissions:
-        for line in _admission(outcome, jobs):
-            page.line(line)
+    for line in admission_lines(found):
+        page.line(line)
     if found.admissions:
         page.gap()
     if drained := [_drained_row(each) for each in found.jobs if each.evicted]:
@@ -65,14 +63,7 @@ def render_whatif(found: WhatIf, *, all_waiting: bool = False) -> Text:
         rows += others
         page.columns(rows, align="<<<", indent=0)
         page.gap()
-    warnings = [
-        *(f"{each.job} waits: {each.because}" for each in found.jobs if each.because),
-        *(_drain_notes(found.drain, found.below_minimum) if found.drain else ()),
-        *map(_below_minimum, found.below_minimum),
-        *map(_taint_eviction, found.taint_evictions),
-        *map(_held, found.held),
-        *_not_judged(found),
-    ]
+    warnings = warnings_of(found)
     for warning in warnings:
         page.line(warning)
     if waiting := list(_still_waiting(found, every=all_waiting)):
@@ -84,6 +75,24 @@ def render_whatif(found: WhatIf, *, all_waiting: bool = False) -> Text:
     text = page.text()
     text.rstrip()
     return text
+
+
+def admission_lines(found: WhatIf) -> list[str]:
+    """What Kueue would do."""
+    jobs = {each.workload: each.job for each in found.admissions if each.job}
+    return [line for outcome in found.admissions for line in _admission(outcome, jobs)]
+
+
+def warnings_of(found: WhatIf, *, quoting: bool = True) -> list[str]:
+    """What the tables do not show. Only with `quoting` do they repeat the words of a scheduler."""
+    return [
+        *(f"{each.job} waits: {each.because}" for each in found.jobs if each.because),
+        *(_drain_notes(found.drain, found.below_minimum) if found.drain else ()),
+        *map(_below_minimum, found.below_minimum),
+        *map(_taint_eviction, found.taint_evictions),
+        *map(_held, found.held),
+        *_not_judged(found, quoting=quoting),
+    ]
 
 
 def _still_waiting(found: WhatIf, *, every: bool) -> Iterator[str]:
@@ -173,13 +182,14 @@ def _admission(outcome: WorkloadOutcome, jobs: Mapping[str, str]) -> Iterator[st
         yield f"{title} would wait for quota"
 
 
-def _not_judged(found: WhatIf) -> Iterator[str]:
+def _not_judged(found: WhatIf, *, quoting: bool) -> Iterator[str]:
     if found.unread_pods:
         yield "No Pods of other namespaces were read. If there are any, the nodes have less room"
     if refused := [each for each in found.not_judged if each.said]:
         entities = listed(each.entity for each in refused)
         reasons = listed(dict.fromkeys(reason for each in refused for reason in each.said))
-        yield f"Cannot tell whether {entities} would start. The scheduler says: {reasons}"
+        says = f"says: {reasons}" if quoting else "has reasons that ganger does not find"
+        yield f"Cannot tell whether {entities} would start. The scheduler {says}"
     if unread := [each for each in found.not_judged if each.unread]:
         entities = listed(each.entity for each in unread)
         kinds = (kind_named(name) for each in unread for name in each.unread)
@@ -313,7 +323,8 @@ def _held(gang: HeldOutcome) -> str:
     return f"Not simulated: {gang.system} holds {gang.group}. {room} with and without the change"
 
 
-def _summary(found: WhatIf) -> str:
+def summary_of(found: WhatIf) -> str:
+    """The first line."""
     parts = []
     if found.submitted:
         starting = sum(job.starts is True for job in found.submitted)

@@ -1,0 +1,1 @@
+"""`ganger mcp`: the answers of the commands as tools for agents. Only this folder imports the MCP SDK."""

@@ -1,0 +1,71 @@
+"""The names that an agent gives, and what it may have meant."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from difflib import get_close_matches
+from typing import Any, Final
+
+from ganger.cli.errors import CannotDo, FromServer
+from ganger.cli.source.choose import Questions
+from ganger.cli.source.local_questions import LocalQuestions
+from ganger.cli.targets import AskedName, split_name
+from ganger.domain.errors import NotFound
+from ganger.domain.findings.shown import JobCounts
+from ganger.live.jobs.owners import kind_word
+
+_CANDIDATES: Final = 10
+
+
+@contextmanager
+def naming(questions: Questions, target: AskedName, at: str | None) -> Iterator[AskedName]:
+    """`target` as `questions` take it. If it is not found in the context, the error names jobs that wait."""
+    try:
+        yield target if isinstance(questions, LocalQuestions) else _for_server(questions, target, at)
+    except (NotFound, FromServer) as error:
+        if isinstance(error, FromServer) and error.reason != "NotFound":
+            raise
+        waiting = [_in_full(job) for job in _unstarted(questions, None, at)]
+        hint = f". Jobs that have not started: {nearest('/'.join(target.words), waiting)}" if waiting else ""
+        raise CannotDo(f"{error}{hint}") from error
+
+
+def _for_server(questions: Questions, target: AskedName, at: str | None) -> AskedName:
+    """A server needs kind and namespace. The jobs that have not started may tell those that are missing."""
+    kind, namespace, name = split_name(target.words)
+    if kind is not None and (namespace is not None or target.only):
+        return target
+    jobs = _unstarted(questions, target.namespace if target.only else None, at)
+    named = [job for job in jobs if job.name == name and kind_word(kind or job.kind) == kind_word(job.kind)]
+    if len(named) == 1:
+        return AskedName((_in_full(named[0]),), named[0].namespace, only=True)
+    if kind is None or named:
+        raise NotFound(
+            f"{len(named)} jobs that have not started are called {name!r}: give KIND/NAME and namespace"
+        )
+    return target
+
+
+def _unstarted(questions: Questions, namespace: str | None, at: str | None) -> list[JobCounts]:
+    """A user who may not ask for the list can still ask about a job."""
+    try:
+        return [each.job for each in questions.overview(namespace, at=at).items]
+    except FromServer as refusal:
+        if refusal.reason != "Forbidden":
+            raise
+        return []
+
+
+def _in_full(job: JobCounts) -> str:
+    return f"{job.kind.lower()}/{job.namespace}/{job.name}"
+
+
+def is_among(target: AskedName, manifests: Iterable[Mapping[str, Any]]) -> bool:
+    """Whether one of `manifests` has the name of `target`."""
+    name, metadata = split_name(target.words).name, (each.get("metadata") for each in manifests)
+    return any(isinstance(each, dict) and each.get("name") == name for each in metadata)
+
+
+def nearest(name: str, names: Sequence[str]) -> str:
+    """A few of `names`, first those that are most like `name`."""
+    more = f" and {len(names) - _CANDIDATES} more" if len(names) > _CANDIDATES else ""
+    return ", ".join(get_close_matches(name, names, _CANDIDATES, cutoff=0)) + more

@@ -1,0 +1,71 @@
+"""The one source of an MCP server, which stays open between questions."""
+
+import gc
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from threading import Lock
+from typing import Final
+
+from ganger.cli.agents.results import SourceAge
+from ganger.cli.console import collected_notes
+from ganger.cli.settings import Settings
+from ganger.cli.source.choose import Questions, open_questions
+from ganger.cli.source.local_questions import LocalQuestions
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.worker.clocks import wall_us
+
+LIST_KEPT_S: Final = 10
+"""An agent asks several questions in a row. Each would list the whole cluster."""
+
+
+class ServedSource:
+    """A store, a server, files or a running cluster. `notes` say what was read of it, and what was not.
+
+    A running cluster is listed when it is asked about. The others are opened at once, which raises as
+    `open_questions`.
+    """
+
+    def __init__(
+        self, settings: Settings, server: str | None, steady_s: Callable[[], float] = time.monotonic
+    ) -> None:
+        self.notes: list[str] = []
+        self._settings, self._server, self._steady_s = settings, server, steady_s
+        observed = settings.observed if server is None else None
+        self._is_running = observed is not None and not observed.files
+        self._is_store = observed is None and server is None
+        self._lock, self._opened = Lock(), ExitStack()
+        self._questions: Questions | None = None
+        self._began_s = self._read_s = 0.0
+        if not self._is_running:
+            self._open()
+
+    @contextmanager
+    def asked(self) -> Iterator[tuple[Questions, SourceAge]]:
+        """What answers one question, and how old its facts are. Questions take turns."""
+        with self._lock:
+            if self._is_running and self._steady_s() - self._read_s >= LIST_KEPT_S:
+                self.close()
+            questions = self._questions or self._open()
+            if self._is_store and isinstance(questions, LocalQuestions):
+                questions.cluster.refresh()
+            yield questions, self._age(questions)
+
+    def close(self) -> None:
+        self._questions = None
+        self._opened.close()
+        gc.unfreeze()  # a large cluster was frozen when it was read, and would never be freed
+
+    def _open(self) -> Questions:
+        began_s = self._steady_s()
+        with collected_notes() as notes:
+            self._questions = self._opened.enter_context(open_questions(self._settings, self._server))
+        self.notes, self._began_s, self._read_s = notes, began_s, self._steady_s()
+        return self._questions
+
+    def _age(self, questions: Questions) -> SourceAge:
+        """The clock of a running cluster need not agree with ours, so its list is timed here."""
+        now = wall_us()
+        at = questions.cluster.clock.now() if isinstance(questions, LocalQuestions) else now
+        seconds = self._steady_s() - self._began_s if self._is_running else max(now - at, 0) / SECOND
+        return SourceAge(as_of=rfc3339(at), age_seconds=int(seconds))

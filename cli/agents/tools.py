@@ -1,0 +1,214 @@
+"""The five tools. Each asks what a command asks, and picks from the answer. Agents read their docstrings."""
+
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Annotated, Any, Final
+
+from mcp.types import CallToolResult, TextContent
+from pydantic import Field
+
+from ganger.cli.agents import results
+from ganger.cli.agents.names import is_among, naming, nearest
+from ganger.cli.agents.size_limit import NextPage, as_text, fitted
+from ganger.cli.agents.source import ServedSource
+from ganger.cli.agents.views import history_step, out_of_date, pending_job, queue_view, whatif_view, why_view
+from ganger.cli.console import collected_notes
+from ganger.cli.errors import CannotDo
+from ganger.cli.files import PastedText, read_manifests
+from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
+from ganger.cli.source.choose import Questions
+from ganger.cli.source.local_questions import LocalQuestions
+from ganger.cli.targets import AskedName, AskedPeriod, parse_named
+from ganger.domain.errors import NotFound
+from ganger.live.advising.unread_objects import is_list
+from ganger.queries.quota.tree import part_of
+from ganger.queries.trials.read_edits import declared_for
+from ganger.replay.comparing.deleted_jobs import kind_to_delete
+
+MOST_KB: Final = 8
+_BYTES_PER_KB: Final = 900
+"""A client may write the same JSON with spaces."""
+_ITEMS_PER_KB: Final = 5
+"""More would hardly fit, so they are not made."""
+
+_ONE_MOMENT: Final = "The source is a list, so all steps have its time. Only a record has the past."
+_NAME: Final = "KIND/NAME, such as job/train, pytorchjob/llama or pod/x. A name or a part of one will do."
+_LABEL: Final = r"^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?$"
+
+Word = Annotated[str, Field(min_length=1, max_length=600)]
+Name = Annotated[Word, Field(description=_NAME)]
+Home = Annotated[str | None, Field(pattern=_LABEL, description="Default: any in which the name is unique.")]
+Within = Annotated[str | None, Field(pattern=_LABEL, description="Default: all namespaces.")]
+At = Annotated[
+    str | None,
+    Field(
+        max_length=64, description="A past moment of a record: -2h, a time in RFC 3339, or a log position."
+    ),
+]
+Offset = Annotated[int, Field(ge=0, description="How many items to skip.")]
+MostKb = Annotated[int, Field(ge=MOST_KB, le=512, description="The size limit of the answer, in kB.")]
+
+
+class Tools:
+    """A name without a namespace is looked for in `namespace` first."""
+
+    def __init__(self, source: ServedSource, namespace: str) -> None:
+        self._source, self._namespace = source, namespace
+
+    def why(
+        self, name: Name, namespace: Home = None, at: At = None, max_kb: MostKb = MOST_KB
+    ) -> Annotated[CallToolResult, results.WhyAnswer]:
+        """Why a job, a gang or a Pod has not started, and which changes would start it.
+
+        It checks all stages: controller, queue, creation of Pods, scheduling, binding and startup.
+        """
+        with self._question() as asked, naming(asked.questions, self._target(name, namespace), at) as target:
+            told, _ = asked.questions.why(target, at=at, level=1, deadline=None)
+        return asked.reply(results.WhyAnswer, why_view(told), max_kb)
+
+    def pending(
+        self,
+        name: Annotated[str | None, Field(description="Only jobs with this in their KIND/NAME.")] = None,
+        namespace: Within = None,
+        at: At = None,
+        offset: Offset = 0,
+        max_kb: MostKb = MOST_KB,
+    ) -> Annotated[CallToolResult, results.PendingAnswer]:
+        """The jobs that have not started, each with its main cause. The most frequent cause is first."""
+        with self._question() as asked:
+            found = asked.questions.overview(namespace or None, at=at)
+        jobs = [
+            each for each in found.items if (name or "").lower() in f"{each.job.kind.lower()}/{each.job.name}"
+        ]
+        fields = {
+            "notes": [*out_of_date(found.not_watched), *found.lacks],
+            "total": len(jobs),
+            "causes": Counter(each.code for each in jobs),
+            "items": map(pending_job, jobs[offset:][: max_kb * _ITEMS_PER_KB]),
+        }
+        return asked.reply(results.PendingAnswer, fields, max_kb, _after(offset, len(jobs)))
+
+    def history(
+        self,
+        name: Name,
+        namespace: Home = None,
+        before: Annotated[int | None, Field(ge=1, description="Only steps before this position.")] = None,
+        max_kb: MostKb = MOST_KB,
+    ) -> Annotated[CallToolResult, results.HistoryAnswer]:
+        """What happened to a job or an object, also a deleted one, with the cause of each rejection."""
+        with (
+            self._question() as asked,
+            naming(asked.questions, self._target(name, namespace), None) as target,
+        ):
+            limit = max_kb * _ITEMS_PER_KB
+            page = asked.questions.story(target, AskedPeriod(), newest_first=True, limit=limit, before=before)
+
+        def next_page(items: list[dict[str, Any]]) -> str:
+            has_more = page.next is not None or len(items) < len(page.items)
+            return f"before={items[-1]['position']}" if has_more else ""
+
+        notes = (
+            [_ONE_MOMENT]
+            if isinstance(asked.questions, LocalQuestions) and is_list(asked.questions.cluster.state)
+            else []
+        )
+        fields = {"notes": notes, "items": map(history_step, page.items)}
+        return asked.reply(results.HistoryAnswer, fields, max_kb, next_page)
+
+    def quota(
+        self,
+        name: Annotated[str | None, Field(description="A queue or cohort, with those around it.")] = None,
+        namespace: Annotated[Within, Field(description="Only the queues that it uses.")] = None,
+        at: At = None,
+        offset: Offset = 0,
+        max_kb: MostKb = MOST_KB,
+    ) -> Annotated[CallToolResult, results.QuotaAnswer]:
+        """The queues of Kueue, Volcano and KAI: their quota and use, and the jobs that hold it or wait."""
+        with self._question() as asked:
+            found = asked.questions.quota(at=at, queue=None)
+        if namespace:
+            found = part_of(found, sees=lambda each: each == f"Namespace/{namespace}" or each.count("/") > 1)
+        try:
+            found = part_of(found, queue=name or None)
+        except NotFound as error:
+            others = nearest(name or "", [each.name for each in found.queues])
+            raise CannotDo(
+                f"{error}. " + (f"There are: {others}" if others else " ".join(found.notes))
+            ) from error
+        fields = {
+            "notes": [*out_of_date(found.not_watched), *found.notes],
+            "total": len(found.queues),
+            "items": map(queue_view, found.queues[offset:][: max_kb * _ITEMS_PER_KB]),
+        }
+        return asked.reply(results.QuotaAnswer, fields, max_kb, _after(offset, len(found.queues)))
+
+    def whatif(
+        self,
+        name: Annotated[str | None, Field(description=f"The job of interest, if any. {_NAME}")] = None,
+        namespace: Annotated[Home, Field(description="That of `name`, `manifests` and `delete`.")] = None,
+        manifests: Annotated[
+            str,
+            Field(description="YAML or JSON text of whole objects to apply: jobs, quotas, queues, Nodes."),
+        ] = "",
+        delete: Annotated[tuple[Word, ...], Field(description="Jobs or objects, as KIND/NAME.")] = (),
+        cordon: Annotated[tuple[Word, ...], Field(description="Names of nodes.")] = (),
+        drain: Annotated[tuple[Word, ...], Field(description="Names of nodes.")] = (),
+        add_nodes: Annotated[int | None, Field(description="How many copies of the node `like`.")] = None,
+        like: Word | None = None,
+        at: At = None,
+        max_kb: MostKb = MOST_KB,
+    ) -> Annotated[CallToolResult, results.WhatIfAnswer]:
+        """Which jobs a change would start, stop or move. It is simulated on a copy, and changes nothing."""
+        if not (manifests or delete or cordon or drain or add_nodes is not None or like):
+            raise CannotDo("give a change: manifests, delete, cordon, drain, or add_nodes with like")
+        if (add_nodes is None) != (like is None):
+            raise CannotDo("give add_nodes and like together")
+        with self._question() as asked:
+            target, about = self._target(name or "", namespace), None
+            pasted = (
+                read_manifests([PastedText("manifests", manifests)], also=declared_for) if manifests else None
+            )
+            if name and not is_among(target, pasted or ()):
+                with naming(asked.questions, target, at) as found_as:
+                    about, _ = asked.questions.why(found_as, at=at, level=0, deadline=0)
+            home = (about and about.object.namespace) or target.namespace
+            changes = AskedChanges(
+                namespace=home,
+                config=None,
+                delete=parse_named(delete, home, kind_to_delete) if delete else (),
+                apply=pasted,
+                nodes=node_changes([add_nodes or 0] if like else [], [like] if like else [], cordon, drain),
+            )
+            found = asked.questions.whatif(Simulation(changes, at))
+        return asked.reply(results.WhatIfAnswer, whatif_view(found, about), max_kb)
+
+    @contextmanager
+    def _question(self) -> Iterator["_OpenQuestion"]:
+        with self._source.asked() as (questions, age), collected_notes() as notes:
+            notes += self._source.notes
+            yield _OpenQuestion(questions, age, notes)
+
+    def _target(self, name: str, namespace: str | None) -> AskedName:
+        return AskedName(tuple(name.split()), namespace or self._namespace, only=bool(namespace))
+
+
+class _OpenQuestion:
+    """What answers a question, and what is known of the source."""
+
+    def __init__(self, questions: Questions, age: results.SourceAge, notes: list[str]) -> None:
+        self.questions, self._age, self._notes = questions, age, notes
+
+    def reply(
+        self, model: type[results.ToolAnswer], fields: dict[str, Any], max_kb: int, *next_page: NextPage
+    ) -> CallToolResult:
+        """`fields` as a `model`. Their own notes come first, since the last ones may be left out."""
+        notes = [*fields.get("notes", ()), *reversed(self._notes)]
+        whole = model.model_validate({**fields, "source": self._age, "notes": notes})
+        data = whole.model_dump(mode="json", by_alias=True, exclude_defaults=True)
+        data = fitted(data, max_kb * _BYTES_PER_KB, *next_page)
+        return CallToolResult(content=[TextContent(type="text", text=as_text(data))], structured_content=data)
+
+
+def _after(offset: int, total: int) -> NextPage:
+    return lambda items: f"offset={offset + len(items)}" if offset + len(items) < total else ""

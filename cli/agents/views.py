@@ -1,0 +1,120 @@
+"""The fields of the tools' results, from the answers of the commands. Nothing here judges."""
+
+from collections.abc import Iterator
+from typing import Any, Final
+
+from msgspec import UnsetType
+from msgspec.structs import asdict, replace
+
+from ganger.cli.agents.results import Said
+from ganger.cli.text.whatif import admission_lines, summary_of, warnings_of
+from ganger.domain.explaining.explanation import Explanation
+from ganger.domain.explaining.waiting.answer import (
+    findings_to_tell,
+    is_in_doubt,
+    pod_counts,
+    reason_without_findings,
+    state_of_job,
+    why_no_help,
+)
+from ganger.domain.log import events as ev
+from ganger.queries.overview_items import UnstartedJob
+from ganger.queries.quota.listing import QuotaQueue
+from ganger.queries.story.items import StoryItem
+from ganger.replay.comparing.whatif import WhatIf
+
+Fields = dict[str, Any]
+
+_HOLDERS: Final = 5
+_MAY_QUOTE: Final = tuple(
+    each.__name__ for each in (ev.BindingFailed, ev.NotUnderstood, ev.ObjectObserved, ev.VerdictObserved)
+)
+"""The types of events whose line in a story can repeat a message."""
+
+
+def out_of_date(gaps: tuple[str, ...] | UnsetType) -> list[str]:
+    return [f"This may be out of date: {gap}" for gap in gaps or ()]
+
+
+def why_view(told: Explanation) -> Fields:
+    return {
+        **asdict(told),
+        "summary": _first_line(told),
+        "holders": told.holders[:_HOLDERS],
+        "notes": [*out_of_date(told.not_watched), *_limits(told)],
+    }
+
+
+def _first_line(told: Explanation) -> str:
+    findings = findings_to_tell(told)
+    if (job := told.job) is None:
+        state = f"{told.object.title} is {told.verdict}"
+    else:
+        state = f"{job.kind} {job.namespace}/{job.name} {state_of_job(told)}"
+    if findings:
+        return f"{state}: {findings[0].summary}"
+    if is_in_doubt(told):
+        return f"{state}: {reason_without_findings(told)}"
+    return state if job is None else f"{state}. Pods: {pod_counts(job)}"
+
+
+def _limits(told: Explanation) -> Iterator[str]:
+    if is_in_doubt(told) and not told.would_help:
+        yield f"Would help: {why_no_help(told)}"
+    elif told.would_help_cut_off:
+        yield "The search for more changes that would help reached its limit"
+
+
+def pending_job(each: UnstartedJob) -> Fields:
+    return {"job": each.job, "started": each.started, "cause": each.findings[0]}
+
+
+def history_step(item: StoryItem) -> Fields:
+    cause = item.findings[0] if item.findings else None
+    if item.type not in _MAY_QUOTE:
+        return {**asdict(item), "cause": cause}
+    if cause is not None and cause.said is not None and cause.said.message in item.text:
+        cause = replace(cause, said=None)
+    return {**asdict(item), "text": "", "said": Said(quoted=True, message=item.text), "cause": cause}
+
+
+def queue_view(queue: QuotaQueue) -> Fields:
+    holders, waiters = (
+        [{**asdict(job), "amounts": job.amounts_in_words()} for job in jobs]
+        for jobs in (queue.holders, queue.waiters)
+    )
+    return {**asdict(queue), "holders": holders, "waiters": waiters}
+
+
+def whatif_view(found: WhatIf, about: Explanation | None) -> Fields:
+    """`about` is the job of interest as it is without the change."""
+    said = {each.entity: "; ".join(each.said) for each in found.not_judged if each.said}
+    affected = []
+    for job in found.jobs:
+        message = next(filter(None, map(said.get, job.entities)), None)
+        affected.append({**asdict(job), "said": message and Said(quoted=True, message=message)})
+    return {
+        "summary": summary_of(found),
+        "about": "" if about is None else _fate(found, about),
+        "changes": found.changes,
+        "warnings": warnings_of(found, quoting=False),
+        "submitted": found.submitted,
+        "admissions": [line.strip() for line in admission_lines(found)],
+        "affected": affected,
+        "still_waiting": found.waiting_by_cause,
+    }
+
+
+def _fate(found: WhatIf, about: Explanation) -> str:
+    """A what-if knows a job by its own name, or by that of its gang."""
+    name = about.object.subject if about.job is None else about.job.subject
+    names = {name, about.object.subject, about.entity, about.group}
+    effects = [each.effect for each in found.jobs if not names.isdisjoint((each.job, *each.entities))]
+    waits = [each.because for each in found.waiting_by_cause if not names.isdisjoint(each.jobs)]
+    parts = [
+        *(f"the effect on it is `{each}`" for each in effects),
+        *(f"it still waits: {each}" for each in waits),
+    ]
+    if not parts:
+        parts = ["no Pod of it starts, stops or moves", *(() if about.started else ("it has not started",))]
+    return f"{name}: {'; '.join(parts)}"

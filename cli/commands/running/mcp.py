@@ -1,0 +1,51 @@
+"""`ganger mcp`."""
+
+import os
+from contextlib import closing
+from dataclasses import replace
+from importlib.util import find_spec
+from pathlib import Path
+
+import click
+
+from ganger.cli import options
+from ganger.cli.console import note
+from ganger.cli.errors import CannotDo
+from ganger.cli.settings import Settings, pass_settings
+
+
+@click.command()
+@click.option("--store", metavar="URL", help="Ask this store. The same as `ganger --store URL mcp`.")
+@options.server_option
+@options.namespace_option
+@options.observed_options("-f")
+@pass_settings
+def command(settings: Settings, store: str | None, server: str | None, namespace: str) -> None:
+    """Answer the questions of an agent, as an MCP server on standard input and output.
+
+    Its tools are why, pending, history, quota and whatif. They ask the one store, server, file or running
+    cluster that is given here, and change nothing.
+    """
+    if find_spec("mcp") is None:
+        raise CannotDo(
+            "this needs the extra `mcp`. In your clone of ganger, run: pipx install --force '.[mcp]'"
+        )
+    if store is not None:
+        if any(map(options.is_given, ("server", "sources", "context", "kubeconfig"))):
+            raise click.UsageError("give only one of --store, --server, --context and -f")
+        settings = replace(settings, store=store, observed=None)
+    if settings.observed is not None and any(map(_is_standard_input, settings.observed.files)):
+        raise click.UsageError("standard input is for the client: give -f a file")
+    from ganger.cli.agents.source import ServedSource
+
+    with closing(ServedSource(settings, server)) as source:
+        from ganger.cli.agents.server import AgentServer
+        from ganger.cli.agents.tools import Tools
+
+        for each in source.notes:
+            note(each)
+        AgentServer(Tools(source, namespace)).run()
+
+
+def _is_standard_input(file: Path) -> bool:
+    return file == options.STANDARD or (file.exists() and os.path.samestat(file.stat(), os.fstat(0)))
