@@ -12,6 +12,9 @@ from ganger.cli.targets import AskedName, split_name
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.shown import JobCounts
 from ganger.live.jobs.owners import kind_word
+from ganger.queries.overview_items import UnstartedJob
+from ganger.queries.quota.listing import QuotaListing
+from ganger.queries.quota.tree import part_of
 
 _CANDIDATES: Final = 10
 
@@ -24,9 +27,41 @@ def naming(questions: Questions, target: AskedName, at: str | None) -> Iterator[
     except (NotFound, FromServer) as error:
         if isinstance(error, FromServer) and error.reason != "NotFound":
             raise
-        waiting = [_in_full(job) for job in _unstarted(questions, None, at)]
-        hint = f". Jobs that have not started: {nearest('/'.join(target.words), waiting)}" if waiting else ""
-        raise CannotDo(f"{error}{hint}") from error
+        hints = hint_of_others(questions, "/".join(target.words), at)
+        raise CannotDo(". ".join((str(error), *hints))) from error
+
+
+def hint_of_others(questions: Questions, name: str, at: str | None) -> Iterator[str]:
+    """A sentence with the jobs that wait in any namespace, if there are some."""
+    if waiting := [_in_full(job) for job in _unstarted(questions, None, at)]:
+        yield f"Jobs that have not started: {_nearest(name, waiting)}"
+
+
+def jobs_called(
+    questions: Questions, target: AskedName, at: str | None, jobs: Sequence[UnstartedJob]
+) -> list[UnstartedJob]:
+    """Those of `jobs` with `target` in their name, or else the one that it means. Raises as `naming`."""
+    text = "/".join(target.words).lower()
+    if found := [each for each in jobs if text in f"{each.job.kind.lower()}/{each.job.name}"]:
+        return found
+    with naming(questions, target, at) as named:
+        told, _ = questions.why(named, at=at, level=0, deadline=0)
+    return [each for each in jobs if each.job == told.job or each.object == told.object]
+
+
+def queues_called(listing: QuotaListing, name: str | None, namespace: str | None) -> QuotaListing:
+    """The queues around the one with `name`, of those that `namespace` uses. Raises CannotDo."""
+    if namespace:
+        own = f"Namespace/{namespace}"
+        listing = part_of(
+            listing, sees=lambda subject: subject == own or not subject.startswith("Namespace/")
+        )
+    try:
+        return part_of(listing, queue=name or None)
+    except NotFound as error:
+        others = _nearest(name or "", [each.name for each in listing.queues])
+        hints = [f"There are: {others}"] if others else listing.notes
+        raise CannotDo(". ".join((str(error), *hints))) from error
 
 
 def _for_server(questions: Questions, target: AskedName, at: str | None) -> AskedName:
@@ -65,7 +100,7 @@ def is_among(target: AskedName, manifests: Iterable[Mapping[str, Any]]) -> bool:
     return any(isinstance(each, dict) and each.get("name") == name for each in metadata)
 
 
-def nearest(name: str, names: Sequence[str]) -> str:
+def _nearest(name: str, names: Sequence[str]) -> str:
     """A few of `names`, first those that are most like `name`."""
     more = f" and {len(names) - _CANDIDATES} more" if len(names) > _CANDIDATES else ""
     return ", ".join(get_close_matches(name, names, _CANDIDATES, cutoff=0)) + more

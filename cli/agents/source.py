@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from threading import Lock
-from typing import Final
+from typing import Final, NamedTuple
 
 from ganger.cli.agents.results import SourceAge
 from ganger.cli.console import collected_notes
@@ -13,10 +13,24 @@ from ganger.cli.settings import Settings
 from ganger.cli.source.choose import Questions, open_questions
 from ganger.cli.source.local_questions import LocalQuestions
 from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.live.advising.unread_objects import is_list
 from ganger.worker.clocks import wall_us
 
 LIST_KEPT_S: Final = 10
 """An agent asks several questions in a row. Each would list the whole cluster."""
+
+
+class OpenQuestion(NamedTuple):
+    """What answers a question, how old its facts are, and the `notes` so far."""
+
+    questions: Questions
+    age: SourceAge
+    notes: list[str]
+
+    @property
+    def is_one_moment(self) -> bool:
+        """Whether the source is known to be a list, which has no past."""
+        return isinstance(self.questions, LocalQuestions) and is_list(self.questions.cluster.state)
 
 
 class ServedSource:
@@ -41,15 +55,17 @@ class ServedSource:
             self._open()
 
     @contextmanager
-    def asked(self) -> Iterator[tuple[Questions, SourceAge]]:
-        """What answers one question, and how old its facts are. Questions take turns."""
+    def asked(self) -> Iterator[OpenQuestion]:
+        """The context of one question. Questions take turns."""
         with self._lock:
             if self._is_running and self._steady_s() - self._read_s >= LIST_KEPT_S:
                 self.close()
             questions = self._questions or self._open()
             if self._is_store and isinstance(questions, LocalQuestions):
                 questions.cluster.refresh()
-            yield questions, self._age(questions)
+            with collected_notes() as notes:
+                notes += self.notes
+                yield OpenQuestion(questions, self._age(questions), notes)
 
     def close(self) -> None:
         self._questions = None

@@ -1,28 +1,20 @@
 """The five tools. Each asks what a command asks, and picks from the answer. Agents read their docstrings."""
 
 from collections import Counter
-from collections.abc import Iterator
-from contextlib import contextmanager
 from typing import Annotated, Any, Final
 
 from mcp.types import CallToolResult, TextContent
 from pydantic import Field
 
 from ganger.cli.agents import results
-from ganger.cli.agents.names import is_among, naming, nearest
+from ganger.cli.agents.names import hint_of_others, is_among, jobs_called, naming, queues_called
 from ganger.cli.agents.size_limit import NextPage, as_text, fitted
-from ganger.cli.agents.source import ServedSource
+from ganger.cli.agents.source import OpenQuestion, ServedSource
 from ganger.cli.agents.views import history_step, out_of_date, pending_job, queue_view, whatif_view, why_view
-from ganger.cli.console import collected_notes
 from ganger.cli.errors import CannotDo
 from ganger.cli.files import PastedText, read_manifests
 from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
-from ganger.cli.source.choose import Questions
-from ganger.cli.source.local_questions import LocalQuestions
 from ganger.cli.targets import AskedName, AskedPeriod, parse_named
-from ganger.domain.errors import NotFound
-from ganger.live.advising.unread_objects import is_list
-from ganger.queries.quota.tree import part_of
 from ganger.queries.trials.read_edits import declared_for
 from ganger.replay.comparing.deleted_jobs import kind_to_delete
 
@@ -63,9 +55,12 @@ class Tools:
 
         It checks all stages: controller, queue, creation of Pods, scheduling, binding and startup.
         """
-        with self._question() as asked, naming(asked.questions, self._target(name, namespace), at) as target:
+        with (
+            self._source.asked() as asked,
+            naming(asked.questions, self._target(name, namespace), at) as target,
+        ):
             told, _ = asked.questions.why(target, at=at, level=1, deadline=None)
-        return asked.reply(results.WhyAnswer, why_view(told), max_kb)
+        return _reply(asked, results.WhyAnswer, why_view(told), max_kb)
 
     def pending(
         self,
@@ -76,18 +71,22 @@ class Tools:
         max_kb: MostKb = MOST_KB,
     ) -> Annotated[CallToolResult, results.PendingAnswer]:
         """The jobs that have not started, each with its main cause. The most frequent cause is first."""
-        with self._question() as asked:
+        with self._source.asked() as asked:
             found = asked.questions.overview(namespace or None, at=at)
-        jobs = [
-            each for each in found.items if (name or "").lower() in f"{each.job.kind.lower()}/{each.job.name}"
-        ]
+            jobs = (
+                jobs_called(asked.questions, self._target(name, namespace), at, found.items)
+                if name
+                else found.items
+            )
+            if namespace and not jobs:
+                asked.notes.extend(hint_of_others(asked.questions, name or namespace, at))
         fields = {
             "notes": [*out_of_date(found.not_watched), *found.lacks],
             "total": len(jobs),
             "causes": Counter(each.code for each in jobs),
             "items": map(pending_job, jobs[offset:][: max_kb * _ITEMS_PER_KB]),
         }
-        return asked.reply(results.PendingAnswer, fields, max_kb, _after(offset, len(jobs)))
+        return _reply(asked, results.PendingAnswer, fields, max_kb, _after(offset, len(jobs)))
 
     def history(
         self,
@@ -98,7 +97,7 @@ class Tools:
     ) -> Annotated[CallToolResult, results.HistoryAnswer]:
         """What happened to a job or an object, also a deleted one, with the cause of each rejection."""
         with (
-            self._question() as asked,
+            self._source.asked() as asked,
             naming(asked.questions, self._target(name, namespace), None) as target,
         ):
             limit = max_kb * _ITEMS_PER_KB
@@ -108,13 +107,11 @@ class Tools:
             has_more = page.next is not None or len(items) < len(page.items)
             return f"before={items[-1]['position']}" if has_more else ""
 
-        notes = (
-            [_ONE_MOMENT]
-            if isinstance(asked.questions, LocalQuestions) and is_list(asked.questions.cluster.state)
-            else []
-        )
-        fields = {"notes": notes, "items": map(history_step, page.items)}
-        return asked.reply(results.HistoryAnswer, fields, max_kb, next_page)
+        fields = {
+            "notes": [_ONE_MOMENT] if asked.is_one_moment else [],
+            "items": map(history_step, page.items),
+        }
+        return _reply(asked, results.HistoryAnswer, fields, max_kb, next_page)
 
     def quota(
         self,
@@ -125,23 +122,15 @@ class Tools:
         max_kb: MostKb = MOST_KB,
     ) -> Annotated[CallToolResult, results.QuotaAnswer]:
         """The queues of Kueue, Volcano and KAI: their quota and use, and the jobs that hold it or wait."""
-        with self._question() as asked:
+        with self._source.asked() as asked:
             found = asked.questions.quota(at=at, queue=None)
-        if namespace:
-            found = part_of(found, sees=lambda each: each == f"Namespace/{namespace}" or each.count("/") > 1)
-        try:
-            found = part_of(found, queue=name or None)
-        except NotFound as error:
-            others = nearest(name or "", [each.name for each in found.queues])
-            raise CannotDo(
-                f"{error}. " + (f"There are: {others}" if others else " ".join(found.notes))
-            ) from error
+        found = queues_called(found, name, namespace)
         fields = {
             "notes": [*out_of_date(found.not_watched), *found.notes],
             "total": len(found.queues),
             "items": map(queue_view, found.queues[offset:][: max_kb * _ITEMS_PER_KB]),
         }
-        return asked.reply(results.QuotaAnswer, fields, max_kb, _after(offset, len(found.queues)))
+        return _reply(asked, results.QuotaAnswer, fields, max_kb, _after(offset, len(found.queues)))
 
     def whatif(
         self,
@@ -164,7 +153,7 @@ class Tools:
             raise CannotDo("give a change: manifests, delete, cordon, drain, or add_nodes with like")
         if (add_nodes is None) != (like is None):
             raise CannotDo("give add_nodes and like together")
-        with self._question() as asked:
+        with self._source.asked() as asked:
             target, about = self._target(name or "", namespace), None
             pasted = (
                 read_manifests([PastedText("manifests", manifests)], also=declared_for) if manifests else None
@@ -181,33 +170,25 @@ class Tools:
                 nodes=node_changes([add_nodes or 0] if like else [], [like] if like else [], cordon, drain),
             )
             found = asked.questions.whatif(Simulation(changes, at))
-        return asked.reply(results.WhatIfAnswer, whatif_view(found, about), max_kb)
-
-    @contextmanager
-    def _question(self) -> Iterator["_OpenQuestion"]:
-        with self._source.asked() as (questions, age), collected_notes() as notes:
-            notes += self._source.notes
-            yield _OpenQuestion(questions, age, notes)
+        return _reply(asked, results.WhatIfAnswer, whatif_view(found, about), max_kb)
 
     def _target(self, name: str, namespace: str | None) -> AskedName:
         return AskedName(tuple(name.split()), namespace or self._namespace, only=bool(namespace))
 
 
-class _OpenQuestion:
-    """What answers a question, and what is known of the source."""
-
-    def __init__(self, questions: Questions, age: results.SourceAge, notes: list[str]) -> None:
-        self.questions, self._age, self._notes = questions, age, notes
-
-    def reply(
-        self, model: type[results.ToolAnswer], fields: dict[str, Any], max_kb: int, *next_page: NextPage
-    ) -> CallToolResult:
-        """`fields` as a `model`. Their own notes come first, since the last ones may be left out."""
-        notes = [*fields.get("notes", ()), *reversed(self._notes)]
-        whole = model.model_validate({**fields, "source": self._age, "notes": notes})
-        data = whole.model_dump(mode="json", by_alias=True, exclude_defaults=True)
-        data = fitted(data, max_kb * _BYTES_PER_KB, *next_page)
-        return CallToolResult(content=[TextContent(type="text", text=as_text(data))], structured_content=data)
+def _reply(
+    asked: OpenQuestion,
+    model: type[results.ToolAnswer],
+    fields: dict[str, Any],
+    max_kb: int,
+    next_page: NextPage = lambda _: "",
+) -> CallToolResult:
+    """`fields` as a `model`. The newest notes come first, since the last ones may be left out."""
+    notes = [*fields.get("notes", ()), *reversed(asked.notes)]
+    whole = model.model_validate({**fields, "source": asked.age, "notes": notes})
+    data = whole.model_dump(mode="json", by_alias=True, exclude_defaults=True)
+    data = fitted(data, max_kb * _BYTES_PER_KB, next_page)
+    return CallToolResult(content=[TextContent(type="text", text=as_text(data))], structured_content=data)
 
 
 def _after(offset: int, total: int) -> NextPage:

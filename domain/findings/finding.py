@@ -83,7 +83,8 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     fact each. `objects` are those it is about, besides the ones that the clauses name. `agrees` is whether
     ganger finds the same cause as the program which `said` something; None if one of them cannot tell.
     `remedies` are alternatives. `not_judged` names what may decide and was not read or not judged. It is
-    `held_by_others` if other jobs may have what this one lacks, so that their end may be enough.
+    `held_by_others` if other jobs may have what this one lacks, so that their end may be enough. That
+    is None if a program decides whose rules ganger does not know.
 
     Two fields have codes of other findings, which need not be there. It `results_from` some, which then come
     before it. It only `repeats` others, if they are about its `resource`; views then leave it out.
@@ -101,7 +102,7 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     resource: str | None = None
     results_from: tuple[str, ...] = ()
     repeats: tuple[str, ...] = ()
-    held_by_others: bool = False
+    held_by_others: bool | None = False
 
     @property
     def stage(self) -> Stage:

@@ -1,8 +1,11 @@
 """`ganger mcp` with the client of the SDK."""
 
 import json
+import os
 import re
+import signal
 import sqlite3
+import subprocess
 import sys
 from contextlib import closing
 from pathlib import Path
@@ -20,7 +23,7 @@ from ganger.cli.agents.source import LIST_KEPT_S
 from observed import refused
 from rounds import sample
 from scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
-from serving import serving
+from serving import GANGER, serving
 
 ROOT = Path(__file__).parents[2]
 LENT = ROOT / "examples" / "clusters" / "kueue-lent.json"
@@ -155,6 +158,7 @@ def test_the_tools_are_typed_only_read_and_take_no_file_url_or_command():
         ("why", {"name": "tune"}, "can be job/tune -n a, job/tune -n b: give one of them"),
         ("why", {"name": "tuna", "namespace": "a"}, "Jobs that have not started: job/"),
         ("history", {"name": "job/x", "namespace": "b"}, "job/b/tune"),
+        ("pending", {"name": "tuna"}, "Jobs that have not started: job/"),
         ("why", {"name": "pod"}, "give one object"),
         ("why", {}, "name: Field required"),
         ("why", {"name": "tune", "namespace": "A"}, "namespace: Invalid value: 'A': "),
@@ -174,6 +178,41 @@ def test_a_wrong_question_is_an_error_and_the_server_goes_on(folder, tool, argum
     with in_process(_saved(folder, [node("n"), *jobs])) as agent:
         assert text in agent.error(tool, **arguments)
         assert agent.ask("pending")["causes"] == {"controller.suspended": 2}
+
+
+def test_an_empty_list_of_pending_jobs_is_not_the_result_of_a_wrong_name():
+    with in_process(LENT) as agent:
+        assert [agent.ask("pending", name=each)["total"] for each in ("jobs/research/train", "job/old")] == [
+            1,
+            0,
+        ]
+        assert agent.ask("pending", namespace="reserch")["notes"][0].endswith("started: job/research/train")
+
+
+@pytest.mark.parametrize(("number", "code"), [(None, 0), (signal.SIGTERM, 0), (signal.SIGINT, 130)])
+def test_it_ends_with_its_input_or_a_signal_and_leaves_no_file(folder, number, code):
+    client = {
+        "protocolVersion": "2025-06-18",
+        "capabilities": {},
+        "clientInfo": {"name": "a", "version": "1"},
+    }
+    words = [GANGER, "mcp", "-f", LENT.with_name("audit.jsonl")]
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+    with subprocess.Popen(words, env={**os.environ, "TMPDIR": str(folder)}, text=True, **pipes) as process:
+        print(
+            json.dumps({"jsonrpc": "2.0", "id": 1, "method": "initialize", "params": client}),
+            file=process.stdin,
+            flush=True,
+        )
+        assert json.loads(process.stdout.readline())["result"]["serverInfo"]["name"] == "ganger"
+        assert list(folder.iterdir())
+        if number is None:
+            process.stdin.close()
+        else:
+            process.send_signal(number)
+        assert process.wait(60) == code
+        assert [line[:4] for line in process.stderr] == ["read", "what"]
+    assert list(folder.iterdir()) == []
 
 
 def test_whatif_says_whether_a_job_would_start(folder):
@@ -223,7 +262,7 @@ def test_long_lists_come_in_pages_with_all_items(folder):
         assert agent.ask("pending", name="gang-04")["total"] == 10
     assert [each["job"]["name"] for page in pages for each in page["items"]] == names
     assert sum(pages[0]["causes"].values()) == pages[0]["total"] == 50
-    assert len(larger["items"]) > 3 * len(pages[0]["items"])
+    assert len(pages[0]["items"]) < len(larger["items"]) == 50
     assert re.fullmatch(r"Left out: \d+ characters of `message`. A larger max_kb gives more.", one["more"])
 
 

@@ -59,6 +59,9 @@ def test_after_each_event_the_jobs_are_those_of_why(name, tmp_path, sqlite_store
         pytest.param(report("init-image"), "startup.imagePull", False, 12, id="bound Pods"),
         pytest.param(report("no-service-account"), "creation.serviceAccountMissing", False, 8, id="no Pods"),
         pytest.param(report("quota-half-created"), "creation.quotaExceeded", False, 12, id="some Pods"),
+        pytest.param(
+            [node("n"), pod("p", gates=["example.com/a"])], "scheduling.gates", None, 0, id="a gate"
+        ),
         pytest.param(named_case("own-queue-full"), "queue.quotaExceeded", True, 8, id="others have quota"),
         pytest.param(named_case("larger-than-quota"), "queue.quotaExceeded", False, 12, id="too large"),
     ],

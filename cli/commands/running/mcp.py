@@ -5,6 +5,8 @@ from contextlib import closing
 from dataclasses import replace
 from importlib.util import find_spec
 from pathlib import Path
+from threading import Thread
+from typing import TYPE_CHECKING
 
 import click
 
@@ -12,6 +14,10 @@ from ganger.cli import options
 from ganger.cli.console import note
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.stop_signals import Ending
+
+if TYPE_CHECKING:
+    from ganger.cli.agents.source import ServedSource
 
 
 @click.command()
@@ -38,13 +44,25 @@ def command(settings: Settings, store: str | None, server: str | None, namespace
         raise click.UsageError("standard input is for the client: give -f a file")
     from ganger.cli.agents.source import ServedSource
 
-    with closing(ServedSource(settings, server)) as source:
+    with closing(ServedSource(settings, server)) as source, Ending() as ending:
+        for each in source.notes:
+            note(each)
+        ending.working = True
+        Thread(target=_serve, args=(source, namespace, ending), daemon=True).start()
+        ending.wait()
+
+
+def _serve(source: "ServedSource", namespace: str, ending: Ending) -> None:
+    """In a thread that no exit waits for: the SDK cannot be stopped while it waits for input."""
+    try:
         from ganger.cli.agents.server import AgentServer
         from ganger.cli.agents.tools import Tools
 
-        for each in source.notes:
-            note(each)
         AgentServer(Tools(source, namespace)).run()
+    except Exception as error:  # noqa: BLE001 — raised in the main thread
+        ending.end(error)
+    else:
+        ending.end()
 
 
 def _is_standard_input(file: Path) -> bool:

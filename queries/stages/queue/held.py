@@ -50,7 +50,7 @@ def _held(waiter: Waiter, system: Adapter) -> Finding:
     if (quorum := waiter.logged.quorum) is not None and 0 < quorum.created < quorum.min_count:
         why = f"{quorum.created} of {quorum.min_count} Pods exist, and {name} waits for all of them"
         return replace(_finding(waiter, system, "notAdmitted", why), summary=("it has too few Pods",))
-    return replace(_finding(waiter, system, "notAdmitted", why), held_by_others=True)
+    return replace(_finding(waiter, system, "notAdmitted", why), held_by_others=None)
 
 
 def _message(waiter: Waiter) -> str:

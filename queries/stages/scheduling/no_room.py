@@ -17,7 +17,6 @@ from ganger.queries.stages.scheduling.placement_words import about_cause, cause_
 from ganger.queries.stages.waiter import Standing, Waiter
 
 _OF_GATES = (CauseKind.GATES, CauseKind.MINIMUM, CauseKind.MISSING_GROUP, CauseKind.QUOTA)
-_NOT_OF_ROOM = (CauseKind.MEMBERS, CauseKind.PLUGIN, CauseKind.VOLUMES)
 
 
 class NoRoom(Check):
@@ -53,9 +52,7 @@ class NoRoom(Check):
             clauses=(*clauses, *private_clauses(case.state, told)),
             said=waiter.said,
             agrees=None if waiter.is_logged else waiter.agrees,
-            held_by_others=told.cause is not None
-            and told.cause.kind not in _NOT_OF_ROOM
-            and _may_fit_alone(case, waiter),
+            held_by_others=_is_held_by_others(case, waiter),
         )
         yield about_cause(found, told)
 
@@ -66,9 +63,13 @@ def _preempts(waiter: Waiter) -> bool:
     return waiter.analysis.verdict is VerdictKind.WAITING_ON_PREEMPTION
 
 
-def _may_fit_alone(case: Case, waiter: Waiter) -> bool:
+def _is_held_by_others(case: Case, waiter: Waiter) -> bool | None:
     """Whether empty nodes have enough places for it. Devices are not among the resources of a node."""
-    state, group, needed = case.state, waiter.group, 1
+    state, group, cause, needed = case.state, waiter.group, waiter.analysis.cause, 1
+    if cause is None or cause.kind is CauseKind.PLUGIN:
+        return None
+    if cause.kind in (CauseKind.MEMBERS, CauseKind.VOLUMES):
+        return False
     if group is not None and group.kind == POD_GROUP and group.parent is None:
         needed = max(group.min_count - len(state.members_of(group.key).bound), 1)
     return state.has_claims(waiter.pods) or FreeRoom(state, is_empty=True).places(waiter.pods) >= needed

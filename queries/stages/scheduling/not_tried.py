@@ -79,7 +79,8 @@ def _gated(case: Case, waiter: Waiter) -> Finding:
         gated = sum(bool(pod.spec.gates) for pod in case.job.pending)
         summary = its_pods(case, gated or waiting, "has scheduling gates", "have scheduling gates")
         whole = () if entity.is_pod else ((stands,),)
-        return _finding(waiter, "gates", summary, *whole, (f"nothing has removed {named(gates)}",))
+        found = _finding(waiter, "gates", summary, *whole, (f"nothing has removed {named(gates)}",))
+        return replace(found, held_by_others=None)
     cause = waiter.logged.cause
     below = () if cause is None else ((f"{cause.path[-1].rpartition('/')[2]}: {cause.text}",),)
     if (cause is not None and cause.kind is CauseKind.RESOURCE_CLAIMS) or entity.is_pod:
