@@ -38,6 +38,13 @@ class AgentServer(MCPServer):
             self.add_tool(tool, description=getdoc(tool), annotations=only_reads)
             self._arguments[name] = list(signature(tool).parameters)
 
+    def serve(self) -> None:
+        """Answer on standard input and output until the input ends. Raises BrokenPipeError."""
+        try:
+            self.run()
+        except* BrokenPipeError:
+            raise BrokenPipeError from None
+
     async def call_tool(self, name: str, arguments: dict[str, Any], *more: Any) -> Any:
         known = self._arguments.get(name, list(arguments))
         if unknown := [each for each in arguments if each not in known]:

@@ -58,7 +58,7 @@ def _serve(source: "ServedSource", namespace: str, ending: Ending) -> None:
         from ganger.cli.agents.server import AgentServer
         from ganger.cli.agents.tools import Tools
 
-        AgentServer(Tools(source, namespace)).run()
+        AgentServer(Tools(source, namespace)).serve()
     except Exception as error:  # noqa: BLE001 — raised in the main thread
         ending.end(error)
     else:
