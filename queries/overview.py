@@ -17,10 +17,9 @@ from ganger.queries.lookup.jobs import all_jobs
 from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
 from ganger.queries.past.gaps import not_watched_at
 from ganger.queries.stages.case import Case
-from ganger.queries.stages.equal_jobs import EqualJobs
+from ganger.queries.stages.many_jobs import ManyJobs
 from ganger.queries.stages.started import counts_of, has_started, plainly_runs
 from ganger.queries.times.moments import Moment
-from ganger.queries.trials.second_opinion import SharedCopy
 from ganger.worker.cluster import Cluster
 
 
@@ -51,13 +50,9 @@ def unstarted_jobs(
 
     They are grouped by the code of their headline, the largest group first. `state` must not change.
     """
-    shared, equal = SharedCopy(cluster, state, now), EqualJobs()
-    cases = (
-        Case(cluster, state, now, ref, shared=shared)
-        for ref in all_jobs(cluster, state, namespace)
-        if sees(ref.subject)
-    )
-    judged = (_judged(case, equal.findings_of(case), sees) for case in cases if not plainly_runs(case))
+    many = ManyJobs(cluster, state, now)
+    cases = (many.case_of(ref) for ref in all_jobs(cluster, state, namespace) if sees(ref.subject))
+    judged = (_judged(*many.checked(case), sees) for case in cases if not plainly_runs(case))
     found = [each for each in judged if not each.started]
     sizes = Counter(each.code for each in found)
     return sorted(found, key=lambda each: (-sizes[each.code], each.code))

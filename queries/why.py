@@ -16,7 +16,6 @@ from ganger.domain.findings.phrase import Audience, Ref, sees_all
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD, Kind
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.reducer import given_back
 from ganger.domain.state.state import State
 from ganger.queries.lookup.deleted import before_deletion, deletion_of_job
 from ganger.queries.observed_preemptions import preemption_of_pod
@@ -192,8 +191,7 @@ class _Asker:
         return self._answer(case, budget)
 
     def _answer(self, case: Case, budget: SearchBudget | HelpKeeper | None) -> Explanation:
-        if case.state.schedules and _waits_for_others(case):
-            case = Case(case.cluster, given_back(case.state), case.now, case.ref, case.level)
+        case = case.for_its_scheduler()
         findings, failure = findings_of(case), ""
         if isinstance(budget, SearchBudget):
             budget.fit_to(case.state)
@@ -228,12 +226,6 @@ class _Asker:
         if then.verdict is not VerdictKind.SCHEDULED:
             return then
         return replace(last.with_wait(kind, key), findings=then.findings, started=then.started)
-
-
-def _waits_for_others(case: Case) -> bool:
-    """Whether only other schedulers than ganger have Pods of the job to place."""
-    waiting = {pod.spec.scheduler for pod in case.job.pods if pod.bound_to is None and not pod.terminal}
-    return bool(waiting) and waiting.isdisjoint(case.state.schedules)
 
 
 def _kind_in_log(state: State, kind: Kind, key: str) -> Kind:

@@ -28,8 +28,7 @@ IsNamed = Callable[[str, str], bool]
 """Whether the reader may learn the name of a namespace, given after that of its cluster."""
 
 _PREFIX: Final = "ganger_unstarted_"
-_LABELS: Final = ("cluster", "namespace", "stage", "code", "waiting_can_help")
-_TRUTH: Final = {True: "true", False: "false", None: "unknown"}
+_LABELS: Final = ("cluster", "namespace", "stage", "code", "outlook")
 
 log = logging.getLogger("ganger.metrics")
 
@@ -121,7 +120,7 @@ class _OfJobs(Collector):
         for job in found.jobs:
             namespace = job.ref.namespace if self._is_named(cluster, job.ref.namespace) else ""
             stage = job.code.partition(".")[0]
-            by_labels[cluster, namespace, stage, job.code, _TRUTH[job.waiting_can_help]].append(job)
+            by_labels[cluster, namespace, stage, job.code, job.outlook.value].append(job)
         return by_labels
 
 

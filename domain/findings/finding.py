@@ -117,10 +117,3 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     def needs_change(self) -> bool:
         """Whether the job does not pass it, now or later, unless something changes."""
         return self.status in (Effect.BLOCKS, Effect.WOULD_BLOCK)
-
-    @property
-    def waiting_can_help(self) -> bool | None:
-        """Whether it may pass without a change by a user; None if ganger cannot tell."""
-        if self.needs_change:
-            return self.held_by_others
-        return self.status is Effect.WAITS or None

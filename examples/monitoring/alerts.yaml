@@ -4,10 +4,8 @@ groups:
   - name: ganger
     rules:
       - alert: GangerJobStuck
-        # Jobs that a user has stopped or that have ended are left out.
-        expr: |
-          max by (cluster, namespace, code) (ganger_unstarted_jobs{waiting_can_help="false",
-            code!~"controller.(suspended|scaledToZero|deleted|failed|childFailed|deadlineExceeded)|queue.(deactivated|finished)"})
+        # The range bridges the moments in which a container runs between two crashes.
+        expr: max by (cluster, namespace, code) (max_over_time(ganger_unstarted_jobs{outlook="stuck"}[2m]))
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -17,8 +15,8 @@ groups:
           page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why?namespace={{ $labels.namespace }}#{{ $labels.code }}
       - alert: GangerJobWaitsLong
         expr: |
-          max by (cluster, namespace, code) (ganger_unstarted_longest_wait_seconds{waiting_can_help!="false",
-            code!~"controller.(noJobYet|managedElsewhere|ownerUnknown)|queue.sentElsewhere"}) > 6 * 3600
+          max by (cluster, namespace, code) (ganger_unstarted_longest_wait_seconds{outlook=~"waiting|unknown"})
+          > 6 * 3600
         for: 15m
         labels: {severity: info}
         annotations:

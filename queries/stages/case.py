@@ -1,7 +1,7 @@
 """A Case: one job at one moment, as every check sees it."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import chain
 from typing import Any, Final, TypeVar, cast
@@ -13,6 +13,7 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.reducer import given_back
 from ganger.domain.state.state import State
 from ganger.live.advising.scheduler_verdicts import Refusal
 from ganger.live.jobs.makers import Makers
@@ -84,6 +85,18 @@ class Case:
     def placement(self) -> Explanation | None:
         """The placement analysis of `record`, with its cause and tables; None if it does not wait."""
         return None if self.waiter is None or self.waiter.entity is None else self.waiter.analysis
+
+    @property
+    def waits_for_other_schedulers(self) -> bool:
+        """Whether ganger schedules the cluster, but only others have Pods of this job to place."""
+        if not self.state.schedules:
+            return False
+        waiting = {pod.spec.scheduler for pod in self.job.pods if pod.bound_to is None and not pod.terminal}
+        return bool(waiting) and waiting.isdisjoint(self.state.schedules)
+
+    def for_its_scheduler(self) -> "Case":
+        """The Case that can judge the job: the queue of `ganger schedule` lacks the Pods of others."""
+        return replace(self, state=given_back(self.state)) if self.waits_for_other_schedulers else self
 
     def once(self, compute: Callable[["Case"], T]) -> T:
         """`compute(self)`, for what several checks need. It is computed at the first call."""

@@ -85,6 +85,6 @@ def _findings(
         if position not in found and position >= cluster.log.begins_after():
             state = cluster.state_at(position) if state is None else cluster.moved_on(state, position)
             if known_kind(ref.kind) is None or isinstance(record_of(state, ref.kind, ref.key), Pod | Group):
-                case = Case(cluster, state, state.at, ref)
+                case = Case(cluster, state, state.at, ref).for_its_scheduler()
                 found[position] = tuple(shown_finding(each, audience) for each in findings_of(case))
         yield run.first.position, found.get(position, ())

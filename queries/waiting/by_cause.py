@@ -11,7 +11,6 @@ that has not started is also checked once a minute.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
@@ -26,9 +25,9 @@ from ganger.live.read_kinds.events import KUBE_EVENT
 from ganger.live.read_kinds.pod_status import POD_STATUS
 from ganger.queries.lookup.jobs import all_jobs
 from ganger.queries.stages.case import SCHEDULED_KINDS, Case
-from ganger.queries.stages.equal_jobs import EqualJobs
+from ganger.queries.stages.many_jobs import ManyJobs
+from ganger.queries.stages.outlook import Outlook, outlook_of
 from ganger.queries.stages.started import has_started, plainly_runs
-from ganger.queries.trials.second_opinion import SharedCopy
 from ganger.queries.waiting.job_demand import gpus_of, waits_since
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
@@ -47,7 +46,7 @@ class JobWithCause(NamedTuple):
 
     ref: Ref
     code: str
-    waiting_can_help: bool | None
+    outlook: Outlook
     gpus: int
     since: int
 
@@ -56,6 +55,7 @@ class _CheckedJob(NamedTuple):
     """`cause` is None if it has started. `names` are those of its objects `at` that time."""
 
     at: int
+    uid: str
     names: frozenset[str]
     cause: JobWithCause | None
 
@@ -104,37 +104,33 @@ class JobsByCause:
         places = {*due, *changes.names, *changes.shared, *filter(changes.concern, self._checked)} - {""}
         if changes.everything:
             places.update(namespaces_in(state))
-        shared, equal = SharedCopy(self._cluster, state, now), EqualJobs()
+        many = ManyJobs(self._cluster, state, now)
         for place in sorted(places):
-            cases = (
-                Case(self._cluster, state, now, ref, shared=shared)
-                for ref in all_jobs(self._cluster, state, place)
-            )
-            self._checked[place] = dict(self._jobs(cases, changes, equal))
+            cases = map(many.case_of, all_jobs(self._cluster, state, place))
+            self._checked[place] = {
+                case.ref: self._job(many, case, changes) for case in cases if not plainly_runs(case)
+            }
         self._checked = {place: jobs for place, jobs in self._checked.items() if jobs}
         self._position = state.position
 
-    def _jobs(
-        self, cases: Iterator[Case], changes: _ChangesSince, equal: EqualJobs
-    ) -> Iterator[tuple[Ref, _CheckedJob]]:
-        for case in cases:
-            if plainly_runs(case):
-                continue
-            place, names = case.ref.namespace, _names_in(case)
-            before = self._checked.get(place, {}).get(case.ref)
-            if (
-                before is None
-                or before.names != names
-                or _is_due(before, case.now)
-                or changes.concern(place)
-                or not names.isdisjoint(changes.names.get(place, ()))
-            ):
-                before = _CheckedJob(case.now, names, _cause_of(case, equal, before and before.cause))
-            yield case.ref, before
+    def _job(self, many: ManyJobs, case: Case, changes: _ChangesSince) -> _CheckedJob:
+        place, uid, names = case.ref.namespace, _uid_of(case), _names_in(case)
+        before = self._checked.get(place, {}).get(case.ref)
+        if before is None or before.uid != uid:
+            return _CheckedJob(case.now, uid, names, _cause_of(many, case, None))
+        has_changed = before.names != names or not names.isdisjoint(changes.names.get(place, ()))
+        if has_changed or changes.concern(place) or _is_due(before, case.now):
+            return _CheckedJob(case.now, uid, names, _cause_of(many, case, before.cause))
+        return before
 
 
 def _is_due(job: _CheckedJob, now: int) -> bool:
     return job.cause is not None and now - job.at >= AGAIN_AFTER_US
+
+
+def _uid_of(case: Case) -> str:
+    job = case.job
+    return (job.parts or job.groups or job.pods)[0].uid
 
 
 def _names_in(case: Case) -> frozenset[str]:
@@ -144,14 +140,15 @@ def _names_in(case: Case) -> frozenset[str]:
     return frozenset(key.partition("/")[2] for key in keys)
 
 
-def _cause_of(case: Case, equal: EqualJobs, before: JobWithCause | None) -> JobWithCause | None:
-    """Where nothing shows since when the job waits, it does so since it was first found to."""
-    findings = equal.findings_of(case)
+def _cause_of(many: ManyJobs, case: Case, before: JobWithCause | None) -> JobWithCause | None:
+    """A wait goes on while Pods and Events are replaced. At the latest, it began when it was first seen."""
+    case, findings = many.checked(case)
     if has_started(case, findings):
         return None
-    headline = findings[0]
-    since = waits_since(case, headline) or (case.now if before is None else before.since)
-    return JobWithCause(case.ref, headline.code, headline.waiting_can_help, gpus_of(case), since)
+    since = waits_since(case, findings[0]) or case.now
+    if before is not None:
+        since = min(since, before.since)
+    return JobWithCause(case.ref, findings[0].code, outlook_of(case, findings), gpus_of(case), since)
 
 
 def _changes_in(log: EventLog, after: int, until: int) -> _ChangesSince:

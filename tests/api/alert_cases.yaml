@@ -1,21 +1,21 @@
 # For `promtool test rules`.
 rule_files: [../../examples/monitoring/alerts.yaml]
 tests:
-  - name: only a cause that needs a change alerts, and only once for two servers
+  - name: only a cause that needs a change alerts, once for two servers, and also between two crashes
     interval: 1m
     input_series:
-      - series: ganger_unstarted_jobs{instance="a", cluster="prod", namespace="ml", code="startup.imagePull", waiting_can_help="false"}
+      - series: ganger_unstarted_jobs{instance="a", cluster="prod", namespace="ml", code="startup.imagePull", outlook="stuck"}
         values: 2x30
-      - series: ganger_unstarted_jobs{instance="b", cluster="prod", namespace="ml", code="startup.imagePull", waiting_can_help="false"}
+      - series: ganger_unstarted_jobs{instance="b", cluster="prod", namespace="ml", code="startup.imagePull", outlook="stuck"}
         values: 2x30
-      - series: ganger_unstarted_jobs{cluster="prod", namespace="ml", code="scheduling.resources", waiting_can_help="true"}
+      - series: ganger_unstarted_jobs{cluster="prod", namespace="ml", code="scheduling.resources", outlook="waiting"}
         values: 9x30
-      - series: ganger_unstarted_jobs{cluster="prod", namespace="ml", code="controller.suspended", waiting_can_help="false"}
+      - series: ganger_unstarted_jobs{cluster="prod", namespace="ml", code="controller.suspended", outlook="idle"}
         values: 1x30
-      - series: ganger_unstarted_jobs{cluster="prod", namespace="ml", code="creation.webhookFailed", waiting_can_help="false"}
+      - series: ganger_unstarted_jobs{cluster="prod", namespace="ml", code="creation.webhookFailed", outlook="stuck"}
         values: 1x10 stale
-      - series: ganger_unstarted_jobs{cluster="test", code="queue.quotaExceeded", waiting_can_help="false"}
-        values: 1x30
+      - series: ganger_unstarted_jobs{cluster="test", code="startup.crashed", outlook="stuck"}
+        values: 1x5 stale 1x5 stale 1x20
     alert_rule_test:
       - {eval_time: 14m, alertname: GangerJobStuck, exp_alerts: []}
       - eval_time: 15m
@@ -25,16 +25,16 @@ tests:
             exp_annotations:
               summary: "2 job(s) in prod, namespace ml, cannot start, and waiting will not help: startup.imagePull."
               page: https://ganger.example.com/clusters/prod/ui/why?namespace=ml#startup.imagePull
-          - exp_labels: {severity: warning, cluster: test, code: queue.quotaExceeded}
+          - exp_labels: {severity: warning, cluster: test, code: startup.crashed}
             exp_annotations:
-              summary: "1 job(s) in test cannot start, and waiting will not help: queue.quotaExceeded."
-              page: https://ganger.example.com/clusters/test/ui/why?namespace=#queue.quotaExceeded
+              summary: "1 job(s) in test cannot start, and waiting will not help: startup.crashed."
+              page: https://ganger.example.com/clusters/test/ui/why?namespace=#startup.crashed
   - name: any other wait alerts after six hours, except that for the schedule of a CronJob
     interval: 1m
     input_series:
-      - series: ganger_unstarted_longest_wait_seconds{cluster="prod", namespace="ml", code="scheduling.resources", waiting_can_help="true"}
+      - series: ganger_unstarted_longest_wait_seconds{cluster="prod", namespace="ml", code="scheduling.resources", outlook="waiting"}
         values: 0+60x400
-      - series: ganger_unstarted_longest_wait_seconds{cluster="prod", namespace="ml", code="controller.noJobYet", waiting_can_help="true"}
+      - series: ganger_unstarted_longest_wait_seconds{cluster="prod", namespace="ml", code="controller.noJobYet", outlook="idle"}
         values: 0+60x400
     alert_rule_test:
       - {eval_time: 6h, alertname: GangerJobWaitsLong, exp_alerts: []}

@@ -22,7 +22,7 @@ from ganger.store.errors import StoreUnavailable
 from html_pages import Page
 from tokens import bearer, require_tokens
 
-CAUSE = ("creation", "creation.serviceAccountMissing", "false")
+CAUSE = ("creation", "creation.serviceAccountMissing", "stuck")
 
 
 @pytest.fixture
@@ -47,9 +47,7 @@ def _values(reply, name):
     assert reply.status_code == 200, reply.text
     return {
         tuple(
-            each.labels[label]
-            for label in ("namespace", "stage", "code", "waiting_can_help")
-            if label in each.labels
+            each.labels[label] for label in ("namespace", "stage", "code", "outlook") if label in each.labels
         ): each.value
         for family in text_string_to_metric_families(reply.text)
         for each in family.samples

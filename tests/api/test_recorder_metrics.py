@@ -17,10 +17,9 @@ from starlette.testclient import TestClient
 from asking import case_of, report
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics_port import metrics_app
-from ganger.domain.findings.finding import Stage
 from ganger.live.recording.progress import KindFigures, RecorderProgress
 from ganger.live.scheduling.figures import SchedulerFigures
-from ganger.queries.stages.registry import checks_of
+from ganger.queries.stages.outlook import Outlook
 
 REPO = Path(__file__).parents[2]
 DASHBOARD = json.loads((REPO / "examples/monitoring/dashboard.json").read_text())
@@ -172,12 +171,9 @@ def test_the_docs_have_every_metric_about_jobs() -> None:
     assert {each.name for each in _about_jobs()} <= named
 
 
-def test_the_alerts_name_only_codes_that_exist() -> None:
-    codes = {code for stage in Stage for check in checks_of(stage) for code in check.codes}
-    patterns = [each for rule in ALERTS for each in re.findall(r'code!~"(.*?)"', rule["expr"])]
-    groups = (each for pattern in patterns for each in re.findall(r"(\w+)\.(?:\((.*?)\)|(\w+))", pattern))
-    named = {f"{stage}.{cause}" for stage, several, one in groups for cause in (several or one).split("|")}
-    assert set() < named <= codes
+def test_the_queries_name_only_outlooks_that_exist() -> None:
+    patterns = re.findall(r'outlook[!=]~?"(.*?)"', " ".join(query for query, _ in QUERIES.values()))
+    assert {each for pattern in patterns for each in pattern.split("|")} == set(Outlook)
 
 
 def test_the_alerts_fire_in_prometheus() -> None:

@@ -4,14 +4,18 @@ import pytest
 
 from asking import REPORTS, named_case, report
 from build import group, node, pod
-from creating import CREATED
+from creating import CREATED, thing
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import ClusterObserved
 from ganger.live.observer import Observer
 from ganger.queries.overview import overview_at
 from ganger.queries.stages.equal_jobs import EqualJobs
+from ganger.queries.story.excerpt import Edge, Excerpt
+from ganger.queries.story.story import story_of
 from ganger.queries.waiting.by_cause import JobsByCause
-from job_objects import NODE, TEMPLATE, batch_job, made
+from ganger.queries.why import why
+from job_objects import NODE, TEMPLATE, batch_job, condition, made
 from job_objects import pod as pod_of
 from live_cluster import Live
 from observed import added, observed, recorded, refused
@@ -50,26 +54,48 @@ def test_after_each_event_the_jobs_are_those_of_why(name, tmp_path, sqlite_store
     assert _codes(at_once) == _codes(later) == _listed(live.cluster)
 
 
+def _crashed(state):
+    train = batch_job(status=condition(state))
+    failed = pod_of("train-0", train, "Failed")
+    failed["status"]["containerStatuses"] = [{"name": "main", "state": {"terminated": {"exitCode": 1}}}]
+    return [NODE, train, failed]
+
+
+def _in_waves():
+    train, one = batch_job(parallelism=3, completions=9), {"requests.cpu": "1"}
+    quota = thing("ResourceQuota", "cap", spec={"hard": one}, status={"hard": one, "used": one})
+    return [NODE, quota, train, pod_of("train-0", train, "Succeeded"), pod_of("train-1", train)]
+
+
 @pytest.mark.parametrize(
-    ("objects", "code", "can_help", "gpus"),
+    ("objects", "code", "outlook", "gpus"),
     [
-        pytest.param(report("fragmented"), "scheduling.resources", True, 4, id="others have the nodes"),
-        pytest.param(report("taint"), "scheduling.resources", False, 8, id="not even empty nodes"),
-        pytest.param(report("init-waits"), "startup.initRunning", True, 12, id="under way"),
-        pytest.param(report("init-image"), "startup.imagePull", False, 12, id="bound Pods"),
-        pytest.param(report("no-service-account"), "creation.serviceAccountMissing", False, 8, id="no Pods"),
-        pytest.param(report("quota-half-created"), "creation.quotaExceeded", False, 12, id="some Pods"),
+        pytest.param(report("fragmented"), "scheduling.resources", "waiting", 4, id="others have the nodes"),
+        pytest.param(report("taint"), "scheduling.resources", "stuck", 8, id="not even empty nodes"),
+        pytest.param(report("init-waits"), "startup.initRunning", "waiting", 12, id="under way"),
+        pytest.param(report("init-image"), "startup.imagePull", "stuck", 12, id="bound Pods"),
         pytest.param(
-            [node("n"), pod("p", gates=["example.com/a"])], "scheduling.gates", None, 0, id="a gate"
+            report("no-service-account"), "creation.serviceAccountMissing", "stuck", 8, id="no Pods"
         ),
-        pytest.param(named_case("own-queue-full"), "queue.quotaExceeded", True, 8, id="others have quota"),
-        pytest.param(named_case("larger-than-quota"), "queue.quotaExceeded", False, 12, id="too large"),
+        pytest.param(report("quota-half-created"), "creation.quotaExceeded", "stuck", 12, id="some Pods"),
+        pytest.param(
+            [node("n"), pod("p", gates=["example.com/a"])], "scheduling.gates", "unknown", 0, id="a gate"
+        ),
+        pytest.param(report("suspended"), "controller.suspended", "idle", 8, id="suspended"),
+        pytest.param(_crashed("Failed"), "startup.crashed", "idle", 0, id="failed at its start"),
+        pytest.param(_crashed("Failed")[::2], "startup.crashed", "idle", 0, id="its Pod alone"),
+        pytest.param(_crashed("FailureSoon"), "startup.crashed", "stuck", 0, id="is tried again"),
+        pytest.param(_in_waves(), "creation.quotaExceeded", "waiting", 0, id="its own Pods end"),
+        pytest.param(
+            named_case("own-queue-full"), "queue.quotaExceeded", "waiting", 8, id="others have quota"
+        ),
+        pytest.param(named_case("larger-than-quota"), "queue.quotaExceeded", "stuck", 12, id="too large"),
     ],
 )
-def test_what_is_known_of_a_job(objects, code, can_help, gpus, tmp_path):
+def test_what_is_known_of_a_job(objects, code, outlook, gpus, tmp_path):
     with observed(tmp_path, added(*objects), listed=True) as cluster:
         (job,) = JobsByCause(cluster).current()
-    assert (job.code, job.waiting_can_help, job.gpus) == (code, can_help, gpus)
+    assert (job.code, job.outlook, job.gpus) == (code, outlook, gpus)
 
 
 @pytest.mark.parametrize("name", ["kueue/not-admitted-quota", "volcano/gang-lacks-gpus"])
@@ -137,3 +163,30 @@ def test_a_job_waits_since_it_was_made_unless_it_has_run(world):
     lost = world.live.clock.now()
     world.after(seconds=1000)
     assert world.jobs["team/web"].since == lost
+
+
+def test_a_wait_goes_on_while_pods_are_replaced_but_not_for_a_new_job(world):
+    def waiting(name, by, day):
+        return pod_of(name, by, "Pending", creationTimestamp=f"2026-01-0{day}T00:00:00Z")
+
+    old, new = batch_job(), batch_job()
+    new["metadata"]["uid"] = "other"
+    world.after(old, first := waiting("a", old, 2))
+    since = world.jobs["team/train"].since
+    world.after(second := waiting("b", old, 3))
+    world.after(first, change="DELETED")
+    assert world.jobs["team/train"].since == since
+    world.live.cluster.append_observed(list(world.observer.observe(seen(second, "DELETED"), 0)))
+    world.after(new, waiting("c", new, 4))
+    assert world.jobs["team/train"].since > since
+
+
+def test_under_ganger_schedule_the_jobs_of_other_schedulers_have_their_causes(world):
+    cluster = world.live.cluster
+    cluster.append_observed(list(cluster.state.observed.handed_to(("ganger",))))
+    world.after(node("n", gpu=8), refused(pod("huge", gpu=16), "0/1 nodes are available"))
+    (job,), (listed,) = world.jobs.values(), overview_at(cluster, None, None).items
+    assert (job.code, job.outlook) == ("scheduling.resources", "stuck")
+    assert listed.findings[0].text == why(cluster, POD, "default/huge").findings[0].text
+    story = story_of(Excerpt(cluster, job.ref, Edge.of(None, None), Edge.of(None, None)))
+    assert [each.findings[0].code for each in story.items if each.findings] == [job.code]

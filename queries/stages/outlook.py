@@ -1,0 +1,47 @@
+"""Whether a job that has not started needs somebody to act."""
+
+import enum
+from collections.abc import Sequence
+from typing import Final
+
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.queries.stages.case import Case
+
+_NOT_WAITING: Final = frozenset(
+    (
+        *(
+            f"controller.{cause}"
+            for cause in "childFailed deadlineExceeded deleted failed noJobYet scaledToZero suspended".split()
+        ),
+        "queue.deactivated",
+        "queue.finished",
+    )
+)
+
+
+class Outlook(enum.StrEnum):
+    STUCK = "stuck"
+    """Waiting will not cure its main cause."""
+    WAITING = "waiting"
+    """Something is under way, or other Pods may have what it lacks."""
+    IDLE = "idle"
+    """It does not try to start: it has ended, is stopped, or is not due."""
+    UNKNOWN = "unknown"
+
+
+def outlook_of(case: Case, findings: Sequence[Finding]) -> Outlook:
+    """By the headline. What would stop the job later counts when it has come there."""
+    job, headline = case.job, findings[0]
+    has_ended = job.pods and not job.missing and all(pod.terminal for pod in job.pods)
+    if has_ended or any(each.holds and each.code in _NOT_WAITING for each in findings):
+        return Outlook.IDLE
+    if headline.status is Effect.WAITS or headline.held_by_others or _makes_room_itself(case, headline):
+        return Outlook.WAITING
+    return Outlook.STUCK if headline.needs_change and headline.held_by_others is False else Outlook.UNKNOWN
+
+
+def _makes_room_itself(case: Case, headline: Finding) -> bool:
+    """A Pod that has succeeded shows that those which run will end, and leave their quota to the next."""
+    job = case.job
+    lacks_quota = headline.code == "creation.quotaExceeded" and bool(job.bound)
+    return lacks_quota and any(pod.phase == "Succeeded" for pod in job.pods)
