@@ -97,6 +97,11 @@ def unjudged_reasons_for(state: State, pods: Sequence[Pod], messages: Iterable[s
     )
 
 
+def are_fixed_phrases(reasons: Iterable[str]) -> bool:
+    """Whether `reasons` have only counts and known words of kube-scheduler. Others can be any text."""
+    return all(each.lstrip("0123456789 ") in (*_OF_VOLUMES, *_OF_DEVICES, *_KINDS_BEHIND) for each in reasons)
+
+
 def unread_behind(state: State, reason: str) -> list[Kind]:
     """The kinds that the cluster has, as `reason` shows, and that were not read."""
     return [

@@ -14,9 +14,9 @@ _FIGURES: Final = " ".join(rf"{word}: (?P<{word}>{_AMOUNTS})" for word in ("requ
 
 # A webhook or a policy can say anything, so they come first.
 _WORDS: Final = (
-    ("webhookDenied", r'admission webhook "(?P<name>[^"]+)" denied the request'),
-    ("webhookFailed", r'failed calling webhook "(?P<name>[^"]+)"'),
-    ("policyDenied", r"ValidatingAdmissionPolicy '(?P<name>[^']+)'.* denied request"),
+    ("webhookDenied", r'admission webhook "(?P<name>[^"\s]+)" denied the request'),
+    ("webhookFailed", r'failed calling webhook "(?P<name>[^"\s]+)"'),
+    ("policyDenied", r"ValidatingAdmissionPolicy '(?P<name>[^'\s]+)'.* denied request"),
     ("quotaExceeded", rf"exceeded quota: (?P<name>[^,\s]+), {_FIGURES}"),
     (
         "quotaNeedsResources",
@@ -27,8 +27,8 @@ _WORDS: Final = (
         r"(?:m(?:in|ax)imum (?P<what>\S+) usage|max limit to request ratio) per (?:Container|Pod)",
     ),
     ("podSecurity", r'violates PodSecurity "(?P<name>[a-z]+):'),
-    ("serviceAccountMissing", r'serviceaccount "(?P<name>[^"]+)" not found'),
-    ("runtimeClassMissing", r'RuntimeClass "(?P<name>[^"]+)" not found'),
+    ("serviceAccountMissing", r'serviceaccount "(?P<name>[^"\s]+)" not found'),
+    ("runtimeClassMissing", r'RuntimeClass "(?P<name>[^"\s]+)" not found'),
     ("priorityClassMissing", r"no PriorityClass with name (?P<name>\S+) was found"),
     ("priorityMismatch", r"value of (?P<what>priority|PreemptionPolicy) \(\S+\) must not be provided"),
     ("invalidTemplate", r'Pod "[^"]*" is invalid: \[?(?P<what>[^:\s]+)'),

@@ -7,10 +7,10 @@ from typing import Final, NamedTuple
 from ganger.domain.findings.finding import Quoted
 
 _FAILED: Final = re.compile(
-    r'running (?:Pre)?Bind plugin "([^"]+)"|^[Bb]inding rejected|^node "[^"]+" not found'
+    r'running (?:Pre)?Bind plugin "([^"\s]+)"|^[Bb]inding rejected|^node "[^"]+" not found'
 )
-_WEBHOOK: Final = re.compile(r'webhook "([^"]+)"')
-_POLICY: Final = re.compile(r"ValidatingAdmissionPolicy '([^']+)'")
+_WEBHOOK: Final = re.compile(r'webhook "([^"\s]+)"')
+_POLICY: Final = re.compile(r"ValidatingAdmissionPolicy '([^'\s]+)'")
 _DENIED: Final = re.compile(r"denied (the )?request|is forbidden")
 
 

@@ -41,12 +41,12 @@ _REJECTIONS: Final = re.compile(
     r"OutOf.+|.*Affinity(Error)?|UnexpectedAdmissionError|SMTAlignmentError|NodePorts"
 )
 _OUT_OF: Final = re.compile(r"OutOf(.+)")
-_NOT_FOUND: Final = re.compile(r'\b(configmap|secret)s? "([^"]+)" not found')
+_NOT_FOUND: Final = re.compile(r'\b(configmap|secret)s? "([^"\s]+)" not found')
 _NO_KEY: Final = re.compile(r"ouldn't find key (\S+) in (ConfigMap|Secret) [^/\s]+/(\S+)")
 _NO_VOLUME_KEY: Final = re.compile(r"references non-existent (config|secret) key: (\S+)")
-_VOLUME: Final = re.compile(r'for volume "([^"]+)"')
+_VOLUME: Final = re.compile(r'for volume "([^"\s]+)"')
 _NO_HANDLER: Final = re.compile(
-    r'no runtime for "([^"]+)" is configured|RuntimeHandler "([^"]+)" not supported'
+    r'no runtime for "([^"\s]+)" is configured|RuntimeHandler "([^"\s]+)" not supported'
 )
 _PULL_CAUSES: Final = (
     ("access", re.compile(r"unauthorized|denied|forbidden|authoriz|no basic auth", re.IGNORECASE)),

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from ganger.domain.explaining.explanation import FITS_NOW, CauseKind
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.live.advising.not_judged import UNREAD_NODES, may_decide, not_judged_for
-from ganger.live.advising.unjudged_reasons import kind_of_reason, unread_behind
+from ganger.live.advising.unjudged_reasons import are_fixed_phrases, kind_of_reason, unread_behind
 from ganger.live.advising.unread_kinds import about_unread, unread_kinds
 from ganger.live.advising.unread_objects import unread_nodes
 from ganger.queries.stages.case import Case
@@ -73,7 +73,8 @@ def _doubt_of_room(waiter: Waiter, room: str) -> Doubt | None:
         return Doubt(f"{fits}, but {fields.text}{to_read}", (*fields.names, *names))
     if reasons:
         names = tuple(dict.fromkeys((kind_of_reason(reasons[0]).value, *names)))
-        return Doubt(f"{fits}, but its scheduler says: {', '.join(reasons)}{to_read}", names)
+        says = f"says: {', '.join(reasons)}" if are_fixed_phrases(reasons) else "gives a reason of its own"
+        return Doubt(f"{fits}, but its scheduler {says}{to_read}", names)
     return Doubt(f"{fits}, but {may_decide(names)}{to_read}", names) if names else None
 
 
