@@ -108,6 +108,8 @@ def command(
     )
     with open_questions(settings, server, writable=save is not None) as questions:
         found = questions.whatif(Simulation(changes, at, span, deadline, save, all_waiting))
+    for gap in found.not_watched or ():
+        note(f"This may be out of date: {gap}")
     if output == "json":
         print_json(found)
     else:

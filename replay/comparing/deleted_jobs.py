@@ -4,9 +4,10 @@ from collections.abc import Iterable
 
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import Kind, kind_named, known_kind
+from ganger.domain.kube.kinds import NAMESPACE, Kind, kind_named, known_kind
 from ganger.domain.log.events import ObjectGone
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.queries.lookup.jobs import all_jobs
 from ganger.queries.lookup.made_by import is_workload
 from ganger.queries.lookup.named_jobs import JobFinder
 from ganger.queries.stages.case import Case
@@ -26,6 +27,8 @@ def delete_any(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> list[Re
     objects: list[tuple[Kind, str]] = []
     outcomes: list[RequestOutcome] = []
     for kind, key in dict.fromkeys(targets):
+        if kind is NAMESPACE and cluster.state.observed is not None:  # a simulated one keeps its objects
+            outcomes += [_delete_job(cluster, ref) for ref in all_jobs(cluster, cluster.state, key)]
         if known_kind(kind.name) is not None:
             objects.append((kind, key))
             continue

@@ -8,7 +8,8 @@ from msgspec.structs import replace
 from ganger.domain.explaining.explain import explain
 from ganger.domain.explaining.explanation import VerdictKind
 from ganger.domain.findings.finding import Finding
-from ganger.domain.findings.phrase import Audience, Ref, joined
+from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.findings.shown import sentence_of
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.queries.stages.runner import findings_of
 from ganger.replay.comparing.kueue_turns import case_in
@@ -133,6 +134,7 @@ class WaitingJobs:
             if first is None:
                 self._causes[entity] = _Cause(self._verdict(entity), None, None)
             else:
-                because = Audience(ref.namespace).text(joined(first.clauses, "; ") or first.summary)
+                text = Audience(ref.namespace).text
+                because = sentence_of("", tuple(map(text, first.clauses))) or text(first.summary)
                 self._causes[entity] = _Cause(first.code, first.resource, because)
         return self._causes[entity]

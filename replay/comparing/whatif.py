@@ -4,6 +4,8 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from msgspec import UNSET, UnsetType
+
 from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.explaining.explanation import LogMoment
 from ganger.domain.kube.kinds import NODE
@@ -11,6 +13,7 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import lacks_other_namespaces
+from ganger.queries.past.gaps import not_watched_at
 from ganger.queries.times import moments
 from ganger.replay.comparing.admissions import Admissions, WorkloadOutcome
 from ganger.replay.comparing.affected_jobs import (
@@ -90,6 +93,7 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     jobs among the manifests of the change. Where the queues of Kueue were read, `admissions` has the
     Workloads that the change affects, and `held` leaves them out. `jobs` has `differences` by job, and
     `compared_jobs` counts in the same way. `waiting_by_cause` has all jobs that wait in both forks.
+    `not_watched` is as for `why`.
     """
 
     fork: LogMoment
@@ -111,6 +115,7 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     compared_jobs: int = 0
     waiting_by_cause: tuple[WaitingForCause, ...] = ()
     drain: DrainOutcome | None = None
+    not_watched: tuple[str, ...] | UnsetType = UNSET
 
     @property
     def same(self) -> bool:
@@ -205,6 +210,7 @@ def whatif(
         compared_jobs=len({job_of[each] for each in compared}),
         waiting_by_cause=tuple(waiting.by_cause(unaffected, job_of)),
         drain=drained,
+        not_watched=(without.state.observed is not None and not_watched_at(parent.log, start)) or UNSET,
     )
 
 

@@ -41,6 +41,13 @@ def test_the_job_that_waits_for_it_starts(whatif, objects, deleted):
     assert any(name in started[0] for name in ("tune", "train"))
 
 
+def test_a_namespace_goes_with_its_jobs(whatif):
+    told = json.loads(whatif(report("two-half-started"), "--delete", "ns/team-bh", "-o", "json").out)
+    assert {each["job"]: each["effect"] for each in told["jobs"]} == {
+        f"Job/team-bh/{name}": "stops" for name in ("rival", "tune")
+    }
+
+
 def test_a_job_that_does_not_exist_is_an_error_with_similar_names(whatif):
     code, out, err = whatif(_under_a_quota(), "--delete", "job/olt", "-n", "team")
     assert (code, out) == (2, "")
