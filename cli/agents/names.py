@@ -5,13 +5,16 @@ from contextlib import contextmanager
 from difflib import get_close_matches
 from typing import Any, Final
 
+from ganger.cli.console import note
 from ganger.cli.errors import CannotDo, FromServer
 from ganger.cli.source.choose import Questions
 from ganger.cli.source.local_questions import LocalQuestions
 from ganger.cli.targets import AskedName, split_name
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.shown import JobCounts
+from ganger.domain.kube.kinds import known_kind
 from ganger.live.jobs.owners import kind_word
+from ganger.queries.lookup.made_by import is_workload
 from ganger.queries.overview_items import UnstartedJob
 from ganger.queries.quota.listing import QuotaListing
 from ganger.queries.quota.tree import part_of
@@ -23,7 +26,7 @@ _CANDIDATES: Final = 10
 def naming(questions: Questions, target: AskedName, at: str | None) -> Iterator[AskedName]:
     """`target` as `questions` take it. If it is not found in the context, the error names jobs that wait."""
     try:
-        yield target if isinstance(questions, LocalQuestions) else _for_server(questions, target, at)
+        yield _completed(questions, target, at)
     except (NotFound, FromServer) as error:
         if isinstance(error, FromServer) and error.reason != "NotFound":
             raise
@@ -64,20 +67,31 @@ def queues_called(listing: QuotaListing, name: str | None, namespace: str | None
         raise CannotDo(". ".join((str(error), *hints))) from error
 
 
-def _for_server(questions: Questions, target: AskedName, at: str | None) -> AskedName:
-    """A server needs kind and namespace. The jobs that have not started may tell those that are missing."""
+def _completed(questions: Questions, target: AskedName, at: str | None) -> AskedName:
+    """The jobs that have not started tell what NAMESPACE/NAME means, and what a server needs to be told."""
     kind, namespace, name = split_name(target.words)
-    if kind is not None and (namespace is not None or target.only):
+    if kind is not None and namespace is None and known_kind(kind) is None and not is_workload(kind):
+        meant = [job for job in _unstarted(questions, None, at) if (job.namespace, job.name) == (kind, name)]
+        if len(meant) == 1:
+            return _exactly(meant[0])
+    if isinstance(questions, LocalQuestions) or (kind is not None and (namespace is not None or target.only)):
         return target
     jobs = _unstarted(questions, target.namespace if target.only else None, at)
-    named = [job for job in jobs if job.name == name and kind_word(kind or job.kind) == kind_word(job.kind)]
-    if len(named) == 1:
-        return AskedName((_in_full(named[0]),), named[0].namespace, only=True)
-    if kind is None or named:
+    meant = [job for job in jobs if job.name == name and kind_word(kind or job.kind) == kind_word(job.kind)]
+    if kind is None and not meant:
+        meant = [job for job in jobs if name in job.name]
+    if len(meant) == 1:
+        return _exactly(meant[0])
+    if kind is None or meant:
         raise NotFound(
-            f"{len(named)} jobs that have not started are called {name!r}: give KIND/NAME and namespace"
+            f"{name!r} names {len(meant)} jobs that have not started: give KIND/NAME and namespace"
         )
     return target
+
+
+def _exactly(job: JobCounts) -> AskedName:
+    note(f"{job.name} is {_in_full(job)}")
+    return AskedName((_in_full(job),), job.namespace, only=True)
 
 
 def _unstarted(questions: Questions, namespace: str | None, at: str | None) -> list[JobCounts]:

@@ -59,7 +59,7 @@ class SourceAge(ToolData):
 
 
 class ToolAnswer(ToolData):
-    source: SourceAge
+    source: SourceAge | None = Field(None, description="Left out for a server. Its gaps are in `notes`.")
     notes: list[str] = Field([], description="What was read, and why the answer may be incomplete.")
     more: str = Field("", description="What was left out to keep the answer short, and how to get it.")
 

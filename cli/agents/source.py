@@ -14,6 +14,7 @@ from ganger.cli.source.choose import Questions, open_questions
 from ganger.cli.source.local_questions import LocalQuestions
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.live.advising.unread_objects import is_list
+from ganger.store.recorder_pages import recorded_until
 from ganger.worker.clocks import wall_us
 
 LIST_KEPT_S: Final = 10
@@ -24,7 +25,7 @@ class OpenQuestion(NamedTuple):
     """What answers a question, how old its facts are, and the `notes` so far."""
 
     questions: Questions
-    age: SourceAge
+    age: SourceAge | None
     notes: list[str]
 
     @property
@@ -79,9 +80,13 @@ class ServedSource:
         self.notes, self._began_s, self._read_s = notes, began_s, self._steady_s()
         return self._questions
 
-    def _age(self, questions: Questions) -> SourceAge:
-        """The clock of a running cluster need not agree with ours, so its list is timed here."""
-        now = wall_us()
-        at = questions.cluster.clock.now() if isinstance(questions, LocalQuestions) else now
-        seconds = self._steady_s() - self._began_s if self._is_running else max(now - at, 0) / SECOND
-        return SourceAge(as_of=rfc3339(at), age_seconds=int(seconds))
+    def _age(self, questions: Questions) -> SourceAge | None:
+        """A record ends with the last heartbeat of its recorder. A server does not tell when that was."""
+        if not isinstance(questions, LocalQuestions):
+            return None
+        log, at = questions.cluster.log, questions.cluster.clock.now()
+        if self._is_store:
+            at = recorded_until(log.store, log.stream) or at
+        if self._is_running:  # its clock need not agree with ours
+            return SourceAge(as_of=rfc3339(at), age_seconds=int(self._steady_s() - self._began_s))
+        return SourceAge(as_of=rfc3339(at), age_seconds=max(wall_us() - at, 0) // SECOND)

@@ -121,7 +121,10 @@ class Tools:
         offset: Offset = 0,
         max_kb: MostKb = MOST_KB,
     ) -> Annotated[CallToolResult, results.QuotaAnswer]:
-        """The queues of Kueue, Volcano and KAI: their quota and use, and the jobs that hold it or wait."""
+        """The queues of Kueue, Volcano and KAI: their quota and use, and the jobs that hold it or wait.
+
+        A ResourceQuota is no queue. `why` tells if one holds a job.
+        """
         with self._source.asked() as asked:
             found = asked.questions.quota(at=at, queue=None)
         found = queues_called(found, name, namespace)

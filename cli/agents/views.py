@@ -13,14 +13,15 @@ from ganger.domain.explaining.waiting.answer import (
     findings_to_tell,
     is_in_doubt,
     pod_counts,
-    reason_without_findings,
     state_of_job,
     why_no_help,
 )
+from ganger.domain.kube.wording import so_many
 from ganger.domain.log import events as ev
 from ganger.queries.overview_items import UnstartedJob
 from ganger.queries.quota.listing import QuotaQueue
 from ganger.queries.story.items import StoryItem
+from ganger.replay.comparing.affected_jobs import JobDifference
 from ganger.replay.comparing.whatif import WhatIf
 
 Fields = dict[str, Any]
@@ -53,12 +54,12 @@ def _first_line(told: Explanation) -> str:
         state = f"{job.kind} {job.namespace}/{job.name} {state_of_job(told)}"
     if findings:
         return f"{state}: {findings[0].summary}"
-    if is_in_doubt(told):
-        return f"{state}: {reason_without_findings(told)}"
     return state if job is None else f"{state}. Pods: {pod_counts(job)}"
 
 
 def _limits(told: Explanation) -> Iterator[str]:
+    if is_in_doubt(told) and not told.findings:
+        yield "The server gave no findings. It may be of an earlier release"
     if is_in_doubt(told) and not told.would_help:
         yield f"Would help: {why_no_help(told)}"
     elif told.would_help_cut_off:
@@ -94,6 +95,7 @@ def whatif_view(found: WhatIf, about: Explanation | None) -> Fields:
         message = next(filter(None, map(said.get, job.entities)), None)
         affected.append({**asdict(job), "said": message and Said(quoted=True, message=message)})
     return {
+        "notes": out_of_date(found.not_watched),
         "summary": summary_of(found),
         "about": "" if about is None else _fate(found, about),
         "changes": found.changes,
@@ -109,12 +111,17 @@ def _fate(found: WhatIf, about: Explanation) -> str:
     """A what-if knows a job by its own name, or by that of its gang."""
     name = about.object.subject if about.job is None else about.job.subject
     names = {name, about.object.subject, about.entity, about.group}
-    effects = [each.effect for each in found.jobs if not names.isdisjoint((each.job, *each.entities))]
-    waits = [each.because for each in found.waiting_by_cause if not names.isdisjoint(each.jobs)]
-    parts = [
-        *(f"the effect on it is `{each}`" for each in effects),
-        *(f"it still waits: {each}" for each in waits),
-    ]
+    parts = [_effect(each) for each in found.jobs if not names.isdisjoint((each.job, *each.entities))]
+    for same in found.waiting_by_cause:
+        if same.jobs[0] in names:
+            parts.append(f"it still waits: {same.because}")
+        elif not names.isdisjoint(same.jobs):
+            parts.append(f"it still waits, with the cause {same.code or 'not looked up'}")
     if not parts:
         parts = ["no Pod of it starts, stops or moves", *(() if about.started else ("it has not started",))]
     return f"{name}: {'; '.join(parts)}"
+
+
+def _effect(job: JobDifference) -> str:
+    waits = f", and {so_many(job.waiting, 'Pod')} of it would have no node" if job.waiting else ""
+    return f"the effect on it is `{job.effect}`{waits}"
