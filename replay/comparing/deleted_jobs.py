@@ -1,11 +1,12 @@
 """The deletions of a what-if: objects, and jobs of any kind with all that they own."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from itertools import chain
 
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE, Kind, kind_named, known_kind
-from ganger.domain.log.events import ObjectGone
+from ganger.domain.log.events import ObjectGone, Payload
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.queries.lookup.jobs import all_jobs
 from ganger.queries.lookup.made_by import is_workload
@@ -28,30 +29,37 @@ def delete_any(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> list[Re
     outcomes: list[RequestOutcome] = []
     for kind, key in dict.fromkeys(targets):
         if kind is NAMESPACE and cluster.state.observed is not None:  # a simulated one keeps its objects
-            outcomes += [_delete_job(cluster, ref) for ref in all_jobs(cluster, cluster.state, key)]
+            outcomes += _delete_jobs(cluster, all_jobs(cluster, cluster.state, key))
         if known_kind(kind.name) is not None:
             objects.append((kind, key))
             continue
         namespace, _, name = key.partition("/")
         found = JobFinder(cluster, cluster.state, namespace, only=True).of_kind(kind.name, name)
-        if isinstance(found, Ref):
-            outcomes.append(_delete_job(cluster, found))
-        else:
+        if not isinstance(found, Ref):
             objects += ((each.kind, each.key) for each in found)
+        elif deleted := _delete_jobs(cluster, [found]):
+            outcomes += deleted
+        else:
+            raise NotFound(f"{found.kind.lower()}/{found.key} is deleted already", name=name)
     return outcomes + (cluster.delete(objects) if objects else [])
 
 
-def _delete_job(cluster: Cluster, ref: Ref) -> RequestOutcome:
+def _delete_jobs(cluster: Cluster, jobs: Iterable[Ref]) -> list[RequestOutcome]:
+    """The outcomes of those that still have an object. Jobs can share a group, which goes once."""
+    cases = (Case(cluster, cluster.state, cluster.clock.now(), ref) for ref in jobs)
+    gone = {case.ref: payloads for case in cases if (payloads := list(_gone_with(case)))}
+    if gone:
+        cluster.append(list(dict.fromkeys(chain.from_iterable(gone.values()))), actor=USER)
+    return [RequestOutcome(_kind_of_job(ref.kind), ref.key, "deleted", None) for ref in gone]
+
+
+def _gone_with(case: Case) -> Iterator[Payload]:
     """Its Workload goes with it, and gives back its quota."""
-    case = Case(cluster, cluster.state, cluster.clock.now(), ref)
-    gone = list(deletion_of(case.job))
+    yield from deletion_of(case.job)
     if (workload := stored_workload(case)) is not None:
-        key = f"{ref.namespace}/{workload['metadata']['name']}"
-        gone.append(ObjectGone(key=key, kind=KUEUE_WORKLOAD.name, uid=workload["metadata"].get("uid", "")))
-    if not gone:
-        raise NotFound(f"{ref.kind.lower()}/{ref.key} is deleted already", name=ref.name)
-    cluster.append(gone, actor=USER)
-    return RequestOutcome(_kind_of_job(ref.kind), ref.key, "deleted", None)
+        metadata = workload["metadata"]
+        key = f"{case.ref.namespace}/{metadata['name']}"
+        yield ObjectGone(key=key, kind=KUEUE_WORKLOAD.name, uid=metadata.get("uid", ""))
 
 
 def _kind_of_job(name: str) -> Kind:

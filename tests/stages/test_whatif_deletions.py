@@ -5,6 +5,7 @@ import json
 import pytest
 
 from asking import named_case, report
+from build import group
 from cli_world import Ganger
 from creating import job, spec_of, thing
 from job_objects import NODE, pod
@@ -46,6 +47,22 @@ def test_a_namespace_goes_with_its_jobs(whatif):
     assert {each["job"]: each["effect"] for each in told["jobs"]} == {
         f"Job/team-bh/{name}": "stops" for name in ("rival", "tune")
     }
+
+
+def test_a_group_that_two_jobs_share_goes_once_with_their_namespace(whatif):
+    jobs = [job(spec_of(), 1, name=name) for name in "ab"]
+    pods = [pod(f"{each['metadata']['name']}-0", each) for each in jobs]
+    for each in pods:
+        each["spec"]["schedulingGroup"] = {"podGroupName": "both"}
+    objects = [
+        NODE,
+        thing("Namespace", "team", namespace=""),
+        group("both", 2, namespace="team"),
+        *jobs,
+        *pods,
+    ]
+    told = json.loads(whatif(objects, "--delete", "ns/team", "-o", "json").out)
+    assert [(each["job"], each["effect"]) for each in told["jobs"]] == [("PodGroup/team/both", "stops")]
 
 
 def test_a_job_that_does_not_exist_is_an_error_with_similar_names(whatif):
