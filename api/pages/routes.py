@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from functools import cache, partial
-from itertools import groupby, islice
+from itertools import islice
 from typing import Annotated, Final, NamedTuple
 
 from fastapi import APIRouter, Query, Request
@@ -142,12 +142,12 @@ def unstarted(request: Request, served: Existing, at: At = None, namespace: str 
         page = PageFrame(request, served.cluster, at, state, now)
     page.repeat(only=namespace)
     jobs = seen_overview(request, served.cluster, None if at is None else page.moment, namespace or None)
-    causes = [
-        (code, len(rows := [(each.job.subject, each.findings[0]) for each in same]), rows[:ROWS])
-        for code, same in groupby(jobs.items, lambda each: each.code)
-    ]
+    causes: dict[str, list[tuple[str, str]]] = {}
+    for each in jobs.items:
+        causes.setdefault(each.code, []).append((each.job.subject, each.findings[0].text))
+    shown = [(code, len(rows), rows[:ROWS]) for code, rows in causes.items()]
     return page.html(
-        "unstarted.html", title="Not started", total=len(jobs.items), lacks=jobs.lacks, causes=causes
+        "unstarted.html", title="Not started", total=len(jobs.items), lacks=jobs.lacks, causes=shown
     )
 
 

@@ -1,6 +1,7 @@
 """How many GPUs a job that has not started asks for, and since when it waits."""
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from typing import Any
 
 from ganger.domain.explaining.waiting.contention import waiting_since
@@ -55,5 +56,6 @@ def waits_since(case: Case, headline: Finding) -> int | None:
         times.append(headline.said.since)
     manifest = job.parts[0].manifest if job.parts and not job.pods else None
     if manifest is not None and (created := manifest["metadata"].get("creationTimestamp")):
-        times.append(parse_rfc3339(created))
+        with suppress(ValueError):  # a file can have any text there, which then tells nothing
+            times.append(parse_rfc3339(created))
     return min(filter(None, times), default=None)

@@ -165,6 +165,12 @@ def test_a_job_waits_since_it_was_made_unless_it_has_run(world):
     assert world.jobs["team/web"].since == lost
 
 
+def test_a_job_whose_age_cannot_be_read_waits_since_it_was_seen(world):
+    (train := batch_job())["metadata"]["creationTimestamp"] = "yesterday"
+    world.after(NODE, train)
+    assert world.jobs["team/train"].since == world.live.clock.now()
+
+
 def test_a_wait_goes_on_while_pods_are_replaced_but_not_for_a_new_job(world):
     def waiting(name, by, day):
         return pod_of(name, by, "Pending", creationTimestamp=f"2026-01-0{day}T00:00:00Z")
