@@ -457,10 +457,13 @@ def test_free_text_has_no_names_even_if_the_log_lacks_their_objects(api: Api, is
         prune(record.cluster, record.cluster.position)
     api.served.cluster.refresh()
     forms = (f"{OURS}/pods/p{{}}/why", f"{OURS}/pods/p{{}}/history", "/ui/namespaces/default/pods/p{}")
-    lists = (PODS, "/ui") if is_pruned else (PODS, "/ui", f"{CORE}/namespaces/default/events")
+    lists = (PODS,) if is_pruned else (PODS, f"{CORE}/namespaces/default/events")
     of_pods = (each.format(number) for each in forms for number in range(len(FREE_TEXTS)))
     for url in (*lists, *sample(of_pods, every=3)):
         assert "zz" in api.client.get(url, headers=ADMIN).text, url
+        _checked(api, re.compile("zz"), "GET", url)
+    for url in ("/ui", "/ui/why"):  # these have only ganger's own words
+        assert "zz" not in api.client.get(url, headers=ADMIN).raise_for_status().text, url
         _checked(api, re.compile("zz"), "GET", url)
 
 

@@ -147,7 +147,7 @@ def test_the_containers_record_and_answer(
         for port in ["metrics", "https"] if folder == SQLITE else ["metrics"]:
             metrics = client.get(f"{urls[port]}/metrics", headers=bearer("ada")).text
             assert 'ganger_recorder_objects{cluster="default",resource="pods"} 1.0' in metrics
-            assert "tenant" not in metrics
+            assert ("tenant" if port == "metrics" else "tenant-0") not in metrics  # ada sees the namespace
     asked = {
         _grant_for(path, query)
         for path, query in cluster.requests
