@@ -72,6 +72,14 @@ class LabelledRun:
         self._cluster, self._scheduler, self._log = cluster, scheduler, log
         self._groups: dict[str, Manifest] = {}
         self._applied: dict[tuple[str, str], Manifest] = {}
+        self._before_step = 0
+
+    @property
+    def was_split(self) -> bool:
+        """Whether the scheduler decided before its watches had brought all new objects of the last step."""
+        types = [each.type for each in self._log.log.read(self._before_step)]
+        later = types[types.index("GroupAttempted") :] if "GroupAttempted" in types else []
+        return "PodAdded" in later or "NodeAdded" in later
 
     def faults(self, scenario: Scenario) -> list[str]:
         """What is wrong at the first step that fails."""
@@ -79,6 +87,7 @@ class LabelledRun:
         for number, (step, argument) in enumerate(steps):
             if step in ("apply", "delete"):
                 # A step is one batch. Requests are not, so the scheduler sees them only afterwards.
+                self._before_step = self._log.log.head().position
                 with stopped(self._scheduler):
                     (self._apply if step == "apply" else self._delete)(argument)
             elif faults := self._settle(argument if step == "expect" else {}, kubelets=step != "advance"):
