@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, TextIO
 from ganger.queries.tables.unsafe_characters import escaped, visible
 
 if TYPE_CHECKING:
+    from msgspec import UnsetType
     from rich.console import Console
     from rich.progress import Progress
     from rich.text import Text
@@ -70,6 +71,11 @@ def collected_notes() -> Iterator[list[str]]:
         yield notes
     finally:
         _COLLECTED.reset(token)
+
+
+def out_of_date(gaps: "Sequence[str] | UnsetType") -> list[str]:
+    """A note for each gap of a record that an answer is in."""
+    return [f"This may be out of date: {gap}" for gap in gaps or ()]
 
 
 def warn(text: str) -> None:

@@ -1,6 +1,6 @@
 """`ganger why` without a name."""
 
-from ganger.cli.console import note, print_json, print_text
+from ganger.cli.console import note, out_of_date, print_json, print_text
 from ganger.cli.settings import Settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.text.overview import render_overview
@@ -12,8 +12,8 @@ def print_overview(
     """Print the jobs that have not started, in `namespace` or in all; return the exit code."""
     with open_questions(settings, server) as questions:
         jobs = questions.overview(namespace, at=at)
-    for gap in jobs.not_watched or ():
-        note(f"This may be out of date: {gap}")
+    for sentence in out_of_date(jobs.not_watched):
+        note(sentence)
     for sentence in jobs.lacks:
         note(sentence)
     if output == "json":

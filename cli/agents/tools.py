@@ -10,7 +10,8 @@ from ganger.cli.agents import results
 from ganger.cli.agents.names import hint_of_others, is_among, jobs_called, naming, queues_called
 from ganger.cli.agents.size_limit import NextPage, as_text, fitted
 from ganger.cli.agents.source import OpenQuestion, ServedSource
-from ganger.cli.agents.views import history_step, out_of_date, pending_job, queue_view, whatif_view, why_view
+from ganger.cli.agents.views import history_step, pending_job, queue_view, whatif_view, why_view
+from ganger.cli.console import out_of_date
 from ganger.cli.errors import CannotDo
 from ganger.cli.files import PastedText, read_manifests
 from ganger.cli.source.changes import AskedChanges, Simulation, node_changes

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from typing import Any, Final
 
-from msgspec import UnsetType
 from msgspec.structs import asdict, replace
 
 from ganger.cli.agents.results import Said
+from ganger.cli.console import out_of_date
 from ganger.cli.text.whatif import admission_lines, summary_of, warnings_of
 from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.explaining.waiting.answer import (
@@ -31,10 +31,6 @@ _MAY_QUOTE: Final = tuple(
     each.__name__ for each in (ev.BindingFailed, ev.NotUnderstood, ev.ObjectObserved, ev.VerdictObserved)
 )
 """The types of events whose line in a story can repeat a message."""
-
-
-def out_of_date(gaps: tuple[str, ...] | UnsetType) -> list[str]:
-    return [f"This may be out of date: {gap}" for gap in gaps or ()]
 
 
 def why_view(told: Explanation) -> Fields:

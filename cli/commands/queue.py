@@ -7,7 +7,7 @@ from msgspec import UnsetType
 from msgspec.structs import replace
 
 from ganger.cli import options
-from ganger.cli.console import note, print_json, print_table
+from ganger.cli.console import note, out_of_date, print_json, print_table
 from ganger.cli.moments import moment_of
 from ganger.cli.settings import Settings, pass_settings
 from ganger.domain.explaining.queue_listing import QueuedEntity, QueueListing
@@ -61,8 +61,8 @@ def command(
         line = replace(
             line, waiters=tuple(each for each in line.waiters if each.entity.split("/")[1] == only)
         )
-    for gap in line.not_watched or ():
-        note(f"This may be out of date: {gap}")
+    for sentence in out_of_date(line.not_watched):
+        note(sentence)
     if output == "json":
         print_json(line)
     elif line.waiters:

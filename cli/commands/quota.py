@@ -3,7 +3,7 @@
 import click
 
 from ganger.cli import options
-from ganger.cli.console import note, print_json
+from ganger.cli.console import note, out_of_date, print_json
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.text.quota import quota_lines
@@ -28,8 +28,8 @@ def command(
     """
     with open_questions(settings, server) as questions:
         found = questions.quota(at=at, queue=queue)
-    for gap in found.not_watched or ():
-        note(f"This may be out of date: {gap}")
+    for sentence in out_of_date(found.not_watched):
+        note(sentence)
     if output == "json":
         print_json(found)
         return

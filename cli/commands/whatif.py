@@ -4,7 +4,7 @@ import click
 
 from ganger.cli import options
 from ganger.cli.commands.delete import target_in
-from ganger.cli.console import note, print_json, print_text
+from ganger.cli.console import note, out_of_date, print_json, print_text
 from ganger.cli.files import naming_the_place, read_configuration, read_manifests
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
@@ -108,8 +108,8 @@ def command(
     )
     with open_questions(settings, server, writable=save is not None) as questions:
         found = questions.whatif(Simulation(changes, at, span, deadline, save, all_waiting))
-    for gap in found.not_watched or ():
-        note(f"This may be out of date: {gap}")
+    for sentence in out_of_date(found.not_watched):
+        note(sentence)
     if output == "json":
         print_json(found)
     else:
