@@ -114,7 +114,9 @@ def _fate(found: WhatIf, about: Explanation) -> str:
         elif not names.isdisjoint(same.jobs):
             parts.append(f"it still waits, with the cause {same.code or 'not looked up'}")
     if not parts:
-        parts = ["no Pod of it starts, stops or moves", *(() if about.started else ("it has not started",))]
+        parts = ["no Pod of it starts, stops or moves"]
+        if not about.started:
+            parts.append(f"it {state_of_job(about)}")
     return f"{name}: {'; '.join(parts)}"
 
 

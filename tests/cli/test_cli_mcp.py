@@ -275,6 +275,15 @@ def test_whatif_does_not_give_a_job_the_cause_of_another(folder):
     assert small == "Pod/default/small: it still waits, with the cause scheduling.resources"
 
 
+@pytest.mark.parametrize(
+    ("fields", "state"),
+    [({"suspend": True}, "has not started"), ({"managedBy": "example.com/a"}, "may not have started")],
+)
+def test_whatif_says_of_an_unaffected_job_only_what_is_known(folder, fields, state):
+    with in_process(_saved(folder, [node("n"), job(spec_of(), **fields)])) as agent:
+        assert agent.ask("whatif", name="train", cordon=["n"])["about"].endswith(f"; it {state}")
+
+
 def test_a_record_is_as_old_as_its_recorder_has_been_silent(ganger, folder):
     with (
         ChangingApiServer().running() as server,
