@@ -178,7 +178,7 @@ class ApiClient:
                 renewed = True
                 self.close()  # a client certificate belongs to the connection
                 continue
-            again_in = _again_in(response)
+            again_in = seconds_to_wait(response)
             if again_in is None or not tries_left:
                 raise self._refusal(response, body, path)
             self._pause(again_in)
@@ -247,7 +247,7 @@ class ApiClient:
         return RequestRefused(f"{self.who} refused {path} ({response.status}): {text}", code=response.status)
 
 
-def _again_in(response: BaseHTTPResponse) -> float | None:
+def seconds_to_wait(response: BaseHTTPResponse) -> float | None:
     """In how many seconds to ask again; None if the refusal is final."""
     given = response.headers.get("Retry-After")
     if response.status == HTTPStatus.TOO_MANY_REQUESTS or (given and response.status >= 500):

@@ -154,7 +154,7 @@ class _Member:
             self._conflict = message, self._sent_version
             return
         self.may_land |= not (is_dry or answer.is_refusal)
-        if self.requests.refuses(answer):
+        if self.requests.refuses(CHECK if is_dry else BIND, answer):
             self.fail(message)
 
 
@@ -164,6 +164,8 @@ class _Barrier:
     def __init__(self, scene: Scene, entity: str, pods: Sequence[Pod], positions: dict[str, int]) -> None:
         self.members = [_Member(scene, pod, entity, positions.get(pod.uid)) for pod in pods]
         self._is_passed = False
+        self._is_delayed = False
+        """Whether a request has failed. The others may then wait long in their lane before they leave."""
         self._deadline = scene.now + BIND_TIMEOUT_US
         self._failure: str | None = None
         if any(member.may_land for member in self.members):
@@ -189,6 +191,7 @@ class _Barrier:
         state = scene.cluster.state
         for member in self.members:
             member.take_answer(scene.now)
+            self._is_delayed |= member.requests.failures > 0
             is_tried = member.is_open and member.failure is None
             if is_tried and (problem := self._problem(scene, member, prepare)):
                 member.fail(problem)
@@ -215,7 +218,10 @@ class _Barrier:
         ):
             lacks = "an answer of the API server" if member.is_ready else "its volumes or devices"
             return f"Pod {pod.key} has timed out waiting for {lacks}"
-        is_due = member.requests.may_ask(scene.now) and (self._is_passed or not member.has_passed)
+        may_leave = member.requests.may_ask(scene.now) or (
+            self._is_delayed and bool(scene.events) and member.requests.is_queued
+        )
+        is_due = may_leave and (self._is_passed or not member.has_passed)
         return node_problem(state, pod) if is_due else None
 
     def _judge(self, state: State) -> None:

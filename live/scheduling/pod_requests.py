@@ -21,9 +21,11 @@ LONGEST_PAUSE_US: Final = 10 * SECOND
 WATCH_PATIENCE_US: Final = 30 * SECOND
 """If the watch does not show within this time what the server has answered, the Pod is read again."""
 SERVER_ERRORS: Final = 3
-"""So many answers with 500 are a refusal. A webhook that cannot be reached gives them, for example."""
+"""So many answers with 500 are a refusal, if they last. A webhook that cannot be reached gives them."""
 CHECK: Final = "check the binding of"
 BIND: Final = "bind"
+ERRORS_LAST_US: Final = {CHECK: 5 * SECOND, BIND: 60 * SECOND}
+"""A failed dry run frees the room for other gangs. A failed binding leaves its gang short."""
 
 log = logging.getLogger("ganger.scheduler")
 
@@ -40,7 +42,8 @@ class PodRequests:
         self.is_leaving = False
         """Whether an answer has shown that it is gone or being deleted."""
         self.failures = 0
-        self._server_errors = 0
+        self._server_errors: list[int] = []
+        """When the answers with 500 came, since the last dry run or binding that has passed."""
         self._lane = lane
         self._asked: tuple[str, Future[ServerAnswer]] | None = None
         self._not_before = 0
@@ -49,6 +52,11 @@ class PodRequests:
     def under_way(self) -> str | None:
         """The purpose of the request whose answer was not taken yet."""
         return None if self._asked is None else self._asked[0]
+
+    @property
+    def is_queued(self) -> bool:
+        """Whether a request has not left yet."""
+        return self._asked is not None and not (self._asked[1].running() or self._asked[1].done())
 
     def may_ask(self, now: int) -> bool:
         return self._asked is None and now >= self._not_before
@@ -100,6 +108,10 @@ class PodRequests:
             return None
         (purpose, future), self._asked = self._asked, None
         answer = future.result()
+        if purpose in ERRORS_LAST_US and answer.ok:
+            self._server_errors.clear()
+        elif purpose in ERRORS_LAST_US and answer.code == HTTPStatus.INTERNAL_SERVER_ERROR:
+            self._server_errors.append(now)
         if answer.ok and answer.body.get("kind") == "Pod":
             self._see(answer)
         elif purpose == "read" and answer.code == HTTPStatus.NOT_FOUND:
@@ -108,10 +120,11 @@ class PodRequests:
             self._failed(purpose, answer, now)
         return purpose, answer
 
-    def refuses(self, answer: ServerAnswer) -> bool:
-        """Whether it is no use to repeat the request that got `answer`."""
-        self._server_errors += answer.code == HTTPStatus.INTERNAL_SERVER_ERROR
-        return answer.is_refusal or (not answer.ok and self._server_errors >= SERVER_ERRORS)
+    def refuses(self, purpose: str, answer: ServerAnswer) -> bool:
+        """Whether it is no use to repeat the dry run or the binding that got `answer`."""
+        times = self._server_errors
+        has_lasted = len(times) >= SERVER_ERRORS and times[-1] - times[0] >= ERRORS_LAST_US[purpose]
+        return answer.is_refusal or has_lasted
 
     def await_watch(self, now: int) -> None:
         self.version, self._not_before = "", now + WATCH_PATIENCE_US

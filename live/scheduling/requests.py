@@ -1,10 +1,12 @@
 """The requests by which a scheduler acts on a cluster. They are sent outside its loop, and each only once.
 
 Who asks decides whether to ask again: without an answer, a request may or may not have been carried out.
+If the server says to wait, the whole lane of the request waits. Source: client-go, rest/with_retry.go.
 """
 
 import os
 import ssl
+import time
 from collections import OrderedDict, deque
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future
@@ -14,6 +16,7 @@ from typing import Any, Final, Literal, NamedTuple, Protocol
 
 import msgspec
 
+from ganger.live.api_server.client import seconds_to_wait
 from ganger.live.api_server.connection_problems import problem_with
 from ganger.live.api_server.credentials import Credentials
 from ganger.live.api_server.errors import ClusterError
@@ -26,6 +29,8 @@ from ganger.live.http_client.urls import parse_url
 CONNECTIONS: Final = 16
 PATIENCE_S: Final = 40
 """Longer than the 34 seconds after which an API server gives up a write by itself."""
+LONGEST_WAIT_S: Final = 600
+"""A longer `Retry-After` is taken for a mistake of a gateway."""
 JSON: Final = "application/json"
 MERGE_PATCH: Final = "application/merge-patch+json"
 STRATEGIC_PATCH: Final = "application/strategic-merge-patch+json"
@@ -123,6 +128,8 @@ class RequestPool:
         self._changed = Condition()
         self._urgent: OrderedDict[str, deque[_Queued]] = OrderedDict()
         self._others: OrderedDict[str, deque[_Queued]] = OrderedDict()
+        self._held_until_s: dict[str, float] = {}
+        """By lane."""
         self._is_closed = False
         self._threads: list[Thread] = []
 
@@ -169,15 +176,24 @@ class RequestPool:
 
     def _next(self) -> _Queued | None:
         with self._changed:
-            self._changed.wait_for(lambda: self._urgent or self._others or self._is_closed)
-            lanes = self._urgent or self._others
-            if not lanes:
-                return None
-            name, lane = lanes.popitem(last=False)
-            queued = lane.popleft()
-            if lane:
-                lanes[name] = lane
-            return queued
+            while True:
+                now = time.monotonic()
+                held = self._held_until_s = {
+                    name: until for name, until in self._held_until_s.items() if until > now
+                }
+                for lanes in (self._urgent, self._others):
+                    for name in lanes:
+                        if name not in held or self._is_closed:
+                            return _take_turn(lanes, name)
+                if self._is_closed:
+                    return None
+                self._changed.wait(min(held.values()) - now if held else None)
+
+    def _hold(self, lane: str, seconds: float) -> None:
+        with self._changed:
+            until = time.monotonic() + min(seconds, LONGEST_WAIT_S)
+            self._held_until_s[lane] = max(until, self._held_until_s.get(lane, 0))
+            self._changed.notify_all()  # idle threads learn when to wake
 
     def _answer(self, transport: Transport, request: WriteRequest) -> ServerAnswer:
         try:
@@ -201,8 +217,19 @@ class RequestPool:
         document = None if request.body is None else msgspec.json.encode(request.body)
         patience_s = self._access.request_timeout_s or PATIENCE_S
         response = transport.request(request.method, request.path, headers, document, patience_s=patience_s)
+        if seconds := seconds_to_wait(response):
+            self._hold(request.lane, seconds)
         body = body_of(response)
         try:
             return ServerAnswer(response.status, msgspec.json.decode(body, type=dict[str, Any]))
         except (msgspec.DecodeError, UnicodeDecodeError):
             return ServerAnswer(response.status, {"message": body[:200].decode(errors="replace")})
+
+
+def _take_turn(lanes: OrderedDict[str, deque[_Queued]], name: str) -> _Queued:
+    """The first request of a lane, which then goes behind the others."""
+    lane = lanes.pop(name)
+    queued = lane.popleft()
+    if lane:
+        lanes[name] = lane
+    return queued

@@ -25,7 +25,11 @@ def way():
             if self.path == "/held":
                 way.holds.set()
                 way.release.wait(PATIENCE_S)
-            if self.path != "/cut":
+            if self.path == "/busy":
+                self.send_response(429)
+                self.send_header("Retry-After", "500")
+                self.end_headers()
+            elif self.path != "/cut":
                 self.send_response(409)
                 self.end_headers()
                 self.wfile.write(json.dumps({"message": self.headers["Content-Type"], "got": body}).encode())
@@ -61,6 +65,14 @@ def test_urgent_requests_go_first_and_lanes_take_turns(way):
     way.release.set()
     last.result(PATIENCE_S)
     assert way.got == ["/held", "/a1", "/b1", "/a2", "/status"]
+
+
+def test_retry_after_holds_back_one_lane_but_not_the_end(way):
+    assert way.send("/busy", lane="Events").result(PATIENCE_S).code == 429
+    held = way.send("/next", urgent=True, lane="Events")
+    way.send("/other").result(PATIENCE_S)
+    way.pool.close()
+    assert (held.result(PATIENCE_S).code, way.got) == (0, ["/busy", "/other"])
 
 
 def test_what_waits_is_not_sent_once_the_lead_is_lost(way):

@@ -31,10 +31,11 @@ from ganger.live.scheduling.claims.needs import (
     targets_of,
 )
 from ganger.live.scheduling.claims.readiness import ClaimsAwaited, ClaimsReady, ClaimsRefused, Readiness
+from ganger.live.scheduling.pod_requests import LONGEST_PAUSE_US
 from ganger.live.scheduling.requests import ServerAnswer
 
 PAUSE_US: Final = SECOND // 2
-"""After a conflict or a lost answer."""
+"""After a conflict or a lost answer. It doubles while they go on."""
 TAKE_BACK_AGAIN_US: Final = 30 * SECOND
 
 _KINDS: Final = (PERSISTENT_VOLUME.name, PERSISTENT_VOLUME_CLAIM.name, RESOURCE_CLAIM.name)
@@ -52,6 +53,7 @@ class _Errand:
     answer: Future[ServerAnswer] | None = None
     ended: int | None = None
     failure: writes.WriteFailed | None = None
+    pause_us: int = PAUSE_US
 
     def advance(self, scene: Scene) -> None:
         try:
@@ -168,7 +170,7 @@ class ClaimCarrier:
     def _is_busy(self, target: Target, now: int) -> bool:
         if (errand := self._errands.get(target)) is None:
             return False
-        return errand.ended is None or (errand.is_to_repeat and now < errand.ended + PAUSE_US)
+        return errand.ended is None or (errand.is_to_repeat and now < errand.ended + errand.pause_us)
 
     def _carry_out(self, scene: Scene, target: Target, kept: StoredObject, pods: Sequence[Pod]) -> None:
         serves = frozenset((pod.uid, pod.assumed) for pod in pods)
@@ -204,6 +206,8 @@ class ClaimCarrier:
             self._forget(target)
 
     def _begin(self, scene: Scene, target: Target, errand: _Errand) -> None:
+        if (last := self._errands.get(target)) is not None and last.is_to_repeat:
+            errand.pause_us = min(2 * last.pause_us, LONGEST_PAUSE_US)
         self._errands[target] = errand
         errand.advance(scene)
 

@@ -136,10 +136,7 @@ def _patch(kind: Kind, read: Json, metadata: Json, **parts: Json) -> _Exchange:
 
 
 def _failure(reason: str, answer: ServerAnswer) -> WriteFailed:
-    passing = (0, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
-    return WriteFailed(
-        reason, may_pass=answer.code in passing or answer.code >= HTTPStatus.INTERNAL_SERVER_ERROR
-    )
+    return WriteFailed(reason, may_pass=answer.code == HTTPStatus.CONFLICT or not answer.is_refusal)
 
 
 def _path(kind: Kind, key: str) -> str:
