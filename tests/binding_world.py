@@ -101,7 +101,10 @@ class BindingWorld:
                 requests=self.server,
             )
             if facts := carrier.turn(scene):
-                self.committed += self._writer.write((), {}, facts)
+                self.commit(facts)
+
+    def commit(self, facts):
+        self.committed += self._writer.write((), {}, facts)
 
     def turn(self):
         self.watch()

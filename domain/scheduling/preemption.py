@@ -274,7 +274,10 @@ def _ending_on(state: State, nodes: set[str], priority: int) -> tuple[Pod, ...]:
     ending = [
         pod
         for pod in map(state.pods.__getitem__, state.evicted)
-        if pod.node in nodes and pod.node in state.node_records and unit_priority(state, pod) < priority
+        if pod.deletion is not None  # an observed DisruptionTarget may be false, or lead to nothing
+        and pod.node in nodes
+        and pod.node in state.node_records
+        and unit_priority(state, pod) < priority
     ]
     return tuple(sorted(ending, key=lambda pod: pod.arrival))
 

@@ -1,25 +1,28 @@
-"""Deletes the victims of the State, for as long as their preemptor is nominated.
+"""Deletes the victims of logged decisions, for as long as their preemptor is nominated.
 
 Nothing is deleted before the nominated Pods have passed a dry run: a gang that a policy refuses cannot use
 the room. Then a victim gets the condition DisruptionTarget, by which a Job can tell a preemption from a
 failure. If the preemptor no longer needs the room, the condition is taken back, which voids a late DELETE.
+A true condition that another has set stays as it is.
 """
 
 from collections.abc import Sequence
 from typing import Final
 
 from ganger.domain.kube.messages import PREEMPTED
-from ganger.domain.log.events import Payload, PodEvicted, PodUpdated
+from ganger.domain.log.events import Deletion, Payload, PodEvicted, PodUpdated
 from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.domain.state.queue import Lane
 from ganger.live.scheduling.carrier import Scene
+from ganger.live.scheduling.disruptions import is_disrupted, is_disrupted_by_others, is_victim
 from ganger.live.scheduling.last_check import decision_about
 from ganger.live.scheduling.pod_requests import PodRequests
 
 _MARK, _DELETE, _SPARE = "mark the victim", "delete the victim", "spare the victim"
 _NOT_TRIED: Final = (None, Lane.GATED, Lane.INCOMPLETE)
+_OWN_CONDITION: Final = "ganger.dev/Preempted"
+"""Voids a late DELETE where DisruptionTarget is another's."""
 _SPARED: Final = {
-    "type": DISRUPTION_TARGET,
     "status": "False",
     "reason": "PreemptionCanceled",
     "message": "the preemptor no longer needs the room",
@@ -30,8 +33,8 @@ class Evictor:
     """The carrier of PodEvicted."""
 
     def __init__(self) -> None:
-        self._victims: dict[tuple[str, int], _Victim] = {}
-        """By uid and time of the eviction."""
+        self._victims: dict[tuple[str, Deletion | None], _Victim] = {}
+        """By uid and the deletion that was decided."""
         self._dry_runs: dict[tuple[str, str | None], _DryRun] = {}
         """By uid and nominated node."""
 
@@ -39,11 +42,8 @@ class Evictor:
         if scene.is_first:
             self.close()
         state = scene.cluster.state
-        pods = {
-            (pod.uid, pod.disruption.since): pod
-            for pod in map(state.pods.__getitem__, state.evicted)
-            if pod.disruption is not None and not pod.deletion_observed
-        }
+        disrupted = map(state.pods.__getitem__, state.evicted)
+        pods = {(pod.uid, pod.deletion): pod for pod in disrupted if is_victim(pod)}
         for name in [name for name in self._victims if name not in pods]:
             self._victims.pop(name).requests.cancel()
         if not pods:
@@ -56,7 +56,8 @@ class Evictor:
         spared = []
         for name, pod in pods.items():
             victim = self._victims[name]
-            if victim.turn(scene, pod, can_bind=can_bind.get(victim.preemptor)):
+            # Rules 1 could decide on a disrupted Pod of another scheduler without --preempt-others.
+            if victim.turn(scene, can_bind=can_bind.get(victim.preemptor) if state.may_evict(pod) else None):
                 del self._victims[name]
                 spared.append(PodUpdated(key=pod.key, group=pod.group, node=pod.bound_to, spared=True))
         return spared
@@ -101,11 +102,16 @@ class _Victim:
     def __init__(self, scene: Scene, pod: Pod) -> None:
         decided = decision_about(scene.cluster, pod, PodEvicted)
         evicted = None if decided is None else decided.payload
-        self.preemptor = evicted.preemptor if isinstance(evicted, PodEvicted) else ""
+        self.preemptor, self._message = (
+            (evicted.preemptor, evicted.message) if isinstance(evicted, PodEvicted) else ("", "")
+        )
         self.requests = PodRequests(scene, pod, self.preemptor)
-        self._is_marked = False
+        self.requests.version = ""  # only the server knows whether another has disrupted the Pod before
+        self._is_touched = scene.is_first
+        """Whether a write may have been sent, also by an earlier leader."""
+        self._is_marked = self._is_marked_by_others = False
 
-    def turn(self, scene: Scene, pod: Pod, *, can_bind: bool | None) -> bool:
+    def turn(self, scene: Scene, *, can_bind: bool | None) -> bool:
         """Take the answer and send the next request. Returns whether the Pod is spared for certain.
 
         `can_bind` is said of the preemptor; None if that no longer waits.
@@ -113,29 +119,34 @@ class _Victim:
         requests, is_needed = self.requests, can_bind is not None
         if (taken := requests.answer(scene.now)) is not None:
             purpose, answer = taken
-            self._is_marked = answer.ok and purpose == _MARK
+            if answer.ok:
+                self._is_marked = is_disrupted(answer.body)
+                self._is_marked_by_others = is_disrupted_by_others(answer.body, scene.cluster.state.schedules)
             requests.is_leaving |= answer.ok and purpose == _DELETE
             if requests.is_leaving:
                 requests.await_watch(scene.now)
             elif answer.ok and purpose == _SPARE:
                 return True
-        if not is_needed and requests.under_way in (_MARK, _DELETE):
+        if not is_needed and (requests.under_way in (_MARK, _DELETE) or not self._is_touched):
             requests.cancel()
-        if can_bind is not False and requests.may_ask(scene.now):
-            self._ask(scene, pod, is_needed=is_needed)
+        if not (is_needed or self._is_touched):
+            return True
+        if requests.may_ask(scene.now):
+            if not requests.version:
+                requests.read(scene)
+            elif can_bind is not False:
+                self._write(scene, is_needed=is_needed)
         return False
 
-    def _ask(self, scene: Scene, pod: Pod, *, is_needed: bool) -> None:
-        requests = self.requests
-        if not requests.version:
-            requests.read(scene)
-        elif not is_needed:
-            requests.void_earlier(scene, _SPARE, _SPARED)
+    def _write(self, scene: Scene, *, is_needed: bool) -> None:
+        requests, self._is_touched = self.requests, True
+        if not is_needed:
+            kind = _OWN_CONDITION if self._is_marked_by_others else DISRUPTION_TARGET
+            requests.void_earlier(scene, _SPARE, {"type": kind, **_SPARED})
         elif self._is_marked:
             preconditions = {"uid": requests.uid, "resourceVersion": requests.version}
             options = {"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": preconditions}
             requests.ask(scene, _DELETE, "DELETE", body=options)
         else:
-            assert pod.disruption is not None, "it is a victim"
             condition = {"type": DISRUPTION_TARGET, "status": "True", "reason": PREEMPTED}
-            requests.set_condition(scene, _MARK, {**condition, "message": pod.disruption.message})
+            requests.set_condition(scene, _MARK, {**condition, "message": self._message})

@@ -6,6 +6,7 @@ from typing import Any, NamedTuple
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.objects import DISRUPTION_TARGET, Condition, Group
 from ganger.domain.state.state import State
+from ganger.live.scheduling.disruptions import is_disrupted, is_own
 from ganger.live.scheduling.status_patches import changed_conditions, condition_in
 
 
@@ -30,7 +31,7 @@ class WantedOfGroup(NamedTuple):
         wanted, scheduled = {}, f"{self.kind}InitiallyScheduled"
         if self.scheduled is not None and condition_in(found, scheduled).get("status") != "True":
             wanted[scheduled] = self.scheduled  # once it is True, it stays so
-        if self.disruption is not None:
+        if self.disruption is not None and not is_disrupted(found):
             wanted[DISRUPTION_TARGET] = self.disruption
         conditions = changed_conditions(found, wanted)
         return {"conditions": conditions} if conditions else {}
@@ -46,9 +47,12 @@ def wanted_of_group(state: State, group: Group) -> WantedOfGroup | None:
     scheduled = group.condition
     if scheduled is not None and scheduled.status == "True" and not _is_bound(state, group):
         scheduled = None
-    if scheduled is None and group.disruption is None:
+    disruption = group.disruption
+    if disruption is not None and not is_own(disruption.reason, disruption.message, state.schedules):
+        disruption = None
+    if scheduled is None and disruption is None:
         return None
-    return WantedOfGroup(group.kind, group.key, group.uid, scheduled, group.disruption)
+    return WantedOfGroup(group.kind, group.key, group.uid, scheduled, disruption)
 
 
 def _is_bound(state: State, group: Group) -> bool:

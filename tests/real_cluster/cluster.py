@@ -12,6 +12,7 @@ from typing import Any
 from deployed import SCHEDULER, deployed
 from ganger.testing.manifests import Manifest, pod
 from real_api_server import TIMEOUT_S, RealApiServer, real_api_server, running, wait_until
+from real_cluster.gateway import Gateway, gateway
 from scripted_api_server import write_kubeconfig
 from serving import GANGER
 
@@ -93,6 +94,7 @@ class RealCluster:
         token = self._ask("POST", f"{_DEPLOYED['ServiceAccount']}/ganger-scheduler/token", _FOR_A_DAY)
         user = {"token": token["status"]["token"]}
         self._kubeconfig = write_kubeconfig(folder, server.url, cluster=server.cluster, user=user)
+        self._reached_as = {"cluster": server.cluster, "user": user}
         as_scheduler = {"Authorization": f"Bearer {user['token']}"}
         wait_until(lambda: self.client.get(_PATHS["Node"], headers=as_scheduler).is_success, "roles hold")
 
@@ -107,6 +109,18 @@ class RealCluster:
         finally:
             process.kill()
             process.wait(TIMEOUT_S)
+
+    @contextmanager
+    def behind_a_gateway(self) -> Iterator[Gateway]:
+        """A `ganger` that is started meanwhile reaches the server through a proxy."""
+        direct, folder = self._kubeconfig, self.folder / "gateway"
+        folder.mkdir(exist_ok=True)
+        with gateway(self.folder, self.client.base_url.port or 443) as proxy:
+            self._kubeconfig = write_kubeconfig(folder, proxy.url, **self._reached_as)
+            try:
+                yield proxy
+            finally:
+                self._kubeconfig = direct
 
     def notes(self) -> str:
         """All that `ganger schedule` has printed."""

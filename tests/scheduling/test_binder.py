@@ -1,6 +1,7 @@
 """The barrier, the answers of the API server, and preemption, one case at a time."""
 
 import pytest
+from msgspec.structs import replace
 
 from binding_world import BindingWorld
 from ganger.domain.log.events import BindingCompleted, BindingFailed, PodAssumed, PodEvicted
@@ -8,7 +9,7 @@ from ganger.live.scheduling.binder import POSITION_ANNOTATION
 from ganger.live.scheduling.claims.readiness import ClaimsAwaited, ClaimsRefused
 from ganger.live.scheduling.requests import no_answer
 from ganger.store.log import EventLog
-from unreliable_api_server import conditions_of, refusal
+from unreliable_api_server import conditions_of, refusal, with_conditions
 
 ALL_KINDS = pytest.mark.parametrize(
     "add", [BindingWorld.add_gang, BindingWorld.add_native_gang, BindingWorld.add_tree]
@@ -133,6 +134,26 @@ def test_a_webhook_that_always_refuses_fails_the_gang(world, code):
     assert [each.message.endswith("says a webhook") for each in world.facts(BindingFailed)] == [True]
 
 
+def test_server_errors_end_a_binding_only_after_a_minute(world):
+    pass_barrier(world, size=1)
+    began = world.clock.now()
+    while not world.facts(BindingFailed) and world.clock.now() < began + 99_000_000:
+        if world.server.requests and world.server.requests[0][0].method == "POST":
+            world.server.fail(0, refusal(500, "says a webhook"))
+        world.run(1, seconds=1)
+    assert 60_000_000 <= world.clock.now() - began < 99_000_000
+
+
+def test_a_binding_that_waits_in_its_lane_is_taken_back_if_the_node_is_cordoned(world):
+    pass_barrier(world)
+    world.server.fail(0, refusal(429, "wait"))
+    world.turn()
+    world.server.edit("Node", "n", "spec", unschedulable=True)
+    world.turn()
+    world.run(seconds=1)
+    assert not world.server.bindings
+
+
 def test_a_late_binding_of_a_pod_that_was_given_up_fails(world):
     pass_barrier(world)
     late, world.server.requests = world.server.requests, []
@@ -195,6 +216,44 @@ def test_victims_are_spared_if_the_preemptor_cannot_start_any_more(world, gone):
     assert (world.server.deleted, world.state.evicted) == ([], {})
     assert not any(pod.deletion for pod in world.state.pods.values())
     assert conditions_of(world.server.pods()["ns/a"])["DisruptionTarget"]["status"] == "False"
+
+
+def test_a_victim_that_was_never_marked_is_spared_without_a_write(world):
+    preempt(world)
+    world.server.denied.add("ns/high-1")
+    world.run()
+    world.server.remove("Pod", "ns/high-1")
+    world.run()
+    assert not any(pod.deletion for pod in world.state.pods.values())
+    assert not any("DisruptionTarget" in conditions_of(pod) for pod in world.server.pods().values())
+
+
+@pytest.mark.parametrize("status", ["True", "False"])
+@pytest.mark.parametrize("scheduler", ["ganger", "other"])
+def test_a_disrupted_neighbour_of_a_victim_does_not_become_one(world, status, scheduler):
+    world.add_pod("a")
+    world.add_pod("b")
+    world.add_pod("neighbour", {"schedulerName": scheduler, "nodeName": "n", "priority": 1})
+    world.run()
+    condition = {"type": "DisruptionTarget", "status": status, "reason": "Any", "message": "any"}
+    world.server.put(with_conditions(world.server.pods()["ns/neighbour"], [condition]))
+    world.add_gang("high", 2, priority=9)
+    for _ in range(2):
+        world.run(seconds=5)
+        world.end_deleted_pods()
+    world.run(seconds=5)
+    assert sorted(world.server.nodes_of_pods()) == ["ns/high-0", "ns/high-1", "ns/neighbour"]
+
+
+def test_a_pod_of_another_scheduler_that_earlier_rules_have_evicted_is_spared(world):
+    world.add_pod("theirs", {"schedulerName": "other", "nodeName": "elsewhere"})
+    preempt(world)
+    theirs = {"pod": "ns/theirs", "uid": world.state.pods["ns/theirs"].uid, "node": "elsewhere"}
+    world.commit([replace(world.facts(PodEvicted)[0], **theirs)])
+    world.restart()
+    world.run()
+    assert sorted(pod["metadata"]["name"] for pod in world.server.deleted) == ["a", "b", "c"]
+    assert world.state.pods["ns/theirs"].deletion is None
 
 
 def test_nothing_is_deleted_for_a_gang_that_a_policy_refuses(world):

@@ -8,19 +8,22 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
 from binding_world import BindingWorld
-from ganger.domain.log.events import NotUnderstood
+from ganger.domain.log.events import NotUnderstood, PodEvicted
 from ganger.live.scheduling.requests import no_answer
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.log import EventLog
 from rounds import rounds
-from unreliable_api_server import conditions_of, refusal
+from unreliable_api_server import conditions_of, refusal, with_conditions
 
-NODES = {"a": 2, "b": 2}
+NODES = {"a": 3, "b": 2}
 ANY = st.integers(0, 11)
 GANGS = {
     "add": st.sampled_from([BindingWorld.add_gang, BindingWorld.add_native_gang, BindingWorld.add_tree]),
     "size": st.integers(1, 3),
 }
+OTHERS_SAY = st.sampled_from(
+    [("True", "EvictionByEvictionAPI"), ("True", "PreemptionByScheduler"), ("False", "")]
+)
 FATES = st.sampled_from(
     ["served"] * 5 + ["waits", "answer waits", "answer lost", "lost", "late", 409, 422, 429, 500, 504]
 )
@@ -32,6 +35,7 @@ class Binding(RuleBasedStateMachine):
         self.world = BindingWorld(log, NODES)
         self.server = self.world.server
         self.gangs = 0
+        self.world.add_pod("theirs", {"schedulerName": "other", "nodeName": "a"})
 
     @initialize(**GANGS, turns=st.integers(1, 4))
     def begin(self, add, size, turns):
@@ -58,6 +62,12 @@ class Binding(RuleBasedStateMachine):
             self.server.edit("Pod", key, "spec", nodeName="elsewhere")
         elif what == "end":
             self.world.end_deleted_pods()
+
+    @rule(which=ANY, said=OTHERS_SAY)
+    def disrupt(self, which, said):
+        if bound := sorted(self.server.nodes_of_pods()):
+            condition = {"type": "DisruptionTarget", "status": said[0], "reason": said[1], "message": "other"}
+            self.server.put(with_conditions(self.server.pods()[bound[which % len(bound)]], [condition]))
 
     @rule(node=st.sampled_from(sorted(NODES)), is_cordoned=st.booleans())
     def cordon(self, node, is_cordoned):
@@ -111,11 +121,19 @@ class Binding(RuleBasedStateMachine):
         """A request succeeds only while the log wants it."""
         server, pods = self.server, self.world.state.pods
         before, deleted = server.nodes_of_pods(), len(server.deleted)
+        bound = {key: pod for key, pod in server.pods().items() if key in before}
         server.carry_out(index)
+        victims = {each.uid for each in self.world.facts(PodEvicted)}
+        for key, pod in bound.items():
+            if (after := server.pods()[key]) != pod:
+                assert pod["metadata"]["uid"] in victims
+                said = conditions_of(pod).get("DisruptionTarget", {})
+                if (said.get("status"), said.get("message")) == ("True", "other"):
+                    assert conditions_of(after)["DisruptionTarget"] == said
         for key, node in server.nodes_of_pods().items() - before.items():
             assert pods[key].node == node
         for pod in server.deleted[deleted:]:
-            assert pods[f"ns/{pod['metadata']['name']}"].disruption is not None
+            assert pods[f"ns/{pod['metadata']['name']}"].deletion is not None
             assert conditions_of(pod)["DisruptionTarget"]["status"] == "True"
 
     @invariant()
@@ -124,8 +142,13 @@ class Binding(RuleBasedStateMachine):
         assert all(used[node] <= cpu for node, cpu in NODES.items())
         assert set(self.server.bindings.values()) <= {1}
 
+    @invariant()
+    def no_pod_of_another_scheduler_is_a_victim(self):
+        assert "ns/theirs" not in {each.pod for each in self.world.facts(PodEvicted)}
+
     def teardown(self):
         self._come_to_rest()
+        self._stays_at_rest()
         state, pods = self.world.state, self.server.pods()
         self.no_node_is_overbooked_and_no_pod_bound_twice()
         assert {key: (pod.uid, pod.node, pod.deletion) for key, pod in state.pods.items()} == {
@@ -148,11 +171,20 @@ class Binding(RuleBasedStateMachine):
             server.serve_all()
             world.end_deleted_pods()
             world.turn()
-            if not (server.requests or server.watch or world.state.assumed or world.state.evicted):
+            if not (server.requests or server.watch or world.state.assumed or self._has_victims()):
                 return
             if not server.requests:
                 world.wait(1)
         raise AssertionError("the scheduler does not come to rest")
+
+    def _has_victims(self):
+        return any(pod.deletion for pod in self.world.state.pods.values())
+
+    def _stays_at_rest(self):
+        """Without news, nothing is sent, also by a new leader."""
+        for step in (self.world.carry, self.world.restart, self.world.carry):
+            step()
+            assert not self.server.requests
 
 
 def test_bindings_and_evictions_are_safe_in_any_order(sqlite_store):

@@ -320,6 +320,21 @@ def test_a_pod_group_is_scheduled_when_its_pods_are_bound(world):
     assert reason() == "Scheduled"
 
 
+def test_a_disruption_that_another_has_taken_from_a_group_is_not_written_again(world):
+    group = {
+        "apiVersion": "scheduling.k8s.io/v1alpha3",
+        "kind": "PodGroup",
+        "metadata": {"name": "g", "namespace": "ml", "uid": "uid-g"},
+        "spec": {"schedulingPolicy": {"gang": {"minCount": 1}}},
+    }
+    drained = {"type": "DisruptionTarget", "status": "True", "reason": "Drain", "message": "any"}
+    world.put(with_conditions(group, [drained]), _pod("ml/g0", 1, schedulingGroup={"podGroupName": "g"}))
+    assert world.cluster.state.groups["ml/g"].disruption is not None
+    world.server.put(group)
+    world.settle()
+    assert world.condition("ml/g", "PodGroup", "DisruptionTarget") is None
+
+
 def test_events_are_written_at_a_bounded_rate(world):
     world.put(*(_pod(f"ml/p{i}", 1) for i in range(BURST + 60)))
     writer = EventWriter()

@@ -24,6 +24,7 @@ from real_cluster.cluster import (
     real_cluster,
     stopped,
 )
+from real_cluster.gateway import Gateway, Write
 from soak.harness import Harness
 from soak.log_check import Event, read_events
 
@@ -34,6 +35,8 @@ _NODES, _GPUS = 8, 4
 _MOST_WAITING: Final = 3
 _REFUSED: Final = "-refused"
 """A Pod whose name ends so passes the dry run, but not the binding. Its gang ends up short."""
+_THEIRS: Final = "theirs"
+"""A running Pod of another scheduler."""
 
 
 def run(harness: Harness) -> None:
@@ -42,15 +45,19 @@ def run(harness: Harness) -> None:
         harness.command(store, "db", "upgrade").check_returncode()
         cluster.create(priority_class("high", 10), *(node(f"n{each}", gpu=_GPUS) for each in range(_NODES)))
         _refuse_some_bindings(cluster)
-        with reading(store) as log, ExitStack() as stack:
-            attack = _Attack(harness, cluster, log, lambda: stack.enter_context(cluster.ganger(store)))
+        cluster.create(pod(_THEIRS, nodeName="n0"))
+        with reading(store) as log, cluster.behind_a_gateway() as gateway, ExitStack() as stack:
+            attack = _Attack(
+                harness, cluster, gateway, log, lambda: stack.enter_context(cluster.ganger(store))
+            )
             for number in harness.rounds():
                 attack.round(number)
                 if harness.figures.broken:
                     break
         export = harness.command(store, "log", "export")
         export.check_returncode()
-        for fault in placed_twice(read_events(export.stdout.splitlines(keepends=True)), attack.bound):
+        events = read_events(export.stdout.splitlines(keepends=True))
+        for fault in (*placed_twice(events, attack.bound), *harmed(events, attack.written_when_bound)):
             harness.figures.check(False, fault)
         harness.figures.acknowledged = len(attack.bound)
         replay = harness.command(store, "replay")
@@ -75,11 +82,23 @@ def placed_twice(events: Sequence[Event], bound: dict[str, str]) -> Iterator[str
             yield f"Pod {uid} is bound to {name}, but the log has decided on {placed.get(uid)}"
 
 
+def harmed(events: Sequence[Event], written: Iterable[str]) -> Iterator[str]:
+    """Tells of those bound Pods that were `written` to, by name, which no decision has made victims."""
+    victims = {event["payload"]["pod"] for event in events if event["type"] == "PodEvicted"}
+    for name in written:
+        if f"default/{name}" not in victims:
+            yield f"the bound Pod {name} was written to, but is no victim"
+
+
 class _Attack:
-    def __init__(self, harness: Harness, cluster: RealCluster, log: Cluster, start) -> None:
+    def __init__(self, harness: Harness, cluster: RealCluster, gateway: Gateway, log: Cluster, start) -> None:
         self.bound: dict[str, str] = {}
+        self.written_when_bound: set[str] = set()
         self._harness, self._cluster, self._log, self._start = harness, cluster, log, start
-        self._random = harness.random
+        self._random, self._gateway = harness.random, gateway
+        self._running: set[str] = set()
+        """The names of the Pods that were bound in an earlier time of rest. No name is used twice."""
+        gateway.refuse = self._note
         self._replicas: list[subprocess.Popen[bytes]] = [start(), start()]
         self._gangs = count()
 
@@ -87,6 +106,7 @@ class _Attack:
         self._harness.wait(lambda: self._leader() is not None, MOST_S, "until a replica leads")
         leader = self._leader()
         assert leader is not None, self._cluster.notes()
+        self._disrupt()
         self._add_gangs(leader)
         self._await_a_decision()
         if number % 2 == 0:
@@ -98,9 +118,28 @@ class _Attack:
         self._await_none(self._untold, f"in round {number} until all gangs are whole or told")
         self._end_gangs()
         self._await_none(self._unrest, f"in round {number} until the State equals the server's lists")
+        self._await_none(self._writes, f"in round {number} until the writes end")
+        self._running |= {name for name, each in self._pods().items() if node_of(each)}
         ended = [each for each in self._replicas if each.poll() is not None and each is not leader]
         self._harness.figures.check(not ended, f"a replica has ended by itself: {self._cluster.notes()}")
         self._replicas = [each if each.poll() is None else self._start() for each in self._replicas]
+
+    def _note(self, write: Write) -> None:
+        if write.pod in self._running:
+            self.written_when_bound.add(write.pod)
+
+    def _writes(self) -> Iterator[str]:
+        self._pods()
+        if not self._gateway.rests():
+            yield f"the last writes are {self._gateway.writes[-3:]}"
+
+    def _disrupt(self) -> None:
+        """Set DisruptionTarget on some running Pods, as a drain does, or the controller that resets it."""
+        for name, each in self._pods().items():
+            if name == _THEIRS or (node_of(each) and self._random.random() < 0.2):
+                status = self._random.choice(["True", "False"])
+                condition = {"type": "DisruptionTarget", "status": status, "reason": "EvictionByEvictionAPI"}
+                self._cluster.patch("Pod", f"{name}/status", {"status": {"conditions": [condition]}})
 
     def _await_none(self, faults: Callable[[], Iterable[str]], what: str) -> None:
         """If that takes too long, tell the faults that were seen last, and what the replicas have said."""
@@ -149,7 +188,7 @@ class _Attack:
         pods = self._cluster.objects("Pod")
         used: Counter[str] = Counter()
         for each in pods.values():
-            if (name := node_of(each)) and not has_ended(each):
+            if (name := node_of(each)) and not has_ended(each) and each["metadata"]["name"] != _THEIRS:
                 used[name] += int(each["spec"]["containers"][0]["resources"]["limits"][GPU])
                 self.bound[each["metadata"]["uid"]] = name
         self._harness.figures.check(max(used.values(), default=0) <= _GPUS, f"a node is overbooked: {used}")

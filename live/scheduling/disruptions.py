@@ -1,0 +1,32 @@
+"""Tells ganger's own preemptions from the disruptions that it only observes.
+
+Drains, kubelets, the taint manager and other schedulers set DisruptionTarget too, and a `podFailurePolicy`
+reads it. The State shows the newest such condition, whoever has set it. So it is no sign of a decision.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from ganger.domain.kube.messages import PREEMPTED
+from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
+from ganger.live.scheduling.status_patches import condition_in
+
+
+def is_victim(pod: Pod) -> bool:
+    """Whether the log has decided to delete `pod`, and the watch has not shown that yet."""
+    return pod.deletion is not None and not pod.deletion_observed
+
+
+def is_own(reason: str, message: str, schedulers: Sequence[str]) -> bool:
+    """Whether these are the words of a preemption by one of `schedulers`, which begin with its name."""
+    return reason == PREEMPTED and message.partition(": ")[0] in schedulers
+
+
+def is_disrupted(found: Mapping[str, Any]) -> bool:
+    """Whether the object `found` has a true DisruptionTarget."""
+    return condition_in(found, DISRUPTION_TARGET).get("status") == "True"
+
+
+def is_disrupted_by_others(found: Mapping[str, Any], schedulers: Sequence[str]) -> bool:
+    said = condition_in(found, DISRUPTION_TARGET)
+    return is_disrupted(found) and not is_own(said.get("reason", ""), said.get("message", ""), schedulers)
