@@ -60,7 +60,9 @@ def record(store) -> None:
             )
             for each in json.loads((EXAMPLES / "clusters" / f"{name}.json").read_text())["items"]
         ]
-        writer.write([each for each in seen if own("live.observer:is_read")(each.api_group, each.kind)], {})
+        writer.write(
+            [each for each in seen if own("live.needed_kinds:is_read")(each.api_group, each.kind)], {}
+        )
         writer.write((), {}, adviser.advice())
 
 
@@ -69,7 +71,7 @@ def take_snapshot(store, name: str) -> int:
     cluster = own("worker.cluster:Cluster").open(store, name, clock=own("worker.clocks:SystemClock")())
     head = cluster.log.head()
     form, encode = (
-        own(f"domain.state.snapshot_codec:{each}", "domain.state") for each in ("FORMAT", "encode_state")
+        own(f"domain.state.snapshots.codec:{each}", "domain.state") for each in ("FORMAT", "encode_state")
     )
     own("store.snapshots:Snapshots")(store, name, format=form).save(
         head.position, head.hash, encode(cluster.state)

@@ -17,9 +17,12 @@ from api_world import Api
 from cli_world import SETTINGS, Ganger
 from ganger.cli.main import ganger as command_line
 from ganger.domain.log.scheduler_version import SCHEDULER
+from ganger.live.journal import Journal
+from ganger.live.observer import Observer
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreError
 from ganger.store.health import check_readable
+from ganger.store.recorder_pages import RecorderPages
 from releases import surface
 from serving import serving
 
@@ -247,6 +250,18 @@ def test_an_exported_log_is_imported_whole(ganger, release, name):
 def test_a_backup_is_restored_whole(ganger, release):
     assert ganger("db", "restore", str(HERE / release / "backup.zst")).code == 0
     assert_whole(ganger, release)
+
+
+@pytest.mark.parametrize("release", sorted(path.parent.name for path in HERE.glob("*/schedule.db.gz")))
+def test_the_log_of_a_scheduler_is_decided_again_as_it_was(ganger, release):
+    Path("ganger.db").write_bytes(gzip.decompress((HERE / release / "schedule.db.gz").read_bytes()))
+    then = json.loads((HERE / release / "schedule.json").read_text())
+    assert ganger("log", "verify").code == 0
+    assert list(broken(then, json.loads(ganger("replay", "-o", "json").out))) == []
+    with closing(open_store("ganger.db", create=False)) as store:
+        pages = RecorderPages(store, "default")
+        pages.take_over()
+        assert list(Observer(Journal(pages.read())).keys_of("scheduling.volcano.sh", "PodGroup"))
 
 
 def test_a_log_of_the_first_format_is_read(ganger):
