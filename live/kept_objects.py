@@ -15,6 +15,7 @@ from ganger.domain.devices.resource_claims import EXTENDED_RESOURCE_ANNOTATION
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
 from ganger.domain.kube.versions.alpha_groups import WorkloadRef
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE
+from ganger.live.foreign.topologies import REQUIRING
 
 Quantity: TypeAlias = str | int | float
 Source: TypeAlias = msgspec.Raw | bytes | dict[str, Any]
@@ -37,10 +38,11 @@ COUNTED_ANNOTATIONS: Final = frozenset(
         *DEFAULT_CLASS_ANNOTATIONS,
         ENTRY_ANNOTATION,
         EXTENDED_RESOURCE_ANNOTATION,
+        *REQUIRING,
         SELECTED_NODE,
     }
 )
-"""The annotations that say to which group a Pod belongs, how large that is, or how a claim is bound."""
+"""The annotations that name the group of a Pod, its size or its topology, or say how a claim is bound."""
 
 # Kubernetes does not limit these in an Event of `v1`.
 _LONGEST_EVENT_TEXT: Final = 4096

@@ -29,7 +29,6 @@ from ganger.domain.kube.kinds import (
     WORKLOAD,
     Kind,
 )
-from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import (
     PAYLOADS,
@@ -47,9 +46,10 @@ from ganger.domain.log.unchecked_names import as_name
 from ganger.domain.state.gating import GANG_NAME
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.live.foreign.adapter import Adapter, ForeignGang
+from ganger.live.foreign.gang_members import member_of
+from ganger.live.foreign.gang_terms import GangTerms
 from ganger.live.foreign.groups import MadeGroup, groups_of
 from ganger.live.foreign.labelled import Labelled
-from ganger.live.foreign.minimums import GangMember, Minimums
 from ganger.live.foreign.registry import ADAPTERS, adapter_for, said_in
 from ganger.live.journal import Journal
 from ganger.live.kept_fields import upgrade_to_v1
@@ -179,7 +179,9 @@ class Observer:
         self._on_seen = on_seen
         self._known = journal.open("known", tuple[str, str], Known)
         self._members = Memberships(journal)
-        self._minimums = Minimums(journal)
+        self._terms = GangTerms(journal)
+        self._own_groups = journal.open("ownGroups", str, bytes)
+        """The manifest of each PodGroup of Kubernetes' own, without the terms that its Pods add."""
         self._schedules = schedules
         self._of_workloads = WorkloadGroups(journal)
         self._gangs = journal.open("gangs", tuple[str, str], _Gang)
@@ -214,6 +216,8 @@ class Observer:
                 key = yield from self._event(seen, at)
             if declared is not None:  # it may be a gang, too
                 key = yield from self._only_read.observe(declared, seen.object, seen.version, seen.change)
+                source = None if seen.change == "DELETED" else seen.object
+                yield from self._follow_terms(self._terms.put_job(declared.name, key, source))
         except UNREADABLE as error:
             yield from self.refuse(seen, error)
             if kind is RESOURCE_SLICE:
@@ -292,7 +296,7 @@ class Observer:
             self._known[POD.name, key] = now
         if group is not None and pod.spec.scheduling_group is None:
             yield from self._set_priority(group, now.priority)
-        yield from self._follow_minimums(self._minimums.put(key, self._as_member(pod, now)))
+        yield from self._follow_terms(self._terms.members.put(key, member_of(pod, group, self._schedules())))
         if verdicts:
             yield from self._add_verdicts(POD.name, key, verdicts, at)
         if known is not None and node is None and nominated != known.nominated:
@@ -310,24 +314,17 @@ class Observer:
             return GANG_NAME in (pod.metadata.labels or ())
         return self._members.system_of(group) is None
 
-    def _as_member(self, pod: KeptPod, now: Known) -> GangMember | None:
-        """What `pod` means for the minimum of a gang of another system; None if nothing."""
-        if now.group is None or pod.spec.scheduling_group is not None:
-            return None
-        if now.phase == "Succeeded":
-            return GangMember(now.group, now.owner, succeeded=True)
-        if now.node is not None or now.phase in TERMINAL_PHASES or pod.metadata.deletion_timestamp:
-            return None
-        adapter = next((each for each in ADAPTERS if each.gang_of(pod)), None)
-        gang = None if adapter is None else adapter.implied_by(pod)
-        scheduler = pod.spec.scheduler_name or DEFAULT_SCHEDULER
-        counts_ended = isinstance(adapter, Labelled) or scheduler in self._schedules()
-        return GangMember(now.group, now.owner, False, None if gang is None else gang.minimum, counts_ended)
-
-    def _follow_minimums(self, groups: Iterable[str]) -> Iterator[Payload]:
+    def _follow_terms(self, groups: Iterable[str]) -> Iterator[Payload]:
+        """Events for the Pods that no longer count for `groups`, and for the terms of those."""
         for group in groups:
+            for key in self._terms.members.take_leavers(group):
+                self._members.drop_pod(key)
+                yield from self._update_groups([key])
             if (named := self._gang_with.get(group)) is not None:
                 yield from self._record_groups(self._gangs[named])
+            elif (body := self._own_groups.get(group)) is not None:
+                uid = self._known[POD_GROUP.name, group].uid
+                yield from self._record_own_group(group, uid, msgspec.Raw(body))
 
     def _parents_of(self, pod: str) -> tuple[str | None, str | None]:
         known = self._known.get((POD.name, pod))
@@ -367,6 +364,8 @@ class Observer:
 
     def _group_of(self, pod: KeptPod, key: str) -> Generator[Payload, None, str | None]:
         """The key in the log of the group of `pod`. Tells of a gang that has no object."""
+        if self._terms.members.has_left(key):
+            return None
         namespace, own = pod.metadata.namespace, pod.spec.scheduling_group
         if own is not None and own.pod_group_name:
             check_name(own.pod_group_name)
@@ -374,24 +373,37 @@ class Observer:
             yield from self._change_groups(self._of_workloads.add_pod(pod))
             return f"{namespace}/{own.pod_group_name}"
         named_by = namings_of(pod)
+        is_alone = all(each.owner for each in named_by)
+        if made_up := is_alone and self._terms.gang_for_topology(pod, self._schedules()):
+            named_by += (Naming(Labelled.system, f"{namespace}/{made_up}"),)
         unnamed = self._members.add_pod(key, named_by)
         if unnamed:
             yield from self._drop_unnamed(unnamed)
         group = self._members.gang_of(key)
+        system = None if group is None else self._members.system_of(group)
+        if made_up and system is None:
+            return (yield from self._imply_gang(pod, Labelled.system, made_up, ForeignGang(1)))
         if group is None:
             return None
-        system = self._members.system_of(group)
         if system is not None and (system == named_by[0].system or named_by[0].system != Labelled.system):
             return group  # but the two labels go before the Workload that Kueue has for the same Pods
         adapter, name = next((each, name) for each in ADAPTERS if (name := each.gang_of(pod)))
         gang = adapter.implied_by(pod)
-        if gang is not None:
-            created, uid = pod.metadata.creation_timestamp, pod.metadata.uid
-            metadata = KeptMetadata(
-                creation_timestamp=created, name=as_name(name), namespace=namespace, uid=uid
-            )
-            yield from self._put_gang(adapter.system, _Gang(metadata, gang))
-        return self._members.gang_of(key)
+        return group if gang is None else (yield from self._imply_gang(pod, adapter.system, name, gang))
+
+    def _imply_gang(
+        self, pod: KeptPod, system: str, name: str, gang: ForeignGang
+    ) -> Generator[Payload, None, str | None]:
+        """Events for a gang that only Pods tell of; the group of `pod`."""
+        own = pod.metadata
+        metadata = KeptMetadata(
+            creation_timestamp=own.creation_timestamp,
+            name=as_name(name),
+            namespace=own.namespace,
+            uid=own.uid,
+        )
+        yield from self._put_gang(system, _Gang(metadata, gang))
+        return self._members.gang_of(own.key)
 
     def _drop_unnamed(self, namings: Iterable[Naming]) -> Iterator[Payload]:
         """No Pod names these gangs any more: those without an object are gone."""
@@ -413,7 +425,7 @@ class Observer:
             yield PodUpdated(key=key, group=group, node=known.node)
             if group is not None:
                 yield from self._set_priority(group, known.priority)
-            yield from self._follow_minimums(self._minimums.move(key, group))
+            yield from self._follow_terms(self._terms.members.move(key, group))
 
     # Other kinds
 
@@ -439,7 +451,10 @@ class Observer:
         body = converted(kind, version, body)
         if kind in GROUP_KINDS and self._members.system_of(key) != KUBERNETES:
             yield from self._make_way(key)
-        yield from self._record_object(kind, key, metadata.uid, body)
+        if kind is POD_GROUP:
+            yield from self._record_own_group(key, metadata.uid, body)
+        else:
+            yield from self._record_object(kind, key, metadata.uid, body)
         if kind is WORKLOAD:
             yield from self._change_groups(self._of_workloads.put_workload(key, body))
         yield from self._add_verdicts(kind.name, key, verdicts_of_group(conditions), at)
@@ -451,10 +466,23 @@ class Observer:
             if body is not None:
                 if self._members.system_of(key) != KUBERNETES:
                     yield from self._make_way(key)
-                yield from self._record_object(POD_GROUP, key, uid, body)
+                yield from self._record_own_group(key, uid, body)
             elif key not in self._gang_with:
                 yield from self._forget(POD_GROUP, key)
                 self._members.drop_group(key)
+
+    def _record_own_group(self, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
+        """The event for a PodGroup of Kubernetes' own, with the terms that the Pods of ganger add."""
+        logged = body
+        if self._terms.members.of(key):
+            if self._own_groups.get(key) != bytes(body):
+                self._check(POD_GROUP, key, body)
+            manifest = msgspec.json.decode(body)
+            spec = self._terms.applied_to(key, manifest.get("spec", {}))
+            if spec != manifest.get("spec", {}):
+                logged = msgspec.Raw(canonical({**manifest, "spec": spec}))
+        yield from self._record_object(POD_GROUP, key, uid, logged)
+        self._own_groups[key] = bytes(body)
 
     def _record_object(self, kind: Kind, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
         """The event for an object that is new or has changed."""
@@ -484,9 +512,11 @@ class Observer:
                 yield from self._only_read.drop_pod(key)
                 yield PodDeleted(key=key, group=known.group, node=known.node, uid=known.uid)
             yield from self._drop_unnamed(self._members.drop_pod(key))
-            yield from self._follow_minimums(self._minimums.put(key, None))
+            yield from self._follow_terms(self._terms.members.drop(key))
             yield from self._change_groups(self._of_workloads.drop_pod(key))
         elif known is not None:
+            if kind is POD_GROUP:
+                self._own_groups.pop(key)
             if kind is WORKLOAD:
                 yield from self._change_groups(self._of_workloads.put_workload(key, None))
             fields: dict[str, Any] = {"key": key, "uid": known.uid}
@@ -534,23 +564,24 @@ class Observer:
         yield from self._update_groups(members.pods_naming((metadata.key, *gang.owners, *names)))
 
     def _record_groups(self, gang: _Gang) -> Iterator[Payload]:
-        """Events for the groups of `gang`, with the priority of their first Pod, and the minimum that counts.
+        """Events for the groups of `gang`, with the priority of their first Pod, and the terms that count.
 
-        While that is unreadable the log has no group, so that its Pods wait for one.
+        While a minimum is unreadable the log has no group, so that its Pods wait for one.
         """
         groups = gang.groups
         found = (self._priorities[group.key] for group in groups if group.key in self._priorities)
         priority = next(found, 0)
         for group in groups:
             manifest = group.manifest
-            spec = {**manifest["spec"], "priority": priority}
-            if len(groups) == 1:
-                declared = spec["schedulingPolicy"]["gang"]["minCount"]
-                minimum = self._minimums.of(group.key, declared, has_object=gang.api_group is not None)
-                if minimum is None:
-                    yield from self._forget(group.kind, group.key)
-                    return
-                spec["schedulingPolicy"] = {"gang": {"minCount": minimum}}
+            spec = self._terms.applied_to(
+                group.key,
+                {**manifest["spec"], "priority": priority},
+                has_object=gang.api_group is not None,
+                unplaceable=gang.gang.unplaceable,
+            )
+            if spec is None:
+                yield from self._forget(group.kind, group.key)
+                return
             body = msgspec.Raw(canonical({**manifest, "spec": spec}))
             yield from self._record_object(group.kind, group.key, manifest["metadata"]["uid"], body)
 

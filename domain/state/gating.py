@@ -43,6 +43,8 @@ def hold_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Po
         if state.schedules and (text := _unreadable_size(oldest)):
             return Hold(Lane.INCOMPLETE, OWN_PLUGIN, text)
         return _incomplete(state.root_of(oldest.group))
+    if text := refused_topology(state, root):
+        return Hold(Lane.INCOMPLETE, OWN_PLUGIN, text)
     if state.schedules and state.of_other_schedulers(root):
         return None  # the attempt fails, and so says that the names differ
     if not state.forest.ready(root):
@@ -51,6 +53,14 @@ def hold_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Po
         return _terminating(oldest)
     held = _held_for_claims(state)
     return next((held[key] for key in waiting.pending if key in held), None) if held else None
+
+
+def refused_topology(state: State, root: Group) -> str:
+    """Why a topology that is required in the tree of `root` cannot be honoured; empty if none is refused."""
+    if state.observed is None:
+        return ""
+    leaves = (root,) if root.kind == POD_GROUP else state.forest.leaves(root.key)
+    return next((each.refusal for each in leaves if each.refusal), "")
 
 
 def _without_quorum(root: Group) -> Hold:

@@ -276,6 +276,8 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
     """A gang of another system: its Pods need not agree with it, nor with each other."""
     claims: GroupClaims = GroupClaims()
     alpha: AlphaOrigin | None = None
+    refusal: str = ""
+    """Why it is not tried: it requires a topology that ganger cannot honour."""
 
     @property
     def entries(self) -> tuple[ClaimEntry, ...]:

@@ -44,6 +44,9 @@ SYSTEM = "ganger.dev/system"
 NEEDS_NO_POD = "needsNoPod"
 """A field in the spec of a subgroup of another system whose minimum is 0, which `minCount` cannot be."""
 
+REFUSED_BECAUSE = "refusedBecause"
+"""A field in the spec of an observed PodGroup: why ganger cannot give it the topology that it requires."""
+
 _WHOLE_SECONDS = re.compile(r"[0-9]{1,10}")
 
 _MOST_DEVICES = 2**63 - 1
@@ -162,6 +165,7 @@ def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created
         foreign=foreign,
         claims=_group_claims(body) if "resourceClaims" in spec else _NO_CLAIMS,
         alpha=None if alpha is None else AlphaOrigin(alpha, "priority" in spec),
+        refusal=str(spec.get(REFUSED_BECAUSE, "")),
     )
 
 

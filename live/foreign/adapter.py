@@ -42,6 +42,7 @@ class ForeignGang(NamedTuple):
     of its object, where it has one; its Pods have a priority in any case. `pod_sets` are known for gangs
     that may have no Pods while they wait. If they are not, `requests` can have what all its Pods request
     together. `not_judged` are the fields that it sets, that limit where its Pods go, and that are not read.
+    `unplaceable` is a field that requires a topology, but names no node label.
     """
 
     minimum: int | None
@@ -53,6 +54,7 @@ class ForeignGang(NamedTuple):
     pod_sets: Sequence[PodSet] = ()
     requests: Mapping[str, str] = {}
     not_judged: Sequence[str] = ()
+    unplaceable: str = ""
 
 
 def size_in(pod: KeptPod, annotation: str) -> int | None:

@@ -36,13 +36,17 @@ class _VolcanoTopology(Kept):
     mode: str = "hard"
 
 
+class _VolcanoSubGroup(Kept):
+    network_topology: _VolcanoTopology | None = None
+
+
 class _VolcanoSpec(Kept):
     min_member: int = 1
     min_resources: dict[str, Quantity] = msgspec.field(default_factory=dict)
     min_task_member: dict[str, int] = msgspec.field(default_factory=dict)
     network_topology: _VolcanoTopology | None = None
     priority_class_name: str = ""
-    sub_group_policy: tuple[dict[str, Any], ...] = ()
+    sub_group_policy: tuple[_VolcanoSubGroup, ...] = ()
 
 
 class _VolcanoStatus(Kept):
@@ -82,6 +86,7 @@ class Volcano(Adapter):
             pod_sets=pod_sets,
             requests={} if pod_sets else requests,
             not_judged=list(_not_judged(group.spec)),
+            unplaceable=_hard_topology(group.spec),
         )
 
     def gang_of(self, pod: KeptPod) -> str | None:
@@ -112,10 +117,21 @@ def _not_judged(spec: _VolcanoSpec) -> Iterator[str]:
     """The minimum of a task counts only if those of all tasks do not exceed `minMember`."""
     if spec.min_task_member and 0 < sum(spec.min_task_member.values()) <= spec.min_member:
         yield MINIMUM_OF_TASKS
-    if spec.network_topology is not None and spec.network_topology.mode == "hard":
+    if _is_hard(spec.network_topology):
         yield NETWORK_TOPOLOGY
     if spec.sub_group_policy:
         yield "spec.subGroupPolicy"
+
+
+def _hard_topology(spec: _VolcanoSpec) -> str:
+    if _is_hard(spec.network_topology):
+        return NETWORK_TOPOLOGY
+    is_in_parts = any(_is_hard(each.network_topology) for each in spec.sub_group_policy)
+    return "spec.subGroupPolicy.networkTopology" if is_in_parts else ""
+
+
+def _is_hard(topology: _VolcanoTopology | None) -> bool:
+    return topology is not None and topology.mode == "hard"
 
 
 def requests_among(resources: Mapping[str, Quantity]) -> dict[str, str]:

@@ -3,9 +3,11 @@
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from msgspec.structs import replace
+
 from ganger.domain.state.conditions import UNSCHEDULABLE
 from ganger.domain.state.objects import POD_GROUP, POD_SCHEDULED, Condition, Pod
-from ganger.domain.state.queue import Entity
+from ganger.domain.state.queue import Entity, Lane
 from ganger.domain.state.state import State
 from ganger.live.scheduling.requests import pod_path
 from ganger.live.scheduling.status_patches import changed_conditions
@@ -48,15 +50,24 @@ def wanted_of(state: State, entity: Entity, pod: Pod, short: str = "") -> Wanted
         condition = Condition("False", UNSCHEDULABLE, _why_held(state, entity), entity.timestamp)
     elif condition is None or condition.reason == GATED:
         return None if pod.nominated is None else WantedOfPod(pod.key, pod.uid, None, pod.nominated)
+    elif condition.reason == UNSCHEDULABLE and (labels := _domains_of(state, pod)):
+        condition = replace(condition, message=f"{condition.message.removesuffix('.')}. {labels}")
     if short:
         condition = Condition("False", condition.reason, f"{short}; {condition.message}", condition.since)
     return WantedOfPod(pod.key, pod.uid, condition, pod.nominated)
 
 
+def _domains_of(state: State, pod: Pod) -> str:
+    """The texts of Kubernetes do not name the label of a topology constraint."""
+    groups = () if pod.group is None else state.root_of(pod.group).groups
+    labels = " and ".join(dict.fromkeys(each.topology_key for each in groups if each.topology_key))
+    return labels and f"The gang requires nodes with one value of the label {labels}."
+
+
 def _why_held(state: State, entity: Entity) -> str:
     assert entity.hold is not None
     group = None if entity.is_pod else state.group_of(entity.name)
-    if group is None:
+    if group is None or entity.hold.lane is Lane.INCOMPLETE:
         return entity.hold.text
     if state.waiting_pods(entity.name).gated:
         return f"another Pod of its gang is {entity.hold.text}"

@@ -20,11 +20,12 @@ from ganger.domain.state.snapshots.columns import GroupColumns, PodColumns, Spec
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import Specs
 
-FORMAT = 13
+FORMAT = 14
 """The version of the encoded form. Snapshots with another version are not used."""
 
-READABLE = (7, 8, 9, 10, 11, 12, FORMAT)
-"""The versions in which a window of a log may begin. Version 12 has no refused bindings and no short gangs.
+READABLE = (7, 8, 9, 10, 11, 12, 13, FORMAT)
+"""The versions in which a window of a log may begin. Version 13 has no refused topologies.
+Version 12 also has no refused bindings and no short gangs.
 Version 11 also has no kinds that are only read. Version 10 also has no `listed` kinds. Version 9 also
 has no volumes and claims. Version 8 also has no observed clusters. Version 7 also has no `absent` nodes, nor
 which deletions were observed: Pods on nodes that were missing then stay."""

@@ -252,6 +252,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     origins: Distinct[bool | AlphaOrigin] | None = None
     """`alpha` where a group has that, else `foreign`. None in snapshots that know neither."""
     claims: Distinct[GroupClaims] | None = None
+    refusals: Distinct[str] | None = None
 
     @classmethod
     def of(cls, groups: Sequence[Group]) -> "GroupColumns":
@@ -275,6 +276,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
             kinds=Distinct.of([group.kind for group in groups]),
             origins=Distinct.of([group.alpha or group.foreign for group in groups]),
             claims=Distinct.of([group.claims for group in groups]),
+            refusals=Distinct.of([group.refusal for group in groups]),
         )
 
     def read(self) -> list[Group]:
@@ -302,6 +304,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
             [origin is True for origin in origins],
             [GroupClaims()] * len(arrivals) if self.claims is None else self.claims.read(),
             [origin if isinstance(origin, AlphaOrigin) else None for origin in origins],
+            [""] * len(arrivals) if self.refusals is None else self.refusals.read(),
         )
 
 

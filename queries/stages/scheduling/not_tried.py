@@ -25,6 +25,7 @@ class NotTried(Check):
         "scheduling.minimum",
         "scheduling.missingGroup",
         "scheduling.missingClaim",
+        "scheduling.refusedTopology",
         "scheduling.inLine",
     )
 
@@ -68,6 +69,12 @@ def _gated(case: Case, waiter: Waiter) -> Finding:
         return _finding(waiter, "missingClaim", lacks, (waiter.claim_gate.text,))
     stands = next_step_of(case.state, entity, case.now)
     if entity.hold is not None and entity.hold.lane is Lane.INCOMPLETE:
+        if entity.hold.plugin == OWN_PLUGIN and case.state.group_of(entity.name) is not None:
+            found = _finding(waiter, "refusedTopology", ("ganger cannot honour its topology",), (stands,))
+            instead = (
+                "require one node label for the whole gang, or make the topology a preferred or soft one"
+            )
+            return replace(found, remedies=advice("fixTopology", instead))
         if entity.hold.plugin == OWN_PLUGIN:
             found = _finding(waiter, "minimum", ("its minimum cannot be read",), (stands,))
             return replace(

@@ -1,0 +1,202 @@
+"""The Pods of each gang, as far as its minimum and its topology follow from them."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.live.foreign.labelled import Labelled
+from ganger.live.foreign.registry import ADAPTERS
+from ganger.live.foreign.topologies import Required, required_of_pod
+from ganger.live.journal import Journal
+from ganger.live.kept_objects import KeptPod
+from ganger.live.read_kinds.keeping import owner_among
+
+_USUAL_NAME: Final = "ganger"
+"""A record or a dump does not say for which names ganger decides. Its answers must be the same."""
+
+
+class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A Pod of `group` that has not failed. The fields and their order are in users' stores.
+
+    Of the Pods of other schedulers, only those are members that are pending or have `succeeded`.
+    """
+
+    group: str
+    owner: str | None
+    succeeded: bool
+    minimum: int | None = None
+    """What a pending one says; None if that is unreadable."""
+    counts_ended: bool = False
+    """Whether its scheduler counts the members that have succeeded."""
+    owner_uid: str = ""
+    is_ours: bool = False
+    is_bound: bool = False
+    is_terminating: bool = False
+    created: str = ""
+    required: tuple[Required, ...] = ()
+
+    @property
+    def is_active(self) -> bool:
+        return not (self.succeeded or self.is_terminating)
+
+    @property
+    def is_pending(self) -> bool:
+        return self.is_active and not self.is_bound
+
+
+def is_ours(pod: KeptPod, schedules: Sequence[str]) -> bool:
+    """Whether ganger is the scheduler of `pod`."""
+    return (pod.spec.scheduler_name or DEFAULT_SCHEDULER) in (schedules or (_USUAL_NAME,))
+
+
+def owner_uid_of(pod: KeptPod) -> str:
+    """The uid of what `owner_among` names; empty without an owner."""
+    owners = pod.metadata.owner_references
+    return next((each for each in owners if each.controller), owners[0]).uid if owners else ""
+
+
+def required_by(pod: KeptPod) -> tuple[Required, ...]:
+    """The topologies that `pod` itself requires."""
+    if not (annotations := pod.metadata.annotations):
+        return ()
+    return tuple(required_of_pod(annotations, pod.metadata.labels or {}, pod.spec.node_selector or {}))
+
+
+def member_of(pod: KeptPod, group: str | None, schedules: Sequence[str]) -> GangMember | None:
+    """What `pod` means for `group`; None if nothing."""
+    if group is None or pod.status.phase == "Failed":
+        return None
+    metadata, ours = pod.metadata, is_ours(pod, schedules)
+    succeeded, is_bound = pod.status.phase == "Succeeded", bool(pod.spec.node_name)
+    is_terminating = bool(metadata.deletion_timestamp)
+    if not ours and (pod.spec.scheduling_group or (not succeeded and (is_bound or is_terminating))):
+        return None
+    owner, owner_uid = owner_among(metadata.owner_references), owner_uid_of(pod)
+    if succeeded:
+        return GangMember(group, owner, True, owner_uid=owner_uid)
+    adapter = None if is_bound else next((each for each in ADAPTERS if each.gang_of(pod)), None)
+    minimum = 1 if adapter is None else (gang := adapter.implied_by(pod)) and gang.minimum
+    if not ours:
+        return GangMember(group, owner, False, minimum or None, isinstance(adapter, Labelled), owner_uid)
+    return GangMember(
+        group,
+        owner,
+        succeeded=False,
+        minimum=minimum or None,
+        counts_ended=True,
+        owner_uid=owner_uid,
+        is_ours=True,
+        is_bound=is_bound,
+        is_terminating=is_terminating,
+        created=metadata.creation_timestamp or "",
+        required=required_by(pod),
+    )
+
+
+class GangMembers:
+    """Equal members are kept together, so that no answer takes longer for a larger gang."""
+
+    def __init__(self, journal: Journal) -> None:
+        self._members = journal.open("gangMembers", str, GangMember)
+        self._left = journal.open("leftGang", str, bool)
+        """The Pods that name a gang, but belong to an earlier run of it."""
+        self._pods: dict[str, dict[GangMember, set[str]]] = {}
+        self._by_owner: dict[str, set[GangMember]] = {}
+        for pod, member in self._members.items():
+            self._index(pod, member)
+
+    def __iter__(self) -> Iterator[str]:
+        """The groups that have members."""
+        return iter(self._pods)
+
+    def of(self, group: str) -> Mapping[GangMember, set[str]]:
+        """The keys of the Pods that are each member."""
+        return self._pods.get(group, {})
+
+    def groups_of(self, owner_uid: str) -> set[str]:
+        return {each.group for each in self._by_owner.get(owner_uid, ())}
+
+    def has_pending(self, group: str) -> bool:
+        return any(each.is_pending for each in self.of(group))
+
+    def has_left(self, pod: str) -> bool:
+        return pod in self._left
+
+    def put(self, pod: str, member: GangMember | None) -> list[str]:
+        """Say what `pod` is now; return the groups that must be looked at again."""
+        before = self._members.get(pod)
+        if before == member:
+            return []
+        if before is not None:
+            self._remove(pod, before)
+        if member is not None:
+            self._members[pod] = member
+            self._index(pod, member)
+        groups = [each.group for each in (before, member) if each is not None and self._matters(each)]
+        if before is not None and before.succeeded and any(each.is_active for each in self.of(before.group)):
+            groups.append(before.group)  # else the members that still run would seem too few
+        return list(dict.fromkeys(groups))
+
+    def _matters(self, changed: GangMember) -> bool:
+        """One more of the same, or one less, changes nothing for a gang of which none has succeeded."""
+        members = self.of(changed.group)
+        is_news = len(members.get(changed, ())) <= 1 or any(each.succeeded for each in members)
+        return is_news and self.has_pending(changed.group)
+
+    def move(self, pod: str, group: str | None) -> list[str]:
+        """`put` for a Pod of which only the group has changed."""
+        before = self._members.get(pod)
+        if before is None or group is None:
+            return self.put(pod, None)
+        return self.put(pod, msgspec.structs.replace(before, group=group))
+
+    def drop(self, pod: str) -> list[str]:
+        """`put` for a Pod that is gone."""
+        self._left.pop(pod)
+        return self.put(pod, None)
+
+    def take_leavers(self, group: str) -> list[str]:
+        """Take out the Pods that must not count for the pending members of `group`, and return them.
+
+        They are terminating, or their job was made again and the garbage collector has not reached them yet.
+        While no member is pending they stay, so that a gang which is preempted or deleted is still one.
+        """
+        members = self.of(group)
+        pending = [each for each in members if each.is_pending]
+        leavers = sorted(
+            (pod, each)
+            for each, pods in members.items()
+            if any(each.is_terminating or _replaces(new, each) for new in pending)
+            for pod in pods
+        )
+        for pod, member in leavers:
+            self._remove(pod, member)
+            self._left[pod] = True
+        return [pod for pod, _ in leavers]
+
+    def _index(self, pod: str, member: GangMember) -> None:
+        self._pods.setdefault(member.group, {}).setdefault(member, set()).add(pod)
+        self._by_owner.setdefault(member.owner_uid, set()).add(member)
+
+    def _remove(self, pod: str, member: GangMember) -> None:
+        self._members.pop(pod)
+        members, of_owner = self._pods[member.group], self._by_owner[member.owner_uid]
+        members[member].remove(pod)
+        if not members[member]:
+            del members[member]
+            of_owner.remove(member)
+        if not members:
+            del self._pods[member.group]
+        if not of_owner:
+            del self._by_owner[member.owner_uid]
+
+
+def _replaces(new: GangMember, old: GangMember) -> bool:
+    return (
+        old.is_bound
+        and new.owner == old.owner
+        and new.owner_uid != old.owner_uid
+        and new.created >= old.created
+    )

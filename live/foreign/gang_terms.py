@@ -1,0 +1,75 @@
+"""The terms on which a gang starts: its minimum and its topology, as its Pods and their jobs make them.
+
+The observer writes them into the group in the log. So the cycle needs no rule for Jobs or annotations, and
+a log is decided again by the terms that it has.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from ganger.domain.log.unchecked_names import as_name
+from ganger.domain.state.stored_manifests import REFUSED_BECAUSE
+from ganger.live.foreign.gang_members import GangMembers, is_ours, owner_uid_of, required_by
+from ganger.live.foreign.gang_owners import GangOwners
+from ganger.live.foreign.minimums import minimum_of
+from ganger.live.foreign.topologies import Required, constraint_of
+from ganger.live.jobs.registry import READER_OF
+from ganger.live.journal import Journal
+from ganger.live.kept_objects import KeptPod, Source
+from ganger.live.read_kinds.keeping import owner_among
+
+
+class GangTerms:
+    """Follows the `members` of all gangs, and their jobs."""
+
+    def __init__(self, journal: Journal) -> None:
+        self.members = GangMembers(journal)
+        self._owners = GangOwners(journal)
+
+    def put_job(self, kind: str, key: str, source: Source | None) -> list[str]:
+        """Say what an object is now, None if it is gone; return the groups that must be looked at again."""
+        groups: set[str] = set()
+        for owner in self._owners.put(kind, key, source) if kind in READER_OF else ():
+            groups |= self.members.groups_of(owner.uid)
+            if owner.progress is not None:
+                groups.add(owner.progress.gang or "")
+            elif owner.required:  # its Pods can be further down
+                groups.update(self.members)
+        return sorted(filter(self.members.has_pending, groups))
+
+    def gang_for_topology(self, pod: KeptPod, schedules: Sequence[str]) -> str | None:
+        """The name of a gang for a Pod that names none, but requires a topology: one for each owner."""
+        if not is_ours(pod, schedules):
+            return None
+        if not required_by(pod) and not any(self._owners.required_by(owner_uid_of(pod))):
+            return None
+        owner = owner_among(pod.metadata.owner_references) or f"Pod/{pod.metadata.name}"
+        return as_name(owner.replace("/", "-").lower())
+
+    def applied_to(
+        self, group: str, spec: Mapping[str, Any], *, has_object: bool = True, unplaceable: str = ""
+    ) -> dict[str, Any] | None:
+        """The `spec` of a group with its terms; None if a minimum is unreadable.
+
+        `unplaceable` is a field of its object that requires a topology without a node label.
+        """
+        members, found = self.members.of(group), dict(spec)
+        if "minCount" in (gang := spec.get("schedulingPolicy", {}).get("gang") or {}):
+            minimum = minimum_of(members, self._owners, gang["minCount"], has_object=has_object)
+            if minimum is None:
+                return None
+            found["schedulingPolicy"] = {"gang": {**gang, "minCount": minimum}}
+        if ours := [each for each in members if each.is_ours and each.is_active]:
+            required = [Required(unplaceable)] if unplaceable else []
+            for each in ours:
+                required += (*each.required, *self._owners.required_by(each.owner_uid))
+            own = next(
+                (each["key"] for each in (spec.get("schedulingConstraints") or {}).get("topology") or ()),
+                None,
+            )
+            label, refusal = constraint_of(required, own)
+            if label != own:
+                found["schedulingConstraints"] = {"topology": [{"key": label}]}
+            if refusal:
+                found[REFUSED_BECAUSE] = refusal
+        return found
