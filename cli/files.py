@@ -1,5 +1,6 @@
 """Manifests from files, folders, archives and standard input."""
 
+import shlex
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
@@ -68,10 +69,12 @@ def read_manifests(
     *,
     recursive: bool = False,
     also: Callable[[dict[str, Any]], object] | None = None,
+    if_saved_cluster: str = "",
 ) -> Manifests:
     """The manifests in `paths`. The files of a folder are read in the order of their names; `-` is standard
     input. Kinds that do not matter for scheduling are skipped, and a note counts them. A job stands for
-    its Pods. What the caller takes `also` stays as it is.
+    its Pods. What the caller takes `also` stays as it is. `if_saved_cluster` ends a warning for each path
+    that looks like one.
 
     Raises CannotDo if a path does not exist or there are no manifests, and BadRequest with file, document,
     line and column for malformed files.
@@ -79,7 +82,10 @@ def read_manifests(
     documents: list[Document] = []
     skipped: Counter[str] = Counter()
     for path in paths:
-        for document in _documents_in(path, recursive=recursive):
+        found = list(_documents_in(path, recursive=recursive))
+        if if_saved_cluster and _is_saved_cluster([each.value for each in found]):
+            warn(f"{path} looks like a saved cluster, {if_saved_cluster} {shlex.quote(str(path))}")
+        for document in found:
             if also is not None and also(document.value):
                 documents.append(document)
             elif is_skipped(document.value):
@@ -94,6 +100,18 @@ def read_manifests(
     for kind in sorted(CHANGE_PODS & skipped.keys()):
         warn(f"a {kind} can change or refuse Pods, which ganger does not take into account")
     return Manifests(documents)
+
+
+def _is_saved_cluster(objects: Sequence[Any]) -> bool:
+    """Whether these are Nodes with their Pods, or several objects besides Nodes that a server has written."""
+
+    def has(manifest: Any, part: str, field: str) -> bool:
+        return isinstance(manifest.get(part), dict) and field in manifest[part]
+
+    others = [each for each in objects if each.get("kind") != "Node"]
+    written = sum(has(each, "metadata", "uid") for each in others)
+    has_nodes = len(others) < len(objects)
+    return written + has_nodes > 1 or (has_nodes and any(has(each, "spec", "nodeName") for each in others))
 
 
 def _with_pods_for_job(document: Document) -> list[Document]:

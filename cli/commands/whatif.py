@@ -1,11 +1,12 @@
 """`ganger whatif`."""
 
 import click
+from click.core import ParameterSource
 
 from ganger.cli import options
 from ganger.cli.commands.delete import target_in
 from ganger.cli.console import note, out_of_date, print_json, print_text
-from ganger.cli.files import naming_the_place, read_configuration, read_manifests
+from ganger.cli.files import Manifests, naming_the_place, read_configuration, read_manifests
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
 from ganger.cli.source.choose import open_questions
@@ -104,7 +105,7 @@ def command(
         namespace=namespace,
         config=None if config is None else read_configuration(config),
         delete=_targets(deleted, deleted_files, namespace, recursive=recursive),
-        apply=read_manifests(files, recursive=recursive, also=declared_for) if files else None,
+        apply=_applied(files, recursive=recursive) if files else None,
     )
     with open_questions(settings, server, writable=save is not None) as questions:
         found = questions.whatif(Simulation(changes, at, span, deadline, save, all_waiting))
@@ -120,6 +121,22 @@ def command(
         )
         note(f"Saved as cluster {save}: ganger --cluster {save} {commands}")
     return 0 if found.same else 1
+
+
+def _applied(files: tuple[str, ...], *, recursive: bool) -> Manifests:
+    """The manifests of `-f`. For `why`, that flag names the cluster, so users give a dump here by mistake."""
+    context = click.get_current_context()
+    named = (
+        (context, ("sources", "context", "kubeconfig", "server")),
+        (context.find_root(), ("store", "cluster")),
+    )
+    has_source = any(
+        each.get_parameter_source(name) is ParameterSource.COMMANDLINE
+        for each, names in named
+        for name in names
+    )
+    hint = "" if has_source else "but -f applies it as a change to another one. To ask about it, use --from"
+    return read_manifests(files, recursive=recursive, also=declared_for, if_saved_cluster=hint)
 
 
 def _targets(

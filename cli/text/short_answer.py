@@ -39,10 +39,14 @@ _LATE: Final = (Effect.UNKNOWN, Effect.CLEARED)
 
 
 class _Fact(NamedTuple):
-    """A `text` that begins a line. Its `end` stays if it is cut."""
+    """A `text` that begins a line. Its `end` stays if it is cut. Its `commands` follow it, and only it."""
 
     text: str
     end: str = ""
+    commands: Sequence[str] = ()
+
+    def with_commands(self, most: int | None = None) -> list[str]:
+        return [*self.lines(most), *(f"  {each}" for each in self.commands)]
 
     def lines(self, most: int | None = None) -> list[str]:
         whole = _wrapped(self.text + self.end, _TEXT_WIDTH)
@@ -70,15 +74,17 @@ class _Passage(NamedTuple):
         return sum(len(fact.lines(_LINES_OF_A_FACT)) for fact in self.facts)
 
     def whole(self) -> list[str]:
-        return [line for fact in self.facts for line in fact.lines()]
+        return [line for fact in self.facts for line in fact.with_commands()]
 
     def within(self, most: int) -> list[str]:
+        """Commands do not count."""
         lines: list[str] = []
         for fact in self.facts if most >= self.size else self.shorter or self.facts:
             left = min(most - len(lines), _LINES_OF_A_FACT)
             if left <= 0 or (lines and fact.end and left < min(len(fact.lines()), _LINES_OF_A_FACT)):
                 break  # a later remedy is more harmful, so it does not take the place of this one
-            lines += fact.lines(left)
+            lines += fact.with_commands(left)
+            most += len(fact.commands)
         return lines
 
 
@@ -194,9 +200,10 @@ def _help(answer: Explanation, *, searched: bool, is_brief: bool) -> Iterator[_F
         if change.remains:
             yield _Fact(change.change + result)
         elif is_brief and change.others:
-            yield _Fact(_shortened(change.change, max(_TEXT_WIDTH - len(result), _TEXT_WIDTH // 2)), result)
+            brief = _shortened(change.change, max(_TEXT_WIDTH - len(result), _TEXT_WIDTH // 2))
+            yield _Fact(brief, result, change.commands)
         else:
-            yield _Fact(change.change, result)
+            yield _Fact(change.change, result, change.commands)
     if not answer.would_help:
         yield _Fact(why_no_help(answer) if searched else "not searched for, since --deadline is 0")
     if answer.would_help_cut_off:

@@ -49,7 +49,6 @@ def _page(
         page.gap()
         page.fact("More", ("--level 2 shows all of this answer" if is_cut else "", FAINT))
         _voices(page, explanation)
-        _commands(page, explanation)
     elif explanation.job is None:
         page.line("  ", explanation.summary or explanation.note)
         page.gap()
@@ -80,15 +79,6 @@ def _voices(page: TextLines, explanation: Explanation) -> None:
         page.fact("Message", (explanation.summary, FAINT))
     elif explanation.waiting_since is not None:
         page.fact("Said by", "nothing is known of what its scheduler says")
-
-
-def _commands(page: TextLines, explanation: Explanation) -> None:
-    """The commands that make the changes, each in one line for copying."""
-    for change in explanation.would_help:
-        if change.commands:
-            page.fact("To do so", (f"# {change.change}", FAINT))
-        for command in change.commands:
-            page.labelled("", command)
 
 
 def _status(page: TextLines, explanation: Explanation, *, past: bool) -> None:

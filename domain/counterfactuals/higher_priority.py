@@ -5,13 +5,11 @@ from functools import partial
 from typing import NamedTuple
 
 from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, unchanged
+from ganger.domain.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import Manifest, PutObject
 from ganger.domain.state.objects import POD_GROUP, PREEMPT_LOWER
-
-_HIGHEST = 1_000_000_000
-"""The highest priority that a user may set. Source: Kubernetes, HighestUserDefinablePriority."""
 
 
 class _Class(NamedTuple):
@@ -54,7 +52,8 @@ def _existing(context: SearchContext) -> list[_Class]:
     return sorted(
         _Class(facts.value, name, known=True)
         for name, facts in context.state.priority_classes.items()
-        if context.entity.priority < facts.value <= _HIGHEST and facts.preemption_policy == PREEMPT_LOWER
+        if context.entity.priority < facts.value <= HIGHEST_USER_PRIORITY
+        and facts.preemption_policy == PREEMPT_LOWER
     )
 
 
@@ -63,7 +62,7 @@ def _new(context: SearchContext) -> list[_Class]:
     values = {priority + 1 for priority in context.state.bound_priorities}
     values |= {priority + 1 for priority in context.state.group_priorities}
     taken = {facts.value for facts in context.state.priority_classes.values()}
-    wanted = (value for value in values - taken if context.entity.priority < value <= _HIGHEST)
+    wanted = (value for value in values - taken if context.entity.priority < value <= HIGHEST_USER_PRIORITY)
     return sorted(_Class(value, _name(context, value), known=False) for value in wanted)
 
 

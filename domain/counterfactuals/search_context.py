@@ -1,11 +1,12 @@
 """The input of a search for helpful changes, and edits that recreate the waiting objects."""
 
 from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import cached_property
 
 from ganger.domain.counterfactuals.changes import as_asked
 from ganger.domain.counterfactuals.claims.waiting_claims import WaitingClaims
+from ganger.domain.counterfactuals.protected_pods import ProtectedPods
 from ganger.domain.counterfactuals.shortfall import RoomShortfall
 from ganger.domain.findings.edits import Manifest, RecreateObjects, Rewrite
 from ganger.domain.kube.pod_shape import PodShape
@@ -13,9 +14,6 @@ from ganger.domain.kube.taints import Taint
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-
-_OF_NODES = ("DaemonSet", "Node")
-"""The owners of Pods that come back on the same node. A static Pod is owned by its Node."""
 
 
 @dataclass(frozen=True)
@@ -31,7 +29,6 @@ class SearchContext:
     stored: Callable[[str, str], Manifest]
     workload_of: Callable[[Pod], str | None]
     imposed: Collection[tuple[str, str]] = ()
-    _daemons: set[object] = field(default_factory=set, init=False)
 
     @cached_property
     def waiting(self) -> list[Pod]:
@@ -92,23 +89,12 @@ class SearchContext:
         return self.state.entity_name(pod) == self.entity.name
 
     @cached_property
-    def _workloads(self) -> set[str]:
-        """What has made the waiting Pods."""
-        first_of_group = {pod.group: pod for pod in reversed(self.waiting)}
-        return {made for pod in first_of_group.values() if (made := self.workload_of(pod)) is not None}
+    def _protected(self) -> ProtectedPods:
+        return ProtectedPods(self.state, self.waiting, self.workload_of)
 
     def may_delete(self, pod: Pod) -> bool:
-        """Whether `pod` is of another job, and would not be made again on its node.
-
-        This reads the manifest of `pod`, but only of one Pod of a DaemonSet: that owns all with its labels.
-        """
-        if (pod.namespace, pod.labels) in self._daemons or self.is_own(pod):
-            return False
-        made_by = self.workload_of(pod)
-        is_daemon = made_by is not None and made_by.partition("/")[0].partition(".")[0] in _OF_NODES
-        if is_daemon and pod.labels:
-            self._daemons.add((pod.namespace, pod.labels))
-        return not is_daemon and made_by not in self._workloads
+        """Whether `pod` is of another job, and neither this job nor the cluster may need it."""
+        return not (self.is_own(pod) or self._protected.include([pod]))
 
     def recreated_pods(self, pods: Iterable[Pod], rewrite: Rewrite) -> RecreateObjects:
         """The edit that deletes `pods` and creates them again, changed by `rewrite`."""

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.search_budget import CutOff, SearchBudget
 from ganger.domain.explaining.explanation import HelpfulChange
+from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.harm import least_harm_first
 from ganger.domain.findings.phrase import Audience, Ref, few_of, refs_in
@@ -57,6 +58,7 @@ def helpful_changes(remedies: Iterable[Remedy], audience: Audience) -> tuple[Hel
 
 def _shown(remedy: Remedy, audience: Audience) -> HelpfulChange:
     named = (*remedy.subjects, *(ref.subject for ref in refs_in([remedy.phrase])))
+    is_safe = remedy.proved or not any(isinstance(each, DeleteObject) for each in remedy.edits)
     return HelpfulChange(
         change=audience.text(remedy.phrase),
         proved=remedy.proved,
@@ -65,7 +67,7 @@ def _shown(remedy: Remedy, audience: Audience) -> HelpfulChange:
         before=remedy.before,
         after=remedy.after,
         evicts=tuple(key for key in remedy.evicts if audience.sees(f"Pod/{key}")),
-        commands=remedy.commands if all(map(audience.sees, named)) else (),
+        commands=remedy.commands if is_safe and all(map(audience.sees, named)) else (),
         remains=audience.text(remedy.remains),
         loses=tuple(each for each in remedy.loses if audience.sees(each.subject)),
         gains=tuple(filter(audience.sees, remedy.gains)),

@@ -1,11 +1,12 @@
 """Who else gains or loses by a remedy, by its edits and the result of its test. Nothing more is run."""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.counterfactuals.protected_pods import ProtectedPods
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Loss, Remedy
 from ganger.domain.findings.harm import Harm, harm_of
@@ -18,6 +19,7 @@ from ganger.domain.kube.taints import PREFER_NO_SCHEDULE, tolerated
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Pod
+from ganger.live.jobs.owners import owner_of
 from ganger.live.jobs.viewing import view_of
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.stages.case import SCHEDULED_KINDS, Case
@@ -27,16 +29,16 @@ _OPEN_NODES: Final = frozenset(("addNodes", "repairDevices", "uncordon", "untain
 
 
 def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
-    """`remedy` with its `loses` and `gains`; None if it would stop a Pod of the job itself."""
-    stopped = _stopped(case, remedy)
+    """`remedy` with its `loses` and `gains`; None if it ends a Pod of the job itself, or a protected one."""
+    ended = _ended(case, remedy)
+    is_forced = "delete" in remedy.kind.split("+")  # else it waits until they end by themselves
+    stopped = [pod for pod in ended if is_forced or pod.key in remedy.evicts]
     rooms = _rooms(case, remedy, stopped)
-    if not stopped and not rooms:
+    if not ended and not rooms:
         return remedy
     own = case.ref if case.record is None else job_of(case.cluster, case.state, case.record)
-    by_job: dict[Ref, list[Pod]] = defaultdict(list)
-    for pod in stopped:
-        by_job[job_of(case.cluster, case.state, pod)].append(pod)
-    if own in by_job:
+    by_job = _by_job(case, stopped)
+    if own in by_job or any(case.once(_protected).include(pods) for pods in _by_job(case, ended).values()):
         return None
     waiting = (
         job_of(case.cluster, case.state, pod)
@@ -67,10 +69,26 @@ def in_few_words(remedy: Remedy, audience: Audience) -> str:
     return "; ".join(words)
 
 
-def _stopped(case: Case, remedy: Remedy) -> list[Pod]:
-    """The Pods on nodes that are preempted or deleted. One that is waited for ends by itself."""
+def _by_job(case: Case, pods: Iterable[Pod]) -> dict[Ref, list[Pod]]:
+    by_job: dict[Ref, list[Pod]] = defaultdict(list)
+    for pod in pods:
+        by_job[job_of(case.cluster, case.state, pod)].append(pod)
+    return by_job
+
+
+def _protected(case: Case) -> ProtectedPods:
+    from ganger.queries.trials.planned_pods import planned
+
+    plan = planned(case)
+    return ProtectedPods(
+        case.state, plan.pods, lambda pod: owner_of(plan.trial.manifest_at(pod.manifest)["metadata"])
+    )
+
+
+def _ended(case: Case, remedy: Remedy) -> list[Pod]:
+    """The Pods on nodes that are preempted, deleted or waited for."""
     state, keys = case.state, list(remedy.evicts)
-    for edit in remedy.edits if "delete" in remedy.kind.split("+") else ():
+    for edit in remedy.edits:
         if not isinstance(edit, DeleteObject):
             continue
         if edit.kind == "Pod":

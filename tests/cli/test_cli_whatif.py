@@ -177,3 +177,14 @@ def test_what_still_waits_in_a_cluster_of_another_scheduler(ganger: Ganger, fold
         "\nStill waiting\n  PodGroup/default/gang: it needs 3 nodes with 8 nvidia.com/gpu free, 1 has that"
         in told.out
     )
+
+
+def test_a_dump_after_f_is_applied_with_a_warning(book: MemoryCluster, ganger: Ganger, folder: Path) -> None:
+    dump = [node("n3", gpu=8), pod("old", nodeName="n3")]
+    (folder / "dump.yaml").write_text(yaml.safe_dump_all(dump))
+    found, named = (ganger(*source, "whatif", "-f", "dump.yaml") for source in ((), ("--store", "ganger.db")))
+
+    assert "dump.yaml looks like a saved cluster" in found.err
+    assert "use --from dump.yaml" in found.err
+    assert (found.code, named.code, named.err) == (1, 1, "")
+    assert "Node/n3 created" in found.out

@@ -71,12 +71,11 @@ def test_our_answer_comes_first_and_the_message_once_below():
         "               4 by this job, 4 by Job eval",
         "  After that   there is room on the nodes for both",
         "  Would help   raise the quota to 12 (tested)",
+        "                 kubectl patch …",
         "               wait for Job eval (tested)",
         "",
         "  Said by      job-controller, since 1970-01-01T00:00:00Z; ganger agrees",
         "               exceeded quota: cap",
-        "  To do so     # raise the quota to 12",
-        "               kubectl patch …",
     ]
 
 

@@ -6,7 +6,6 @@ from functools import reduce
 from operator import getitem
 from typing import Any, Final, NamedTuple
 
-from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Manifest
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -132,13 +131,12 @@ def resubmit(case: Case, how: str, change: Callable[[dict[str, Any]], object] | 
 
 
 def deletion(ref: Ref) -> Remedy:
-    """Delete an object of the core API."""
+    """Delete a policy of the namespace. It has no command: nothing would bring the policy back."""
     return Remedy(
         kind="deletePolicy",
         phrase=("delete ", ref),
         edits=(DeleteObject(ref.kind, ref.key),),
         subjects=(ref.subject,),
-        commands=(kubectl_delete(ref),),
     )
 
 

@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from typing import Any
 
-from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.live.creation.refusals import CreationRefusal
@@ -65,7 +64,8 @@ def _objection(
     remedies = [Remedy(kind="repairWebhook", phrase=repair)]
     if configuration is not None:
         phrase = ("delete ", configuration, ", if it is left over")
-        remedies.append(Remedy(kind="deletePolicy", phrase=phrase, commands=(kubectl_delete(configuration),)))
+        # No command: its server may only be down, and other namespaces rely on it.
+        remedies.append(Remedy(kind="deletePolicy", phrase=phrase))
     clause = (f"the API server could not call the webhook {refusal.name}",)
     return Objection((clause, *where), tuple(remedies))
 

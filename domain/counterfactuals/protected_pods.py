@@ -1,0 +1,86 @@
+"""The running Pods that no remedy may stop.
+
+A trial shows only that the waiting Pods get nodes. It does not show that the job then runs, or that the
+cluster still works. So a remedy leaves alone whatever either of them may need.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Final
+
+from ganger.domain.counterfactuals.claims.waiting_claims import WaitingClaims
+from ganger.domain.kube.pod_affinity import Namespaces, PodTerms, near, spread_over
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+
+_OF_NODES: Final = ("DaemonSet", "Node")
+"""The owners of Pods that come back on the same node. A static Pod is owned by its Node."""
+
+_SERVICES: Final = ("Deployment", "RayCluster", "ReplicaSet", "ReplicationController", "StatefulSet")
+"""The owners of Pods that serve others: operators, webhooks, databases, the head of a cluster."""
+
+HIGHEST_USER_PRIORITY: Final = 1_000_000_000
+"""Source: Kubernetes, HighestUserDefinablePriority."""
+
+
+class ProtectedPods:
+    """What must go on running while `waiting` get room. `workload_of` gives `Job/default/llama`."""
+
+    def __init__(
+        self, state: State, waiting: Iterable[Pod], workload_of: Callable[[Pod], str | None]
+    ) -> None:
+        self._state, self._workload_of = state, workload_of
+        self._waiting = list({(pod.group, pod.spec): pod for pod in waiting}.values())
+        self._workloads = set(filter(None, map(workload_of, self._waiting)))
+        self._claims = WaitingClaims(state, self._waiting)
+        requested = (name for pod in self._waiting for name, _ in pod.spec.shape.requests)
+        self._devices = {name for name in requested if "/" in name}
+        self._daemons: set[object] = set()
+
+    def include(self, pods: Sequence[Pod]) -> bool:
+        """Whether `pods`, which are of one job, must stay.
+
+        This reads a manifest, but only one for a DaemonSet: that owns all Pods with its labels.
+        """
+        first = pods[0]
+        if (first.namespace, first.labels) in self._daemons or any(map(self._may_be_needed, pods)):
+            return True
+        made_by = self._workload_of(first)
+        kind = (made_by or "").partition("/")[0].partition(".")[0]
+        if kind in _OF_NODES and first.labels:
+            self._daemons.add((first.namespace, first.labels))
+        if kind in _OF_NODES or made_by in self._workloads:
+            return True
+        return kind in _SERVICES and not self._hold_devices(pods)
+
+    def _hold_devices(self, pods: Sequence[Pod]) -> bool:
+        requested = (pod.spec.shape.requested(name) for pod in pods for name in self._devices)
+        return any(requested) or bool(self._claims.held_by(pods))
+
+    def _may_be_needed(self, other: Pod) -> bool:
+        is_tied = any(
+            _is_tied(pod, other, self._state.nodes.pods_on_nodes.namespaces) for pod in self._waiting
+        )
+        return is_tied or other.subject in self._workloads or _is_of_system(other)
+
+
+def _is_tied(pod: Pod, other: Pod, namespaces: Namespaces) -> bool:
+    """Whether `pod` wants `other` near, or has a rule for its peers: one that selects both of them."""
+    both, terms = (pod.spec.peer, other.spec.peer), pod.spec.peer.terms or PodTerms()
+    liked = (*terms.affinity, *(each.term for each in terms.preferred if each.weight > 0))
+    if any(near(term, other.spec.peer, namespaces) for term in liked):
+        return True
+    if pod.namespace != other.namespace:
+        return False
+    apart = (*terms.anti_affinity, *(each.term for each in terms.preferred))
+    return any(all(near(term, each, namespaces) for each in both) for term in apart) or any(
+        all(spread_over(rule, pod.namespace, each) for each in both) for rule in pod.spec.shape.spread
+    )
+
+
+def _is_of_system(pod: Pod) -> bool:
+    """By the priorities that Kubernetes keeps for itself, and by the usual names of such namespaces."""
+    return (
+        pod.spec.priority > HIGHEST_USER_PRIORITY
+        or pod.namespace.startswith(("kube-", "openshift-"))
+        or pod.namespace.endswith(("-system", "-operator"))
+    )
