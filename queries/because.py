@@ -19,5 +19,4 @@ def because(cluster: Cluster, subject: str, now: int) -> str:
     )
     if headline is None:
         return ""
-    audience = Audience(ref.namespace, lambda other: Ref.of(other).namespace in ("", ref.namespace))
-    return shown_finding(headline, audience).text
+    return shown_finding(headline, Audience.tenant(ref.namespace)).text

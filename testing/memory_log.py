@@ -6,6 +6,7 @@ from ganger.domain.explaining.explain import attempt_at, explain
 from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.explaining.question import Binding
 from ganger.domain.explaining.recorded_attempt import RecordedAttempt
+from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
@@ -74,7 +75,9 @@ class MemoryLog:
         if binding is not None:
             position = max(at for at in self._attempts() if at < binding.position)
         attempt = None if position is None else self._recorded(position)
-        return explain(self.state, kind, key, now=self.now, attempt=attempt, binding=binding)
+        return explain(self.state, kind, key, now=self.now, attempt=attempt, binding=binding).shown(
+            Audience()
+        )
 
     def _attempts(self) -> list[int]:
         return [event.position for event in self.events if isinstance(event.payload, ev.GroupAttempted)]

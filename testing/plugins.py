@@ -11,6 +11,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.phrase import Audience, phrase
 from ganger.domain.kube.node_facts import node_facts
 from ganger.domain.kube.pod_affinity import peer_of
 from ganger.domain.kube.pod_shape import PodShape, shape_of
@@ -61,7 +62,8 @@ def _refusals(plugin: NodeFilter, columns: NodeColumns, shape: PodShape) -> list
     refused = [node.name for node in columns.facts if plugin.rules_out(node, shape)]
     at_once = [columns.names[row] for row in plugin.refused(columns, shape).nonzero()[0].tolist()]
     assert at_once == refused, f"refused() and rules_out() differ: {at_once}, {refused}"
-    return [f"refuses {refused}", *(plugin.explain(shape, ClusterFacts(columns.facts)) if refused else ())]
+    said = plugin.explain(shape, ClusterFacts(columns.facts)) if refused else ()
+    return [f"refuses {refused}", *(Audience().text(phrase(each)) for each in said)]
 
 
 def _shape(pod: Manifest, *, labels: bool) -> PodShape:

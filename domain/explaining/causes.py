@@ -4,7 +4,8 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.explanation import Cause, CauseKind
+from ganger.domain.explaining.analysis import RootCause
+from ganger.domain.explaining.explanation import CauseKind
 from ganger.domain.explaining.findings_by_group import FindingsByGroup, lacks_places_for_more
 from ganger.domain.explaining.misfits.nearly_suitable import clauses, suitability
 from ganger.domain.explaining.misfits.why_none_fits import WhyNoneFits, misfit_of, objects_of, resource_of
@@ -13,6 +14,7 @@ from ganger.domain.explaining.question import Question
 from ganger.domain.explaining.recorded_attempt import names
 from ganger.domain.explaining.topology_domains import best_domain, domains_line, kind_of_domain
 from ganger.domain.explaining.uncounted_members import uncounted
+from ganger.domain.findings.phrase import phrase
 from ganger.domain.kube.readable_amounts import readable
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.log.events import GroupFinding, ShapeFinding
@@ -23,7 +25,7 @@ from ganger.domain.state.state import State
 _OF_CLAIMS = (CauseKind.VOLUMES, CauseKind.RESOURCE_CLAIMS)
 
 
-def cause_of_hold(question: Question, group: Group) -> Cause | None:
+def cause_of_hold(question: Question, group: Group) -> RootCause | None:
     """Why a gated tree is not in the queue: the path to the first group that lacks something itself.
 
     If a parent does not exist, the path ends there. None for a group that is in no tree.
@@ -41,22 +43,21 @@ def cause_of_hold(question: Question, group: Group) -> Cause | None:
     gated = last.kind == POD_GROUP and bool(question.state.members_of(last.key).gated)
     why = uncounted(question.state, last) if last.kind == POD_GROUP else ()
     said = (held(question, last), *why)
-    return Cause(
+    return RootCause(
         kind=CauseKind.GATES if gated else CauseKind.MINIMUM,
         path=tuple(each.subject for each in path),
-        text="; ".join(said),
-        clauses=said,
+        clauses=tuple(map(phrase, said)),
     )
 
 
-def _gap_above(chain: Chain) -> Cause | None:
+def _gap_above(chain: Chain) -> RootCause | None:
     if chain.missing is None or len(chain.groups) < 2:
         return None
     last = chain.groups[-1]
-    return Cause(
+    return RootCause(
         kind=CauseKind.MISSING_GROUP,
         path=(chain.missing, *(each.subject for each in reversed(chain.groups))),
-        text=f"{last.parent}, the parent of {last.kind} {last.name}, does not exist",
+        clauses=((f"{last.parent}, the parent of {last.kind} {last.name}, does not exist",),),
     )
 
 
@@ -75,7 +76,7 @@ def _lacking(state: State, tree: Tree) -> list[Group]:
     return [tree.group, *(below[0] if below else ())]
 
 
-def cause_of_refusal(state: State, found: FindingsByGroup, group: Group) -> Cause | None:
+def cause_of_refusal(state: State, found: FindingsByGroup, group: Group) -> RootCause | None:
     """Why the tree of `group`, or `group` alone, was refused; None if it was not."""
     root = state.forest.chain(group.kind, group.key).root
     if root is None:
@@ -128,7 +129,7 @@ def _decisive_child(found: FindingsByGroup, above: GroupFinding) -> GroupFinding
     return own[-1] if own else None
 
 
-def _cause(state: State, found: FindingsByGroup, path: list[GroupFinding]) -> Cause:
+def _cause(state: State, found: FindingsByGroup, path: list[GroupFinding]) -> RootCause:
     last = path[-1]
     shapes = found.shapes.get(last.group, ())
     held = next((each for each in reversed(path) if each.topology_key is not None), None)
@@ -141,14 +142,13 @@ def _cause(state: State, found: FindingsByGroup, path: list[GroupFinding]) -> Ca
         text = domains_line(last, where=_inside(path[:-1]))
         said = (text, *_where_others_run(state, last), *(misfit.reasons if misfit.kind in _OF_CLAIMS else ()))
         misfit = WhyNoneFits(CauseKind.TOPOLOGY, said, resource=best.resource or misfit.resource)
-    text, *more = misfit.clauses
+    first, *more = misfit.clauses
     if not last.placements and (where := _inside(path)):
-        text += f",{where}"
-    return Cause(
+        first = (*first, f",{where}")
+    return RootCause(
         kind=misfit.kind,
         path=tuple(each.group for each in path),
-        text="; ".join((text, *more)),
-        clauses=(text, *more),
+        clauses=(first, *more),
         objects=misfit.objects,
         pods=names(pods),
         resource=misfit.resource,
@@ -191,7 +191,7 @@ def _misfit(state: State, last: GroupFinding, shapes: Sequence[ShapeFinding], *,
         return needed
     found = misfit_of(state, shape)
     first, *more = found.clauses
-    return found._replace(reasons=(f"{_had(last, names(shape.pods)[0])}: {first}", *more), on_nodes=())
+    return found._replace(reasons=((f"{_had(last, names(shape.pods)[0])}: ", *first), *more), on_nodes=())
 
 
 def _nodes_needed(state: State, last: GroupFinding, shape: ShapeFinding) -> WhyNoneFits | None:
@@ -224,15 +224,14 @@ def _nodes_needed(state: State, last: GroupFinding, shape: ShapeFinding) -> WhyN
     )
 
 
-def cause_of_misfit(state: State, shape: ShapeFinding) -> Cause | None:
+def cause_of_misfit(state: State, shape: ShapeFinding) -> RootCause | None:
     """Why a single Pod does not fit on any node; None if only Kubernetes' text says why."""
     misfit = misfit_of(state, shape)
     if not shape.nodes and misfit.kind is CauseKind.PLUGIN:
         return None
-    return Cause(
+    return RootCause(
         kind=misfit.kind,
         path=tuple(f"Pod/{key}" for key in shape.pods),
-        text="; ".join(misfit.clauses),
         clauses=misfit.clauses,
         objects=misfit.objects,
         pods=names(shape.pods),
@@ -240,7 +239,7 @@ def cause_of_misfit(state: State, shape: ShapeFinding) -> Cause | None:
     )
 
 
-def cause_of_failed_filter(state: State, shape: ShapeFinding) -> Cause | None:
+def cause_of_failed_filter(state: State, shape: ShapeFinding) -> RootCause | None:
     """Why a filter has failed for the member in `shape`; None if only Kubernetes' text says why."""
     cause, pod = cause_of_misfit(state, shape), state.pods.get(shape.pods[0])
     if cause is None or pod is None or pod.group is None:

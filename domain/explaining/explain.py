@@ -1,6 +1,6 @@
 """Explains why an object is placed, waits or is gated, from the State and its last attempt.
 
-A pure function: the same State, time and attempt give the same explanation. The caller reads from the log
+A pure function: the same State, time and attempt give the same analysis. The caller reads from the log
 what is not in the State: the attempt that the verdict comes from (at position `attempt_at`) and the binding
 of a Pod.
 """
@@ -8,6 +8,7 @@ of a Pod.
 from collections.abc import Mapping
 from typing import Any
 
+from ganger.domain.explaining.analysis import Analysis
 from ganger.domain.explaining.explanation import Explanation, LogMoment, ObjectRef, VerdictKind, title
 from ganger.domain.explaining.groups import explain_group
 from ganger.domain.explaining.other_kinds import explain_kept, explain_node
@@ -44,8 +45,8 @@ def explain(
     eviction: Evicted | None = None,
     next_step: str = "",
     unread_nodes: frozenset[str] = frozenset(),
-) -> Explanation:
-    """The explanation of the object at `now` (microseconds). Raises KeyError if it does not exist.
+) -> Analysis:
+    """The analysis of the object at `now` (microseconds). Raises KeyError if it does not exist.
 
     `attempt` is the one at `attempt_at`, or else the one that bound the object. `binding` is that of a Pod;
     without it the Pod counts as created on its node. `next_step` says what comes next if another scheduler
@@ -63,9 +64,9 @@ def explain(
             return explain_kept(question, kind, state.other_objects[kind][key])
 
 
-def explain_system_class(state: State, name: str, body: Mapping[str, Any], *, now: int) -> Explanation:
-    """The explanation of a PriorityClass that every cluster has, with the manifest `body`."""
-    return Explanation(
+def explain_system_class(state: State, name: str, body: Mapping[str, Any], *, now: int) -> Analysis:
+    """The analysis of a PriorityClass that every cluster has, with the manifest `body`."""
+    return Analysis(
         object=ref_of("PriorityClass", name, body["metadata"]["uid"]),
         at=LogMoment(position=state.position, time=rfc3339_micro(now)),
         verdict=VerdictKind.PRESENT,

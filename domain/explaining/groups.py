@@ -5,8 +5,9 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
+from ganger.domain.explaining.analysis import Analysis
 from ganger.domain.explaining.eviction import eviction_part
-from ganger.domain.explaining.explanation import Explanation, OnNode
+from ganger.domain.explaining.explanation import OnNode
 from ganger.domain.explaining.misfits.member_outcomes import given_up
 from ganger.domain.explaining.next_try import next_step_of
 from ganger.domain.explaining.question import (
@@ -18,7 +19,7 @@ from ganger.domain.explaining.question import (
     ref_of,
     refused,
 )
-from ganger.domain.explaining.recorded_attempt import attempt_part, finding_of, names, shapes_part
+from ganger.domain.explaining.recorded_attempt import attempt_part, finding_of, names, refused_shapes
 from ganger.domain.explaining.trees import in_tree
 from ganger.domain.explaining.waiting.assumed_pods import assumed_below, binding_note, members_on_nodes
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
@@ -28,13 +29,13 @@ from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
 
 
-def explain_group(question: Question, group: Group) -> Explanation:
-    """The explanation of a PodGroup or a CompositePodGroup."""
+def explain_group(question: Question, group: Group) -> Analysis:
+    """The analysis of a PodGroup or a CompositePodGroup."""
     state = question.state
     bound = state.bound_below(group.kind, group.key)
     entity = state.entity_with(group.kind, group.key)
     ended = ended_below(state) if entity is None else Counter[str | None]()
-    explanation = Explanation(
+    analysis = Analysis(
         object=ref_of(group.kind, group.key, group.uid),
         at=question.at,
         verdict=group_verdict(question, group, entity, ended),
@@ -46,26 +47,26 @@ def explain_group(question: Question, group: Group) -> Explanation:
         evicted=eviction_part(question, whole=group.disruption is not None),
     )
     if entity is None:
-        return in_tree(question, _without_waiting(question, explanation, group, ended), group)
-    return in_tree(question, _waiting(question, explanation, group, entity), group)
+        return in_tree(question, _without_waiting(question, analysis, group, ended), group)
+    return in_tree(question, _waiting(question, analysis, group, entity), group)
 
 
 def _without_waiting(
-    question: Question, explanation: Explanation, group: Group, ended: Counter[str | None]
-) -> Explanation:
+    question: Question, analysis: Analysis, group: Group, ended: Counter[str | None]
+) -> Analysis:
     """A group without waiting members: all are placed or have ended, or there are none."""
     state = question.state
     leaves = state.leaves_of(group.kind, group.key)
-    on_nodes, over = sum(len(each.pods) for each in explanation.bound), sum(ended[leaf] for leaf in leaves)
+    on_nodes, over = sum(len(each.pods) for each in analysis.bound), sum(ended[leaf] for leaf in leaves)
     if on_nodes or over:
         short = "" if over else below_minimum(state, group)
         parts = [f"{members_on_nodes(on_nodes, assumed_below(state, group))}{short}"] if on_nodes else []
         parts += [f"{over} finished"] if over else []
         return replace(
-            explanation,
+            analysis,
             note=f"{', '.join(parts)}, none pending{_members_note(state, group)}{_deletion_note(group)}",
         )
-    return replace(explanation, note=f"{_without_members(state, group)}{_deletion_note(group)}")
+    return replace(analysis, note=f"{_without_members(state, group)}{_deletion_note(group)}")
 
 
 def _without_members(state: State, group: Group) -> str:
@@ -79,31 +80,31 @@ def _without_members(state: State, group: Group) -> str:
     return "its groups have no Pods" if leaves else "it has no PodGroups"
 
 
-def _waiting(question: Question, explanation: Explanation, group: Group, entity: Entity) -> Explanation:
+def _waiting(question: Question, analysis: Analysis, group: Group, entity: Entity) -> Analysis:
     state = question.state
     stands = question.next_step or next_step_of(state, entity, question.now)
-    if explanation.bound:
-        on_nodes = sum(len(each.pods) for each in explanation.bound)
+    if analysis.bound:
+        on_nodes = sum(len(each.pods) for each in analysis.bound)
         leaves = state.leaves_of(group.kind, group.key)
         waiting = sum(len(state.members_of(leaf).pending) for leaf in leaves)
         running = members_on_nodes(on_nodes, assumed_below(state, group))
         stands = f"{running}, {waiting} pending{_members_note(state, group)}; {stands}"
-    explanation = replace(
-        in_queue(question, explanation, entity),
+    analysis = replace(
+        in_queue(question, analysis, entity),
         summary=_summary(question, group, entity),
         note=f"{stands}{_deletion_note(group)}",
     )
     found = finding_of(question.attempt, group.subject)
     if entity.hold is not None or question.attempt is None or found is None:
-        return explanation
+        return analysis
     fitted, untried = given_up(found)
-    explanation = replace(
-        explanation,
-        shapes=shapes_part(state, question.attempt.findings.shapes),
+    analysis = replace(
+        analysis,
+        refused=refused_shapes(state, question.attempt.findings.shapes),
         fitted=names(fitted),
         untried=names(untried),
     )
-    return refused(question, explanation, entity)
+    return refused(question, analysis, entity)
 
 
 def _summary(question: Question, group: Group, entity: Entity) -> str:

@@ -5,7 +5,8 @@ Kubernetes' texts have the two values, but no names.
 
 from collections.abc import Sequence
 
-from ganger.domain.explaining.explanation import Cause, CauseKind
+from ganger.domain.explaining.analysis import RootCause
+from ganger.domain.explaining.explanation import CauseKind
 from ganger.domain.explaining.topology_domains import kind_of_domain
 from ganger.domain.kube.wording import number_of, pods_named
 from ganger.domain.scheduling.cycle import pending_in
@@ -16,7 +17,7 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 
-def cause_of_error(state: State, entity: Entity, broken: Rule) -> Cause | None:
+def cause_of_error(state: State, entity: Entity, broken: Rule) -> RootCause | None:
     """What must change so that `entity`, which has groups, no longer breaks the rule `broken`.
 
     None if it no longer breaks the rule.
@@ -35,7 +36,7 @@ def cause_of_error(state: State, entity: Entity, broken: Rule) -> Cause | None:
     return next((cause for cause in causes if cause is not None), None)
 
 
-def cause_of_difference(state: State, entity: Entity) -> Cause | None:
+def cause_of_difference(state: State, entity: Entity) -> RootCause | None:
     """How members of `entity`, which has groups, differ although they must not; None if they do not."""
     tree = state.tree_of(entity)
     members = [pod for leaf in tree.leaves() for pod in pending_in(state, leaf)]
@@ -69,7 +70,7 @@ def _rank(pod: Pod) -> tuple[str, int, str]:
     return (spec.scheduler, spec.priority, spec.preemption_policy)
 
 
-def _too_deep(tree: Tree) -> Cause | None:
+def _too_deep(tree: Tree) -> RootCause | None:
     """The path to the first of the deepest groups, if the tree has too many levels."""
     if tree.levels <= LEVELS:
         return None
@@ -78,14 +79,14 @@ def _too_deep(tree: Tree) -> Cause | None:
         path.append(max(path[-1].children, key=lambda child: child.levels))
     last = path[-1].group
     where = f"is {len(path)} levels deep, the limit is {LEVELS}"
-    return Cause(
+    return RootCause(
         kind=CauseKind.MEMBERS,
         path=tuple(each.group.subject for each in path),
-        text=f"{last.kind} {last.name} {where}",
+        clauses=((f"{last.kind} {last.name} {where}",),),
     )
 
 
-def _differing_groups(state: State, root: Group) -> Cause | None:
+def _differing_groups(state: State, root: Group) -> RootCause | None:
     odd = differing_groups(state, root)
     if not odd:
         return None
@@ -99,10 +100,10 @@ def _differing_groups(state: State, root: Group) -> Cause | None:
     if len(odd) > 1:
         more = len(odd) - 1
         text += f"; {more} more {number_of(more, 'group differs', 'groups differ')} from it"
-    return Cause(kind=CauseKind.MEMBERS, path=_path(state, first), text=text)
+    return RootCause(kind=CauseKind.MEMBERS, path=_path(state, first), clauses=((text,),))
 
 
-def _differing_pods(state: State, root: Group, members: Sequence[Pod]) -> Cause:
+def _differing_pods(state: State, root: Group, members: Sequence[Pod]) -> RootCause:
     odd = differing_pods(state, root, members)
     first, *_ = odd
     alike = [pod for pod in odd if _rank(pod) == _rank(first)]
@@ -118,15 +119,15 @@ def _differing_pods(state: State, root: Group, members: Sequence[Pod]) -> Cause:
     runs = "" if first.node is None else f" on {first.node}" if len(alike) == 1 else " on nodes"
     who = f"{pods_named(alike)}{runs} {'has' if len(alike) == 1 else 'have'}"
     leaf = state.groups[str(first.group)]
-    return Cause(
+    return RootCause(
         kind=CauseKind.MEMBERS,
         path=_path(state, leaf),
-        text=f"{who} {what}",
+        clauses=((f"{who} {what}",),),
         pods=tuple(pod.name for pod in alike),
     )
 
 
-def _scattered(state: State, group: Group, broken: Rule) -> Cause | None:
+def _scattered(state: State, group: Group, broken: Rule) -> RootCause | None:
     """The error that members of `group` run in more than one domain, or on a node without a domain."""
     if group.topology_key is None:
         return None
@@ -140,7 +141,9 @@ def _scattered(state: State, group: Group, broken: Rule) -> Cause | None:
         text = f"all members must run in one {kind_of_domain(group.topology_key)}, but there are {apart}"
     else:
         return None
-    return Cause(kind=CauseKind.MEMBERS, path=_path(state, group), text=text, topology_key=group.topology_key)
+    return RootCause(
+        kind=CauseKind.MEMBERS, path=_path(state, group), clauses=((text,),), topology_key=group.topology_key
+    )
 
 
 def places_of(state: State, group: Group) -> dict[str | None, list[Pod]]:

@@ -6,9 +6,10 @@ from collections.abc import Iterable
 from ganger.domain.explaining.explanation import EntityAhead, QueuePlace
 from ganger.domain.explaining.queue_listing import what_helps
 from ganger.domain.explaining.uncounted_members import uncounted
+from ganger.domain.findings.phrase import Listed, Phrase
 from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
-from ganger.domain.kube.wording import named, number_of, so_many
+from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Members, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, ChangeKind, Entity, Lane, LastOutcome
@@ -115,27 +116,28 @@ def next_step_of(state: State, entity: Entity, now: int) -> str:
             return f"retried {what_helps(state, entity)}"
 
 
-def awaited_victims(state: State, victims: Iterable[str]) -> str:
+def awaited_victims(state: State, victims: Iterable[str]) -> Phrase:
     """Which of `victims`, keys of Pods, must end before `entity` fits; empty if all have ended."""
     ending = [pod for key in victims if (pod := state.pods.get(key)) is not None and not pod.terminal]
     since = [pod.deletion.at for pod in ending if pod.deletion is not None]
     if not since:
-        return ""
+        return ()
     more = f" and {len(ending) - 1} more" if len(ending) > 1 else ""
-    return (
-        f"it waits for Pod {ending[0].key}{more} to end, evicted at {rfc3339(min(since))}{_grace_of(ending)}"
-    )
+    evicted = f"{more} to end, evicted at {rfc3339(min(since))}"
+    return ("it waits for ", Listed.of(ending[0].subject), evicted, *_grace_of(ending))
 
 
-def _grace_of(ending: Iterable[Pod]) -> str:
+def _grace_of(ending: Iterable[Pod]) -> Phrase:
     """How long Pods that are being deleted may take; empty if there is no limit."""
     asked = [(pod, pod.deletion) for pod in ending if pod.deletion is not None]
-    kept = [pod for pod, deletion in asked if pod.held_back and not deletion.grace]
-    if kept:
-        pods = f"{number_of(len(kept), 'Pod', 'Pods')} {named(str(pod.key) for pod in kept)}"
-        return f"; {pods} {number_of(len(kept), 'stays', 'stay')} until its finalizers are removed"
+    if kept := [pod.subject for pod, deletion in asked if pod.held_back and not deletion.grace]:
+        return (
+            "; ",
+            Listed.of(*kept),
+            f" {number_of(len(kept), 'stays', 'stay')} until its finalizers are removed",
+        )
     until = max((each.at + each.grace * SECOND for _, each in asked if each.grace), default=None)
-    return "" if until is None else f", grace period until {rfc3339(until)}"
+    return () if until is None else (f", grace period until {rfc3339(until)}",)
 
 
 def _held(state: State, entity: Entity) -> str:

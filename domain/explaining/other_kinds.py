@@ -1,6 +1,7 @@
 """Explains nodes, and kinds of objects that are not scheduled."""
 
-from ganger.domain.explaining.explanation import Capacity, Explanation, OnNode, VerdictKind
+from ganger.domain.explaining.analysis import Analysis
+from ganger.domain.explaining.explanation import Capacity, OnNode, VerdictKind
 from ganger.domain.explaining.question import Question, ref_of
 from ganger.domain.explaining.volumes.unbound import binding_of
 from ganger.domain.kube.node_facts import NodeFacts
@@ -12,7 +13,7 @@ from ganger.domain.state.objects import NodeRecord, StoredObject
 from ganger.domain.state.state import State
 
 
-def explain_node(question: Question, record: NodeRecord) -> Explanation:
+def explain_node(question: Question, record: NodeRecord) -> Analysis:
     """Capacity and Pods of the node, and why it accepts no Pods, if so."""
     state = question.state
     facts = state.nodes.facts(record.key)
@@ -25,7 +26,7 @@ def explain_node(question: Question, record: NodeRecord) -> Explanation:
         note += "; it is cordoned (spec.unschedulable)"
     if facts.taints:
         note += f"; its taints are {', '.join(map(written, facts.taints))}"
-    return Explanation(
+    return Analysis(
         object=ref_of("Node", record.key, record.uid),
         at=question.at,
         verdict=VerdictKind.UNSCHEDULABLE if facts.unschedulable else VerdictKind.PRESENT,
@@ -53,14 +54,14 @@ def _capacity(state: State, facts: NodeFacts) -> tuple[Capacity, ...]:
     return tuple(capacity)
 
 
-def explain_kept(question: Question, kind: str, kept: StoredObject) -> Explanation:
+def explain_kept(question: Question, kind: str, kept: StoredObject) -> Analysis:
     """An object that is not scheduled."""
     note = "it exists; this kind of object is not scheduled"
     if kind == "PriorityClass":
         note = f"it gives priority {question.state.priority_classes[kept.key].value}"
     if kind == "PersistentVolumeClaim":
         note = _volume_claim_note(question.state, kept.key)
-    return Explanation(
+    return Analysis(
         object=ref_of(kind, kept.key, kept.uid),
         at=question.at,
         verdict=VerdictKind.PRESENT,

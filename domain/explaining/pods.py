@@ -2,16 +2,17 @@
 
 from msgspec.structs import replace
 
+from ganger.domain.explaining.analysis import Analysis
 from ganger.domain.explaining.causes import cause_of_misfit
 from ganger.domain.explaining.eviction import eviction_part
-from ganger.domain.explaining.explanation import Explanation, OnNode, VerdictKind
+from ganger.domain.explaining.explanation import OnNode, VerdictKind
 from ganger.domain.explaining.misfits.member_outcomes import shape_outcomes
 from ganger.domain.explaining.next_try import next_step_of
 from ganger.domain.explaining.question import Question, in_queue, quorum_part, ref_of, refused
 from ganger.domain.explaining.recorded_attempt import (
     attempt_part,
     names,
-    shapes_part,
+    refused_shapes,
 )
 from ganger.domain.explaining.trees import in_tree
 from ganger.domain.explaining.waiting.assumed_pods import binding_note
@@ -24,11 +25,11 @@ from ganger.domain.state.queue import Entity, LastOutcome
 _REJECTED = (VerdictKind.UNSCHEDULABLE, VerdictKind.WAITING_ON_PREEMPTION)
 
 
-def explain_pod(question: Question, pod: Pod) -> Explanation:
-    """The explanation of `pod`."""
+def explain_pod(question: Question, pod: Pod) -> Analysis:
+    """The analysis of `pod`."""
     state = question.state
     group = None if pod.group is None else state.groups.get(pod.group)
-    explanation = Explanation(
+    analysis = Analysis(
         object=ref_of("Pod", pod.key, pod.uid),
         at=question.at,
         verdict=VerdictKind.PRESENT,
@@ -38,28 +39,28 @@ def explain_pod(question: Question, pod: Pod) -> Explanation:
         evicted=eviction_part(question),
         group=None if group is None else group.subject,
     )
-    explanation = _explained(question, explanation, pod)
-    return explanation if group is None else in_tree(question, explanation, group)
+    analysis = _explained(question, analysis, pod)
+    return analysis if group is None else in_tree(question, analysis, group)
 
 
-def _explained(question: Question, explanation: Explanation, pod: Pod) -> Explanation:
+def _explained(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
     state = question.state
     standing = state.stage_of(pod)
     if standing is PodStage.PENDING:
-        return _waiting(question, explanation, pod)
+        return _waiting(question, analysis, pod)
     if pod.key in state.assumed:
-        return _assumed(question, explanation, pod)
+        return _assumed(question, analysis, pod)
     if pod.node is not None:
-        return _placed(question, explanation, pod)
+        return _placed(question, analysis, pod)
     if standing is PodStage.ENDED:
-        return replace(explanation, note=f"it finished ({pod.phase}) and never had a node")
+        return replace(analysis, note=f"it finished ({pod.phase}) and never had a node")
     scheduler = pod.spec.scheduler
     return replace(
-        explanation, note=f"it uses another scheduler: spec.schedulerName is {scheduler}{_deletion_note(pod)}"
+        analysis, note=f"it uses another scheduler: spec.schedulerName is {scheduler}{_deletion_note(pod)}"
     )
 
 
-def _placed(question: Question, explanation: Explanation, pod: Pod) -> Explanation:
+def _placed(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
     binding, attempt = question.binding, question.attempt
     node = str(pod.node)
     is_observed = question.state.observed is not None
@@ -71,7 +72,7 @@ def _placed(question: Question, explanation: Explanation, pod: Pod) -> Explanati
     if question.is_gone(node):
         note += " (no longer in the cluster)"
     return replace(
-        explanation,
+        analysis,
         verdict=VerdictKind.SCHEDULED,
         summary="" if binding is None else successfully_assigned(pod.key, node),
         note=f"{note}{_bound_by(question)}{_deletion_note(pod)}",
@@ -81,9 +82,9 @@ def _placed(question: Question, explanation: Explanation, pod: Pod) -> Explanati
     )
 
 
-def _assumed(question: Question, explanation: Explanation, pod: Pod) -> Explanation:
+def _assumed(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
     return replace(
-        _placed(question, explanation, pod),
+        _placed(question, analysis, pod),
         verdict=VerdictKind.WAITING_ON_BINDING,
         summary="",
         note=f"the scheduler chose {pod.node}; it {binding_note(question.state, pod)}{_deletion_note(pod)}",
@@ -107,25 +108,25 @@ def _deletion_note(pod: Pod) -> str:
     return f"; it was deleted at {rfc3339(deletion.at)}, with a grace period of {deletion.grace}s"
 
 
-def _waiting(question: Question, explanation: Explanation, pod: Pod) -> Explanation:
+def _waiting(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
     state, attempt = question.state, question.attempt
     entity = state.entity_of(pod)
     assert entity is not None, "a pending Pod waits as an entity"
     verdict = _verdict(pod, entity)
-    explanation = replace(
-        in_queue(question, explanation, entity),
+    analysis = replace(
+        in_queue(question, analysis, entity),
         verdict=verdict,
         summary=_summary(pod, entity),
         note=f"{_note(question, pod, entity, verdict)}{_deletion_note(pod)}",
         attempts=pod.attempts,
     )
     if attempt is None or verdict not in (*_REJECTED, VerdictKind.SCHEDULER_ERROR):
-        return explanation
+        return analysis
     own = [shape for shape in attempt.findings.shapes if pod.key in shape.pods]
-    explanation = replace(explanation, shapes=shapes_part(state, own or attempt.findings.shapes))
+    analysis = replace(analysis, refused=refused_shapes(state, own or attempt.findings.shapes))
     if entity.is_pod and own:
-        explanation = replace(explanation, cause=cause_of_misfit(state, own[0]))
-    return refused(question, explanation, entity)
+        analysis = replace(analysis, cause=cause_of_misfit(state, own[0]))
+    return refused(question, analysis, entity)
 
 
 def _verdict(pod: Pod, entity: Entity) -> VerdictKind:

@@ -1,4 +1,4 @@
-"""The input of explanations, and common parts for Pods and groups."""
+"""The input of analyses, and common parts for Pods and groups."""
 
 from collections import Counter
 from typing import NamedTuple
@@ -6,8 +6,9 @@ from typing import NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from ganger.domain.explaining.analysis import Analysis
 from ganger.domain.explaining.devices.unusable_claims import cause_of_claim_gate
-from ganger.domain.explaining.explanation import Explanation, Gate, LogMoment, ObjectRef, Quorum, VerdictKind
+from ganger.domain.explaining.explanation import Gate, LogMoment, ObjectRef, Quorum, VerdictKind
 from ganger.domain.explaining.next_try import (
     awaited_victims,
     line_of,
@@ -69,7 +70,7 @@ class Question(NamedTuple):
 
 
 def ref_of(kind: str, key: str, uid: str) -> ObjectRef:
-    """The reference to an object in an explanation."""
+    """The reference to an object in an analysis."""
     namespace, _, name = key.rpartition("/")
     return ObjectRef(kind=kind, namespace=namespace or None, name=name, uid=uid)
 
@@ -171,13 +172,13 @@ def ended_below(state: State) -> Counter[str | None]:
     return Counter(pod.group for pod in state.pods.values() if pod.terminal)
 
 
-def in_queue(question: Question, explanation: Explanation, entity: Entity) -> Explanation:
-    """`explanation` with the queue state of `entity`."""
+def in_queue(question: Question, analysis: Analysis, entity: Entity) -> Analysis:
+    """`analysis` with the queue state of `entity`."""
     state, now = question.state, question.now
     due = next_try_us(state, entity, now)
     hold = entity.hold
     return replace(
-        explanation,
+        analysis,
         entity=entity.name,
         lane=state.queue.lane(entity, now).value,
         attempts=entity.attempts,
@@ -190,16 +191,15 @@ def in_queue(question: Question, explanation: Explanation, entity: Entity) -> Ex
     )
 
 
-def refused(question: Question, explanation: Explanation, entity: Entity) -> Explanation:
-    """`explanation` of a refused `entity`, with preemption and whether it could be placed."""
+def refused(question: Question, analysis: Analysis, entity: Entity) -> Analysis:
+    """`analysis` of a refused `entity`, with preemption and whether it could be placed."""
     attempt = question.attempt
     if attempt is None or not entity.rejected:
-        return explanation
+        return analysis
     shown = feasibility(question.state, entity)
-    awaited = awaited_victims(question.state, attempt.findings.victims)
     return replace(
-        explanation,
-        note=f"{awaited}; {explanation.note}" if awaited else explanation.note,
+        analysis,
+        awaited=awaited_victims(question.state, attempt.findings.victims),
         preemption=preemption_part(attempt),
         proof=shown.proof,
         proof_by=shown.by,

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
+from ganger.domain.explaining.analysis import RefusedShape
 from ganger.domain.explaining.explanation import Attempt, Figures, Preemption, Reason, Shape
 from ganger.domain.explaining.misfits.nearly_suitable import FreeAmounts, Suitability, suitability
 from ganger.domain.explaining.misfits.obstacles import obstacles
@@ -51,20 +52,20 @@ def finding_of(recorded: RecordedAttempt | None, group: str | None) -> GroupFind
     return next((found for found in recorded.findings.groups if found.group == group), None)
 
 
-def shapes_part(state: State, shapes: Iterable[ShapeFinding]) -> tuple[Shape, ...]:
+def refused_shapes(state: State, shapes: Iterable[ShapeFinding]) -> tuple[RefusedShape, ...]:
     """The Pods that did not fit, by shape, and which properties of the nodes in `state` rule them out."""
-    return tuple(
-        Shape(
-            pods=names(shape.pods),
-            requests={name: quantity_of(name, amount) for name, amount in shape.requests},
-            message=shape.message,
-            total_nodes=shape.total,
-            nodes=tuple(map(_reason, shape.nodes)),
-            resources=_figures(state, shape),
-            obstacles=obstacles(state, shape),
-            where=domain_of(state, shape),
-        )
-        for shape in shapes
+    return tuple(RefusedShape(_shape(state, shape), obstacles(state, shape)) for shape in shapes)
+
+
+def _shape(state: State, shape: ShapeFinding) -> Shape:
+    return Shape(
+        pods=names(shape.pods),
+        requests={name: quantity_of(name, amount) for name, amount in shape.requests},
+        message=shape.message,
+        total_nodes=shape.total,
+        nodes=tuple(map(_reason, shape.nodes)),
+        resources=_figures(state, shape),
+        where=domain_of(state, shape),
     )
 
 

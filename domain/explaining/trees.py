@@ -4,8 +4,9 @@ from collections import Counter
 
 from msgspec.structs import replace
 
+from ganger.domain.explaining.analysis import Analysis, RootCause
 from ganger.domain.explaining.causes import cause_of_failed_filter, cause_of_hold, cause_of_refusal, held
-from ganger.domain.explaining.explanation import Cause, Explanation, Placement, TreeNode, VerdictKind
+from ganger.domain.explaining.explanation import Placement, TreeNode, VerdictKind
 from ganger.domain.explaining.findings_by_group import REFUSED_BY, FindingsByGroup, found_in
 from ganger.domain.explaining.members_that_differ import cause_of_error
 from ganger.domain.explaining.misfits.why_none_fits import short_of
@@ -20,26 +21,26 @@ from ganger.domain.state.queue import LastOutcome
 _ENOUGH = "has its minimum, further members do not fit"
 
 
-def in_tree(question: Question, explanation: Explanation, group: Group) -> Explanation:
-    """`explanation` with the tree of `group`, the domains in which groups did not fit, and the cause."""
-    explanation = replace(explanation, tree=tree_part(question, group))
-    if explanation.hold is not None:
-        return replace(explanation, cause=explanation.cause or cause_of_hold(question, group))
-    rejected = explanation.verdict in (
+def in_tree(question: Question, analysis: Analysis, group: Group) -> Analysis:
+    """`analysis` with the tree of `group`, the domains in which groups did not fit, and the cause."""
+    analysis = replace(analysis, tree=tree_part(question, group))
+    if analysis.hold is not None:
+        return replace(analysis, cause=analysis.cause or cause_of_hold(question, group))
+    rejected = analysis.verdict in (
         VerdictKind.UNSCHEDULABLE,
         VerdictKind.WAITING_ON_PREEMPTION,
         VerdictKind.PARTLY_SCHEDULED,
     )
     found = found_in(question.state, question.attempt) if rejected else None
     if found is None:
-        return replace(explanation, cause=_cause_of_error(question, explanation))
-    cause = cause_of_refusal(question.state, found, group) or _cause_of_error(question, explanation)
-    return replace(explanation, cause=cause, placements=_placements(found, group))
+        return replace(analysis, cause=_cause_of_error(question, analysis))
+    cause = cause_of_refusal(question.state, found, group) or _cause_of_error(question, analysis)
+    return replace(analysis, cause=cause, placements=_placements(found, group))
 
 
-def _cause_of_error(question: Question, explanation: Explanation) -> Cause | None:
+def _cause_of_error(question: Question, analysis: Analysis) -> RootCause | None:
     """What made the last attempt an error; None if it was not one."""
-    entity = None if explanation.entity is None else question.state.queue.entities[explanation.entity]
+    entity = None if analysis.entity is None else question.state.queue.entities[analysis.entity]
     if entity is None or question.attempt is None or entity.verdict is not LastOutcome.ERROR:
         return None
     fault = question.attempt.findings.fault

@@ -3,12 +3,20 @@
 So an object of another namespace is hidden before the sentence exists, and no code has to search a sentence.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 import msgspec
 
+from ganger.domain.kube.wording import named, number_of, plural, so_many
+
 _SHOWN: Final = 3
+
+OF_ANY_NAMESPACE: Final = frozenset(
+    ("MutatingWebhookConfiguration", "PersistentVolume", "ValidatingWebhookConfiguration", "VolumeAttachment")
+)
+"""Cluster-wide kinds that can tell of any namespace: a volume of its claim, a webhook of its Service."""
 
 
 class Ref(msgspec.Struct, frozen=True, order=True):
@@ -42,7 +50,17 @@ class Private(msgspec.Struct, frozen=True):
     otherwise: str
 
 
-Phrase: TypeAlias = tuple[str | Ref | Private, ...]
+class Listed(msgspec.Struct, frozen=True):
+    """Objects by their kinds and keys: `Pods ml/a, ml/b and PodGroup ml/g`. Hidden ones are only counted."""
+
+    refs: tuple[Ref, ...]
+
+    @classmethod
+    def of(cls, *subjects: str) -> "Listed":
+        return cls(tuple(map(Ref.of, subjects)))
+
+
+Phrase: TypeAlias = tuple[str | Ref | Private | Listed, ...]
 """Parts that are joined without a gap. What another program said is never a part."""
 
 
@@ -56,19 +74,49 @@ class Audience(NamedTuple):
     namespace: str = ""
     sees: Callable[[str], bool] = sees_all
 
+    @classmethod
+    def tenant(cls, namespace: str) -> "Audience":
+        """Whoever can read one namespace, and the cluster-wide objects that tell of no other."""
+
+        def sees(subject: str) -> bool:
+            ref = Ref.of(subject)
+            home = ref.name if ref.kind == "Namespace" else ref.namespace
+            return home in ("", namespace) and ref.kind not in OF_ANY_NAMESPACE
+
+        return cls(namespace, sees)
+
     def text(self, phrase: Phrase) -> str:
         """`phrase` in words: `Job eval`, `Job other/eval` or `a Job in another namespace`."""
         return "".join(map(self._words, phrase))
 
-    def _words(self, part: str | Ref | Private) -> str:
+    def _words(self, part: str | Ref | Private | Listed) -> str:
         if isinstance(part, str):
             return part
         if isinstance(part, Private):
             return part.text if self.sees(part.about.subject) else part.otherwise
+        if isinstance(part, Listed):
+            return " and ".join(self._by_kind(part.refs))
         if not self.sees(part.subject):
-            article = "an" if part.kind[:1] in "AEIO" else "a"
-            return f"{article} {part.kind} in another namespace"
+            return _hidden(part.kind, 1)
         return f"{part.kind} {part.name if part.namespace == self.namespace else part.key}"
+
+    def _by_kind(self, refs: Sequence[Ref]) -> Iterator[str]:
+        for kind, count in Counter(ref.kind for ref in refs).items():
+            if keys := [ref.key for ref in refs if ref.kind == kind and self.sees(ref.subject)]:
+                yield f"{number_of(len(keys), kind, plural(kind))} {named(keys)}"
+            if count > len(keys):
+                yield _hidden(kind, count - len(keys))
+
+
+def _hidden(kind: str, count: int) -> str:
+    if count > 1:
+        return f"{so_many(count, kind)} in other namespaces"
+    return f"{'an' if kind[:1] in 'AEIO' else 'a'} {kind} in another namespace"
+
+
+def phrase(*words: str | Phrase) -> Phrase:
+    """`words` one after the other. Plugins of other packages, and most sentences, are plain strings."""
+    return tuple(part for each in words for part in ((each,) if isinstance(each, str) else each))
 
 
 def refs_in(phrases: Iterable[Phrase]) -> Iterator[Ref]:

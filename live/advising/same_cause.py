@@ -7,7 +7,8 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from ganger.domain.explaining.explanation import Cause, CauseKind
+from ganger.domain.explaining.analysis import RootCause
+from ganger.domain.explaining.explanation import CauseKind
 
 _SIGNS: Final = {
     CauseKind.RESOURCES: r"insufficient|too many pods|enough resources|overused|resource fit|pipelined",
@@ -33,7 +34,7 @@ def causes_in(messages: Sequence[str]) -> set[CauseKind]:
     return found
 
 
-def is_same_cause(cause: Cause | None, messages: Sequence[str]) -> bool | None:
+def is_same_cause(cause: RootCause | None, messages: Sequence[str]) -> bool | None:
     """Whether `messages` name `cause`; None if they name none that could be compared with it."""
     named = causes_in(messages)
     if cause is None or not named:

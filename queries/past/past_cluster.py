@@ -4,12 +4,14 @@ from collections.abc import Callable, Iterator
 from itertools import takewhile
 
 from ganger.domain.errors import NotFound
+from ganger.domain.explaining.analysis import Analysis
 from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt, tells_more
 from ganger.domain.explaining.detail.levels import as_logged, decided_again, eviction_in_detail
 from ganger.domain.explaining.explain import attempt_at, explain, explain_deleted, explain_system_class
 from ganger.domain.explaining.explanation import Explanation, LogMoment
 from ganger.domain.explaining.question import Binding, Evicted
 from ganger.domain.explaining.recorded_attempt import RecordedAttempt
+from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import Kind, not_found
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import number_of, pods_named
@@ -28,17 +30,17 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import Record, SystemClass, record_of, visible_of
 
 
-def with_details(cluster: Cluster, explanation: Explanation, level: int) -> Explanation:
-    """`explanation` with the details that repeating its attempt adds at `level`."""
-    if explanation.attempt is not None and (level > 1 or (level == 1 and tells_more(explanation))):
-        again = _attempt_again(cluster, explanation.attempt.position)
+def with_details(cluster: Cluster, analysis: Analysis, level: int) -> Analysis:
+    """`analysis` with the details that repeating its attempt adds at `level`."""
+    if analysis.attempt is not None and (level > 1 or (level == 1 and tells_more(analysis))):
+        again = _attempt_again(cluster, analysis.attempt.position)
         same = _is_same(cluster, again)
-        explanation = decided_again(explanation, again, level) if same else as_logged(explanation, again)
-    if explanation.evicted is not None and level > 1:
-        again = _attempt_again(cluster, explanation.evicted.attempt_position)
+        analysis = decided_again(analysis, again, level) if same else as_logged(analysis, again)
+    if analysis.evicted is not None and level > 1:
+        again = _attempt_again(cluster, analysis.evicted.attempt_position)
         same = _is_same(cluster, again)
-        explanation = eviction_in_detail(explanation, again) if same else as_logged(explanation, again)
-    return explanation
+        analysis = eviction_in_detail(analysis, again) if same else as_logged(analysis, again)
+    return analysis
 
 
 def _is_same(cluster: Cluster, again: RepeatedAttempt) -> bool:
@@ -77,11 +79,15 @@ class PastCluster:
         self.state = state
         self.now = now
 
-    def why(self, kind: Kind, key: str, *, next_step: str = "") -> Explanation:
-        """The explanation of an object; `next_step` as for `explain`. Raises NotFound if it never existed."""
+    def why(self, kind: Kind, key: str) -> Explanation:
+        """The explanation of an object. Raises NotFound if it never existed."""
         record = record_of(self.state, kind.name, key)
         if record is None:
             return self.gone(kind, key, lambda last: last.with_wait(kind, key))
+        return self.analysis(kind, record).shown(Audience())
+
+    def analysis(self, kind: Kind, record: Record, *, next_step: str = "") -> Analysis:
+        """Where an object of the State stands; `next_step` as for `explain`."""
         bound = self._bound(record) if isinstance(record, Pod) else None
         binding = None
         if bound is not None and isinstance(record, Pod) and record.node is not None:
@@ -90,7 +96,7 @@ class PastCluster:
         return explain(
             self.state,
             kind.name,
-            key,
+            record.key,
             now=self.now,
             attempt=attempt,
             binding=binding,
@@ -121,7 +127,7 @@ class PastCluster:
         """The explanation of what is not in the State. `before` explains it at its last moment."""
         system = visible_of(self.state, kind.name, key)
         if isinstance(system, SystemClass):
-            return explain_system_class(self.state, key, system.body, now=self.now)
+            return explain_system_class(self.state, key, system.body, now=self.now).shown(Audience())
         return self._deleted(kind, key, before)
 
     def _eviction(self, record: Record) -> Evicted | None:

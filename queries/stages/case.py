@@ -7,7 +7,7 @@ from itertools import chain
 from typing import Any, Final, TypeVar, cast
 
 from ganger.domain.errors import Refused
-from ganger.domain.explaining.explanation import Explanation
+from ganger.domain.explaining.analysis import Analysis
 from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
@@ -82,7 +82,7 @@ class Case:
         return None if self.waiter is None else self.waiter.refusal
 
     @property
-    def placement(self) -> Explanation | None:
+    def placement(self) -> Analysis | None:
         """The placement analysis of `record`, with its cause and tables; None if it does not wait."""
         return None if self.waiter is None or self.waiter.entity is None else self.waiter.analysis
 

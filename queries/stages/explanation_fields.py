@@ -54,7 +54,7 @@ def explanation_of(case: Case, found: Remedied, audience: Audience) -> Explanati
     """The answer about `case`, for which the checks have `found` this."""
     findings = found.findings
     waiter, said = case.waiter, _Findings(findings, audience)
-    told = _without_pods(case) if waiter is None else waiter.analysis
+    told = _without_pods(case) if waiter is None else waiter.analysis.shown(audience)
     fields: _Fields = {}
     if waiter is not None and not waiter.is_logged:
         fields = _by_standing(waiter, said)
@@ -142,7 +142,7 @@ def _by_standing(waiter: Waiter, said: _Findings) -> _Fields:
     """The fields for a cluster that another scheduler runs: what that says, and what ganger finds."""
     if waiter.standing is Standing.DONE:
         return {}
-    told = waiter.logged if waiter.standing is not Standing.REFUSED else waiter.decided
+    told = waiter.analysis.shown(said.audience)
     if isinstance(pod := waiter.record, Pod) and waiter.has_own_gates and waiter.holder is None:
         gated = SchedulerVerdict(
             name=pod.spec.scheduler, reason=GATED, message=told.summary, since=rfc3339(pod.created_us)
@@ -224,7 +224,7 @@ def _cause_of_hold(waiter: Waiter, told: Explanation, said: _Findings) -> Cause 
         return told.cause
     if waiter.opinion is None:
         return Cause(kind=CauseKind.RESOURCES, path=path, text=said.clauses(room))
-    return waiter.decided.cause
+    return waiter.decided.shown(said.audience).cause
 
 
 def _refused(waiter: Waiter, told: Explanation, said: _Findings) -> _Fields:

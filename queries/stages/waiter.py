@@ -13,10 +13,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.errors import PluginError
+from ganger.domain.explaining.analysis import Analysis
 from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt
 from ganger.domain.explaining.detail.levels import decided_again
 from ganger.domain.explaining.explain import explain
-from ganger.domain.explaining.explanation import CauseKind, Explanation, Gate, VerdictKind, title
+from ganger.domain.explaining.explanation import CauseKind, Gate, VerdictKind, title
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.objects import Group, Pod
@@ -321,7 +322,7 @@ class Waiter:
         )
 
     @cached_property
-    def decided(self) -> Explanation:
+    def decided(self) -> Analysis:
         """The analysis of `opinion`, which is a refusal."""
         assert self.opinion is not None
         found = self._explained(self.opinion)
@@ -329,17 +330,16 @@ class Waiter:
             return found
         return decided_again(found, RepeatedAttempt(self.opinion.recorded, self.opinion.before), self.level)
 
-    def _explained(self, opinion: Opinion) -> Explanation:
+    def _explained(self, opinion: Opinion) -> Analysis:
         kind, key = self._asked.subject.split("/", 1)
         unread = PastCluster(self.cluster, self.state, self.now).unread_nodes_of(self.record)
         told = explain(opinion.after, kind, key, now=self.now, attempt=opinion.recorded, unread_nodes=unread)
         if not opinion.rule or (cause := told.cause) is None:
             return told
-        clauses = (opinion.rule, *(cause.clauses or (cause.text,)))
-        return replace(told, cause=replace(cause, text=f"{opinion.rule}; {cause.text}", clauses=clauses))
+        return replace(told, cause=replace(cause, clauses=((opinion.rule,), *cause.clauses)))
 
     @cached_property
-    def logged(self) -> Explanation:
+    def logged(self) -> Analysis:
         """What the State and the log say of it, without a fresh decision."""
         kind, key = self.record.subject.split("/", 1)
         if self.is_fork:
@@ -349,8 +349,8 @@ class Waiter:
             is_left = self.standing in (Standing.FITS, Standing.UNKNOWN)
             is_left |= self.standing is Standing.GATED and self.claim_gate is not None
             then = f"{self.scheduler} decides when it is tried again" if is_left else ""
-            return past.why(kind_named(kind), key, next_step=then)
-        told = past.why(kind_named(kind), key)
+            return past.analysis(kind_named(kind), self.record, next_step=then)
+        told = past.analysis(kind_named(kind), self.record)
         try:
             return with_details(self.cluster, told, self.level)
         except PluginError as error:
@@ -359,6 +359,6 @@ class Waiter:
             return replace(told, plugin_error=str(error))
 
     @property
-    def analysis(self) -> Explanation:
+    def analysis(self) -> Analysis:
         """Its explanation with the cause and the tables of a refusal, if there is one."""
         return self.decided if self.standing is Standing.REFUSED and not self.is_logged else self.logged

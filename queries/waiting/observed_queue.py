@@ -73,7 +73,9 @@ def _as_agreed(state: State, waiter: QueuedEntity) -> QueuedEntity:
     cause = None if entity.is_pod else cause_of_difference(state, entity)
     if cause is None:
         return waiter
-    return replace(waiter, waits_for=f"when one of its own Pods or groups changes: {cause.text}")
+    return replace(
+        waiter, waits_for=f"when one of its own Pods or groups changes: {Audience().text(cause.phrase)}"
+    )
 
 
 def _row(cluster: Cluster, state: State, gang: HeldGang, now: int) -> QueuedEntity:

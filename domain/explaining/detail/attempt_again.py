@@ -6,8 +6,9 @@ Decisions are deterministic, so under the same rules the result is the same as t
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from ganger.domain.explaining.analysis import Analysis
 from ganger.domain.explaining.detail.turns import TriedPod, turns_placed, turns_refused
-from ganger.domain.explaining.explanation import Explanation, TreeNode, VerdictKind
+from ganger.domain.explaining.explanation import TreeNode, VerdictKind
 from ganger.domain.explaining.proofs.demand import branch_for, members_of
 from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.log.events import GroupAttempted, Payload, ShapeFinding
@@ -100,31 +101,31 @@ class RepeatedAttempt(NamedTuple):
         return usage_with_nominated(self.state, self.entity.priority, members_of(self.state, self.entity))
 
 
-def tells_more(explanation: Explanation) -> bool:
+def tells_more(analysis: Analysis) -> bool:
     """Whether repeating the attempt adds something at level 1."""
-    return lean_could_help(explanation) or nothing_more_fits(explanation)
+    return lean_could_help(analysis) or nothing_more_fits(analysis)
 
 
-def nothing_more_fits(explanation: Explanation) -> bool:
+def nothing_more_fits(analysis: Analysis) -> bool:
     """Whether a tree was refused although all groups that it needs have their minimum.
 
     Then members beyond the minimum do not fit, and the log does not say why.
     """
-    root = explanation.tree
+    root = analysis.tree
     return root is not None and root.placeable is not None and root.placeable >= root.min_count
 
 
-def lean_could_help(explanation: Explanation) -> bool:
+def lean_could_help(analysis: Analysis) -> bool:
     """Whether `siblings: lean` could change the result of a refused tree.
 
     That is so if groups below the root may have more members than their minimum.
     """
     return (
-        explanation.tree is not None
-        and explanation.attempt is not None
-        and explanation.attempt.outcome in ("unschedulable", "waitingOnPreemption")
-        and explanation.verdict in _REFUSED
-        and _has_extra(explanation.tree)
+        analysis.tree is not None
+        and analysis.attempt is not None
+        and analysis.attempt.outcome in ("unschedulable", "waitingOnPreemption")
+        and analysis.verdict in _REFUSED
+        and _has_extra(analysis.tree)
     )
 
 

@@ -6,8 +6,9 @@ from ganger.domain.devices.obstacles import CapacityShort, DeviceInUse
 from ganger.domain.devices.resource_claims import ResourceClaimFacts
 from ganger.domain.devices.unallocatable import UnservedRequest
 from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
+from ganger.domain.findings.phrase import Listed
 from ganger.domain.kube.kinds import POD, POD_GROUP
-from ganger.domain.kube.wording import named, number_of, plural, so_many
+from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DeviceCycle
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
@@ -43,10 +44,10 @@ def _held(state: State, pod: Pod, claims: Iterable[str], devices: str) -> Iterat
         }
         priorities.update(users or {f"ResourceClaim/{key}": None})
     verb = number_of(len(priorities), "holds", "hold")
-    yield ClaimObstacle(f"{_by_kind(priorities)} {verb} {devices}", tuple(priorities))
+    yield ClaimObstacle((Listed.of(*priorities), f" {verb} {devices}"), tuple(priorities))
     if lower := [user for user, each in priorities.items() if each is not None and each < pod.spec.priority]:
-        have = f"{_by_kind(lower)} {number_of(len(lower), 'has', 'have')} a lower priority"
-        yield ClaimObstacle(f"{have}, but Kubernetes does not evict Pods for devices")
+        have = f" {number_of(len(lower), 'has', 'have')} a lower priority"
+        yield ClaimObstacle((Listed.of(*lower), have, ", but Kubernetes does not evict Pods for devices"))
 
 
 def _consumers(state: State, claim: ResourceClaimFacts) -> Iterator[Pod | Group]:
@@ -56,13 +57,3 @@ def _consumers(state: State, claim: ResourceClaimFacts) -> Iterator[Pod | Group]
             yield state.pods[key]
         elif consumer.resource == POD_GROUP.plural and key in state.groups:
             yield state.groups[key]
-
-
-def _by_kind(subjects: Iterable[str]) -> str:
-    """`Pods ml/a, ml/b and PodGroup ml/g`. With their namespaces, names can be hidden from other tenants."""
-    keys: dict[str, list[str]] = {}
-    for kind, _, key in (subject.partition("/") for subject in subjects):
-        keys.setdefault(kind, []).append(key)
-    return " and ".join(
-        f"{number_of(len(each), kind, plural(kind))} {named(each)}" for kind, each in keys.items()
-    )

@@ -2,8 +2,10 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.explaining.explanation import Cause, CauseKind
+from ganger.domain.explaining.analysis import RootCause
+from ganger.domain.explaining.explanation import CauseKind
 from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
+from ganger.domain.findings.phrase import phrase
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import Entity
@@ -11,17 +13,17 @@ from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import judged_claimant
 
 
-def cause_of_claim_gate(state: State, entity: Entity) -> Cause | None:
+def cause_of_claim_gate(state: State, entity: Entity) -> RootCause | None:
     """The first Pod of `entity` with a missing claim; None unless that keeps `entity` out of the queue."""
     if entity.hold is None or entity.hold.plugin != DynamicResources.name:
         return None
     for pod in state.pending_of(entity):
         for found in _missing_claims(state, pod):
             groups = () if pod.group is None else state.forest.chain(POD_GROUP, pod.group).groups
-            return Cause(
+            return RootCause(
                 kind=CauseKind.RESOURCE_CLAIMS,
                 path=tuple(each.subject for each in reversed(groups)) or (pod.subject,),
-                text=found.text if entity.is_pod else f"{pod.name} cannot be tried: {found.text}",
+                clauses=(phrase("" if entity.is_pod else f"{pod.name} cannot be tried: ", found.text),),
                 objects=found.objects,
                 pods=(pod.name,),
             )

@@ -2,10 +2,12 @@
 
 from typing import NamedTuple
 
+from ganger.domain.findings.phrase import Phrase
+
 
 class ClaimObstacle(NamedTuple):
     """A sentence, the subjects of the `objects` in it, and the `resource` that is short where a volume is."""
 
-    text: str
+    text: str | Phrase
     objects: tuple[str, ...] = ()
     resource: str | None = None

@@ -12,6 +12,7 @@ import numpy as np
 
 from ganger.domain.errors import PluginError
 from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.findings.phrase import Listed, Phrase
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.readable_amounts import readable, readable_pair, scarce_first
@@ -38,7 +39,7 @@ class NearNode(NamedTuple):
     """A node with the one thing that is in the way there.
 
     If that is a `resource`, `pods` are the Pods that use it, the largest first. There are none if the whole
-    node has too little.
+    node has too little. `use` says so, after the `trait`.
     """
 
     node: str
@@ -46,6 +47,7 @@ class NearNode(NamedTuple):
     trait: NodeTrait
     resource: str | None = None
     pods: tuple[Pod, ...] = ()
+    use: Phrase = ()
 
     @property
     def effort(self) -> int:
@@ -191,10 +193,11 @@ class Suitability:
                 node.name, CauseKind.RESOURCES, NodeTrait("has", f"only {has} {resource}"), resource
             )
         has, of = readable_pair(resource, free, whole)
-        users = f"{number_of(len(pods), 'Pod', 'Pods')} {named(str(pod.key) for pod in pods)}"
         used = readable(resource, sum(pod.spec.shape.requested(resource) for pod in pods))
-        text = f"{has} of {of} {resource} free, {users} {number_of(len(pods), 'uses', 'use')} {used}"
-        return NearNode(node.name, CauseKind.RESOURCES, NodeTrait("has", text), resource, pods)
+        users = Listed.of(*(pod.subject for pod in pods))
+        use = (", ", users, f" {number_of(len(pods), 'uses', 'use')} {used}")
+        trait = NodeTrait("has", f"{has} of {of} {resource} free")
+        return NearNode(node.name, CauseKind.RESOURCES, trait, resource, pods, use)
 
     def _users(self, node: str, resource: str) -> tuple[Pod, ...]:
         users = [pod for pod in self._on_nodes.get(node, ()) if pod.spec.shape.requested(resource)]
@@ -225,16 +228,15 @@ def suitability(state: State, shape: ShapeFinding) -> Suitability | None:
         return None
 
 
-def clauses(near: Iterable[NearNode], *, most: int = 4) -> list[str]:
+def clauses(near: Iterable[NearNode], *, most: int = 4) -> list[Phrase]:
     """What is in the way on nearly suitable nodes: `n[1-3] are cordoned`. Of many, the first ones."""
-    alike: dict[NodeTrait, list[str]] = {}
+    alike: dict[tuple[NodeTrait, Phrase], list[str]] = {}
     for each in near:
-        alike.setdefault(each.trait, []).append(each.node)
-    texts = [_clause(sorted(nodes), trait) for trait, nodes in list(alike.items())[:most]]
-    left = sum(map(len, list(alike.values())[most:]))
-    return (
-        [*texts, f"{left} more {number_of(left, 'node is', 'nodes are')} nearly suitable"] if left else texts
-    )
+        alike.setdefault((each.trait, each.use), []).append(each.node)
+    said = [(_clause(sorted(nodes), trait), *use) for (trait, use), nodes in list(alike.items())[:most]]
+    if left := sum(map(len, list(alike.values())[most:])):
+        said.append((f"{left} more {number_of(left, 'node is', 'nodes are')} nearly suitable",))
+    return said
 
 
 def _clause(nodes: Sequence[str], trait: NodeTrait) -> str:

@@ -13,11 +13,13 @@ from ganger.domain.explaining.misfits.nearly_suitable import (
 )
 from ganger.domain.explaining.misfits.obstacles import of_filter
 from ganger.domain.explaining.volumes.obstacles import volume_obstacles
+from ganger.domain.findings.phrase import Listed, Phrase, phrase
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.readable_amounts import readable_pair, scarce_first
 from ganger.domain.kube.resources import shortage
 from ganger.domain.kube.wording import named, number_of
 from ganger.domain.log.events import NodeReason, ShapeFinding
+from ganger.domain.nodes.plugins.inter_pod_affinity import REPELLED
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.state.objects import Pod
@@ -37,15 +39,15 @@ class WhyNoneFits(NamedTuple):
     """
 
     kind: CauseKind
-    reasons: tuple[str, ...]
-    on_nodes: tuple[str, ...] = ()
+    reasons: tuple[str | Phrase, ...]
+    on_nodes: tuple[Phrase, ...] = ()
     resource: str | None = None
     objects: tuple[str, ...] = ()
 
     @property
-    def clauses(self) -> tuple[str, ...]:
+    def clauses(self) -> tuple[Phrase, ...]:
         """All of it, for one sentence."""
-        return self.reasons + self.on_nodes
+        return (*map(phrase, self.reasons), *self.on_nodes)
 
 
 def misfit_of(state: State, shape: ShapeFinding) -> WhyNoneFits:
@@ -79,9 +81,9 @@ def _with_reserved(found: WhyNoneFits, pods: Sequence[Pod]) -> WhyNoneFits:
     if not pods:
         return found
     where = named(compressed(sorted({str(pod.nominated) for pod in pods})))
-    which = f"{number_of(len(pods), 'Pod', 'Pods')} {named(pod.key for pod in pods)}"
+    which = Listed.of(*(pod.subject for pod in pods))
     return found._replace(
-        reasons=(*found.reasons, f"room on {where} is reserved for the nominated {which}"),
+        reasons=(*found.reasons, (f"room on {where} is reserved for ", which, ", by nomination")),
         objects=(*found.objects, *(pod.subject for pod in pods[:_MOST_OBJECTS])),
     )
 
@@ -153,7 +155,7 @@ def _kind(reason: NodeReason) -> CauseKind:
     return CauseKind.PLUGIN if plugin is None else CauseKind(plugin.cause)
 
 
-def _reason(state: State, shape: ShapeFinding, nodes: Suitability | None, reason: NodeReason) -> str:
+def _reason(state: State, shape: ShapeFinding, nodes: Suitability | None, reason: NodeReason) -> str | Phrase:
     """Why most nodes are ruled out, with names and amounts."""
     scarce = next((each for each in shape.resources if shortage(each.name) == reason.reason), None)
     where, one = _where(shape, reason), reason.count == 1
@@ -171,8 +173,8 @@ def _reason(state: State, shape: ShapeFinding, nodes: Suitability | None, reason
     plugin = filter_named(reason.filter)
     if plugin is not None and plugin.node_is:
         return f"{where} {'is' if one else 'are'} {plugin.node_is}"
-    rule = of_filter(state, shape, reason.filter)
-    return rule[0] if rule else f"{reason.reason} on {where}"
+    rules = of_filter(state, shape, reason.filter)
+    return rules[-1 if reason.reason == REPELLED else 0] if rules else f"{reason.reason} on {where}"
 
 
 def short_of(shape: ShapeFinding) -> str:

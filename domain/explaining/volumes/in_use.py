@@ -4,7 +4,8 @@ from collections.abc import Iterator
 
 from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
 from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes, about
-from ganger.domain.kube.wording import so_many
+from ganger.domain.findings.phrase import Listed, Private, Ref
+from ganger.domain.kube.wording import named, so_many
 from ganger.domain.nodes.plugins.claims.node_volume_limits import (
     attached,
     lacks_driver,
@@ -35,7 +36,10 @@ def disks_in_use(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle]:
         waiting.needs.disks, members
     ):
         disk, user = min(conflicts)
-        yield ClaimObstacle(f"it cannot share a node with Pod {user}: both use {disk}", (f"Pod/{user}",))
+        other = f"Pod/{user}"
+        yield ClaimObstacle(
+            ("it cannot share a node with ", Listed.of(other), f": both use {disk}"), (other,)
+        )
 
 
 def limits_reached(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle]:
@@ -62,7 +66,8 @@ def limits_reached(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle
         needs = f"it needs {new.count(driver)} more" + ("" if full else " after those of other members")
         yield ClaimObstacle(f"{limit}, {needs}", subjects)
         if names := [name for volume, name in left.items() if volume.driver == driver]:
+            unused = tuple(f"VolumeAttachment/{name}" for name in names)
+            which = Private(Ref.of(unused[0]), f": {named(names)}", "")
             yield ClaimObstacle(
-                f"no Pod on {node} uses {len(names)} of its VolumeAttachments",
-                tuple(f"VolumeAttachment/{name}" for name in names),
+                (f"no Pod on {node} uses {len(names)} of its VolumeAttachments", which), unused
             )

@@ -9,6 +9,7 @@ from ganger.domain.errors import PluginError
 from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
 from ganger.domain.explaining.misfits.nearly_suitable import Suitability
 from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes, subject_of
+from ganger.domain.findings.phrase import phrase
 from ganger.domain.kube.node_selectors import Term, term_text
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.wording import named, number_of, so_many
@@ -46,7 +47,7 @@ def out_of_reach(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
             yield ClaimObstacle(text, first.objects + other.objects)
             return
     there = _obstacle_there(waiting, columns, nodes)
-    yield there._replace(text=first.text + there.text, objects=first.objects + there.objects)
+    yield there._replace(text=phrase(first.text, there.text), objects=first.objects + there.objects)
 
 
 def _places(objects: VolumeObjects, claim: VolumeClaimFacts, columns: NodeColumns) -> Iterator[_VolumePlace]:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 import numpy as np
 
+from ganger.domain.findings.phrase import Listed, Phrase, Private, Ref
 from ganger.domain.kube.node_selectors import selector_text
 from ganger.domain.kube.pod_affinity import Peer, PodTerm, near
 from ganger.domain.kube.pod_shape import PodShape
@@ -30,8 +31,8 @@ class InterPodAffinity(TopologyFilter, TopologyScore):
     cause = "affinity"
     weight = "inter_pod_affinity"
 
-    def explain(self, shape: PodShape, cluster: ClusterFacts) -> Iterator[str]:
-        """Its own rules about other Pods, and a Pod on a node that has one against it."""
+    def explain(self, shape: PodShape, cluster: ClusterFacts) -> Iterator[str | Phrase]:
+        """Its own rules about other Pods, and last a Pod on a node that has one against it."""
         peer = shape.peer
         if peer is None:
             return
@@ -40,13 +41,11 @@ class InterPodAffinity(TopologyFilter, TopologyScore):
             yield from (
                 f"it must not run in the same {_others(term)}" for term in peer.terms.anti_affinity[:_MOST]
             )
-        if (found := repelling(peer, cluster)) is not None:
+        if (found := _repelling(peer, cluster)) is not None:
             pod, term = found
-            # This text is for all readers, and a selector can have the names of its own namespace.
-            whom = (
-                _others(term) if pod.peer.namespace == peer.namespace else f"{term.topology_key} as this Pod"
-            )
-            yield f"Pod {pod.pod} on {pod.node} must not run in the same {whom}"
+            other = Ref.of(f"Pod/{pod.pod}")
+            whom = Private(other, _others(term), f"{term.topology_key} as this Pod")
+            yield (Listed((other,)), f" on {pod.node} must not run in the same ", whom)
 
     def verdict(self, counts: TopologyCounts, size: int) -> Verdict:
         """The nodes that are ruled out by the affinity and anti-affinity that are required, in that order,
@@ -94,7 +93,7 @@ def _score(liked: Points, least: int, most: int) -> Points:
     return (100 * ((liked - least) / (most - least))).astype(np.int64)
 
 
-def repelling(peer: Peer, cluster: ClusterFacts) -> tuple[PodOnNode, PodTerm] | None:
+def _repelling(peer: Peer, cluster: ClusterFacts) -> tuple[PodOnNode, PodTerm] | None:
     """The first Pod on a node that has an anti-affinity to `peer`, with that term."""
     labels = {node.name: node.labels for node in cluster.nodes}
     for pod in cluster.pods_with_rules:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, ClassVar, Literal, NamedTuple
 
 import numpy as np
 
+from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
@@ -68,8 +69,11 @@ class Filter(ABC):
         """
         return False
 
-    def explain(self, shape: PodShape, cluster: ClusterFacts) -> Iterable[str]:
-        """Sentences about a refused Pod, the most important first; none where the reason says all."""
+    def explain(self, shape: PodShape, cluster: ClusterFacts) -> Iterable[str | Phrase]:
+        """Sentences about a refused Pod, the most important first; none where the reason says all.
+
+        Every tenant reads a plain string, so it must not name a Pod of another namespace.
+        """
         return ()
 
 

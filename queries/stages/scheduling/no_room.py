@@ -3,8 +3,6 @@
 from collections.abc import Iterator
 
 from ganger.domain.explaining.explanation import CauseKind, VerdictKind
-from ganger.domain.explaining.misfits.obstacles import private_clauses
-from ganger.domain.explaining.next_try import awaited_victims
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.conditions import was_refused
@@ -43,13 +41,13 @@ class NoRoom(Check):
             code, status = "preemption", Effect.WAITS
             summary = its_pods(case, number, "waits for a preemption", "wait for a preemption")
             lower = f"there is room once {so_many(len(victims), 'Pod')} of lower priority made way"
-            awaited = awaited_victims(case.state, victims) and "its victims have not ended yet"
-            clauses = (*clauses, (awaited or lower,)) if victims else clauses
+            awaited = "its victims have not ended yet" if told.awaited else lower
+            clauses = (*clauses, (awaited,)) if victims else clauses
         found = Finding(
             code=f"scheduling.{code}",
             status=status,
             summary=summary,
-            clauses=(*clauses, *private_clauses(case.state, told)),
+            clauses=clauses,
             said=waiter.said,
             agrees=None if waiter.is_logged else waiter.agrees,
             held_by_others=_is_held_by_others(case, waiter),

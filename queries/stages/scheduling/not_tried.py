@@ -89,7 +89,7 @@ def _gated(case: Case, waiter: Waiter) -> Finding:
         found = _finding(waiter, "gates", summary, *whole, (f"nothing has removed {named(gates)}",))
         return replace(found, held_by_others=None)
     cause = waiter.logged.cause
-    below = () if cause is None else ((f"{cause.path[-1].rpartition('/')[2]}: {cause.text}",),)
+    below = () if cause is None else ((f"{cause.path[-1].rpartition('/')[2]}: ", *cause.phrase),)
     if (cause is not None and cause.kind is CauseKind.RESOURCE_CLAIMS) or entity.is_pod:
         lacks = its_pods(case, waiting, "lacks a claim", "lack a claim")
         return _finding(waiter, "missingClaim", lacks, *(below or ((stands,),)))

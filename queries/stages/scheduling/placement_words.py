@@ -4,7 +4,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.explanation import CauseKind, Explanation
+from ganger.domain.explaining.analysis import Analysis
+from ganger.domain.explaining.explanation import CauseKind
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import POD
@@ -30,14 +31,14 @@ def its_pods(case: Case, number: int, one: str, many: str) -> Phrase:
     return (number_of(number, f"its Pod {one}", f"its {number} Pods {many}"),)
 
 
-def cause_clauses(told: Explanation) -> tuple[Phrase, ...]:
+def cause_clauses(told: Analysis) -> tuple[Phrase, ...]:
     """What decided a refusal. Without a cause, that is the message of the plugin."""
     if told.cause is None:
         return ((told.summary or told.note,),)
-    return tuple((clause,) for clause in told.cause.clauses or (told.cause.text,))
+    return told.cause.clauses
 
 
-def about_cause(finding: Finding, told: Explanation) -> Finding:
+def about_cause(finding: Finding, told: Analysis) -> Finding:
     """`finding` with the objects of the cause. Another check may know why a resource is short."""
     if (cause := told.cause) is None:
         return finding

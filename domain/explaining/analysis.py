@@ -1,0 +1,143 @@
+"""The placement analysis: where a Pod or a group stands with the scheduler, as figures and Phrases.
+
+It is for no reader yet. Its plain strings name only objects of its own namespace, and cluster-wide ones.
+Whatever can name an object of another namespace is a subject or a Phrase.
+"""
+
+from typing import NamedTuple
+
+import msgspec
+
+from ganger.domain.explaining.explanation import (
+    Attempt,
+    Capacity,
+    Cause,
+    CauseKind,
+    Eviction,
+    Explanation,
+    Gate,
+    LogMoment,
+    NodeOverview,
+    ObjectRef,
+    OnNode,
+    Placement,
+    PodPlacement,
+    Preemption,
+    QueuePlace,
+    Quorum,
+    Shape,
+    TreeNode,
+    VerdictKind,
+)
+from ganger.domain.findings.phrase import Audience, Phrase, joined
+
+
+class RootCause(msgspec.Struct, frozen=True, kw_only=True):
+    """What caused a tree to be gated or refused. Each of `clauses` is one fact; the rest is as in Cause."""
+
+    kind: CauseKind
+    path: tuple[str, ...]
+    clauses: tuple[Phrase, ...]
+    objects: tuple[str, ...] = ()
+    pods: tuple[str, ...] = ()
+    resource: str | None = None
+    domain: str | None = None
+    topology_key: str | None = None
+
+    @property
+    def phrase(self) -> Phrase:
+        return joined(self.clauses, "; ")
+
+    def shown(self, audience: Audience) -> Cause:
+        return Cause(
+            kind=self.kind,
+            path=self.path,
+            text=audience.text(self.phrase),
+            clauses=tuple(map(audience.text, self.clauses)),
+            objects=tuple(filter(audience.sees, self.objects)),
+            pods=self.pods,
+            resource=self.resource,
+            domain=self.domain,
+            topology_key=self.topology_key,
+        )
+
+
+class RefusedShape(NamedTuple):
+    """Equal Pods that did not fit, and the taints, labels, ports and other Pods that are in their way."""
+
+    shape: Shape
+    obstacles: tuple[Phrase, ...]
+
+    def shown(self, audience: Audience) -> Shape:
+        return msgspec.structs.replace(self.shape, obstacles=tuple(map(audience.text, self.obstacles)))
+
+
+class Analysis(msgspec.Struct, frozen=True, kw_only=True):
+    """`summary` is the scheduler's message, `note` one sentence about the present state. `awaited` says which
+    victims have not ended yet.
+
+    Queue: `entity` is what waits for the object, such as its group, with the queue state `lane`. It was tried
+    `attempts` times. `next_try` is the earliest time of the next attempt, None if it needs an event;
+    `woken_by` are the events that can cause it.
+
+    Members: `bound` says on which nodes Pods are, `since` when. In a refused attempt, `fitted` members fit,
+    and `untried` ones were not tried. `group` is the subject of a Pod's group, `tree` its tree of groups.
+
+    Refusal: `cause` is what decided it, `placements` are the topology domains in which the groups did not
+    fit. `lean`: the tree would have started with `siblings: lean`. `proof` is `infeasible` if no placement
+    exists, for the reason `proof_by`, else `notFound`; None if nothing was refused. `missed` is a placement
+    that exists but that the scheduler did not find.
+
+    Details need the attempt to be repeated. `not_repeated` says that other rules made it, `plugin_error` that
+    a plugin of another package cannot be used. `looks` is there from level 2 on. `evicted` says which entity
+    preempted the object. `capacity` is that of a node.
+    """
+
+    object: ObjectRef
+    at: LogMoment
+    verdict: VerdictKind
+    summary: str = ""
+    note: str = ""
+    awaited: Phrase = ()
+    entity: str | None = None
+    lane: str | None = None
+    attempts: int = 0
+    next_try: str | None = None
+    woken_by: tuple[str, ...] = ()
+    hold: Gate | None = None
+    line: QueuePlace | None = None
+    quorum: Quorum | None = None
+    attempt: Attempt | None = None
+    refused: tuple[RefusedShape, ...] = ()
+    fitted: tuple[str, ...] = ()
+    untried: tuple[str, ...] = ()
+    group: str | None = None
+    tree: TreeNode | None = None
+    cause: RootCause | None = None
+    placements: tuple[Placement, ...] = ()
+    lean: bool = False
+    preemption: Preemption | None = None
+    evicted: Eviction | None = None
+    looks: tuple[NodeOverview, ...] = ()
+    proof: str | None = None
+    proof_by: str | None = None
+    missed: tuple[PodPlacement, ...] = ()
+    plugin_error: str = ""
+    not_repeated: str = ""
+    bound: tuple[OnNode, ...] = ()
+    since: str | None = None
+    phase: str | None = None
+    capacity: tuple[Capacity, ...] = ()
+
+    def shown(self, audience: Audience) -> Explanation:
+        """The analysis in words for `audience`."""
+        fields = msgspec.structs.asdict(self)
+        del fields["awaited"], fields["refused"]
+        fields |= {
+            "note": "; ".join(filter(None, (audience.text(self.awaited), self.note))),
+            "shapes": tuple(each.shown(audience) for each in self.refused),
+            "cause": None if self.cause is None else self.cause.shown(audience),
+            "plugin_error": self.plugin_error or msgspec.UNSET,
+            "not_repeated": self.not_repeated or msgspec.UNSET,
+        }
+        return Explanation(**fields)
