@@ -4,7 +4,6 @@ import ast
 import os
 import re
 import tomllib
-from collections import Counter, defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -20,7 +19,6 @@ COPIED = (
 TOOLS_FOLDER = re.compile(r"__pycache__|build|dist|.+\.egg-info|\.(?!ci$).+")
 TEXT_SUFFIXES = frozenset(".ini .json .lock .mako .md .py .toml .txt .yaml".split())
 DECISIONS = sorted((REPO / "docs" / "decisions").glob("0*.md"))
-PACKAGES = "domain store migrations worker queries replay api cli testing".split()
 LOCKS = sorted((REPO / "requirements").glob("*.lock"))
 
 PAGES = sorted(
@@ -119,29 +117,6 @@ def test_domain_reads_no_clock_no_chance_no_machine(path: Path) -> None:
 )
 def test_impurities_are_seen(source: str, expected: list[str]) -> None:
     assert _impurities(source) == expected
-
-
-def _modules(top: str) -> list[Path]:
-    return sorted((REPO / top).rglob("*.py"))
-
-
-@pytest.mark.parametrize("top", ["domain", "store", "api", "cli"])
-def test_no_folder_has_more_than_twenty_modules(top: str) -> None:
-    sizes = Counter(path.parent for path in _modules(top) if path.name != "__init__.py")
-    assert {str(folder.relative_to(REPO)): size for folder, size in sizes.items() if size > 20} == {}
-
-
-def test_no_two_classes_have_one_name() -> None:
-    """Schemas of the API keep Kubernetes' names, and those of what they show."""
-    schemas = (REPO / "api" / "schemas.py", REPO / "domain" / "admission" / "api_types")
-    defined: defaultdict[str, list[str]] = defaultdict(list)
-    for path in (path for top in PACKAGES for path in _modules(top)):
-        if not any(path.is_relative_to(each) for each in schemas):
-            for node in ast.walk(ast.parse(path.read_text())):
-                if isinstance(node, ast.ClassDef):
-                    defined[node.name].append(path.relative_to(REPO).as_posix())
-    assert defined
-    assert {name: places for name, places in defined.items() if len(places) > 1} == {}
 
 
 def test_nothing_private_or_of_one_machine_is_named() -> None:

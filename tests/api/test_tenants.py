@@ -253,8 +253,8 @@ def test_why_names_no_attachment(api: Api) -> None:
         api.served.cluster.apply(manifests)
         api.settle()
     for url in (f"{OURS}/pods/p/why?level=3", "/ui/namespaces/default/pods/p"):
-        assert "VolumeAttachment zza, zzb" in api.client.get(url, headers=ADMIN).text
-        assert "VolumeAttachment (hidden)" in _checked(api, secrets_of(api), "GET", url).text
+        assert "VolumeAttachments: zza, zzb" in api.client.get(url, headers=ADMIN).text
+        assert "2 of its VolumeAttachments" in _checked(api, secrets_of(api), "GET", url).text
 
 
 def test_no_answer_has_the_resources_and_keys_which_the_other_tenant_invents(api: Api) -> None:

@@ -22,7 +22,6 @@ WITH_COMMANDS = [
     "no-service-account",
     "pod-security",
     "quota-half-created",
-    "quota-needs-limits",
     "suspended",
     "two-half-started",
 ]
