@@ -20,4 +20,4 @@ def print_overview(
         print_json(jobs)
     else:
         print_text(render_overview(jobs))
-    return 1 if jobs.items else 0
+    return 1 if jobs.items or not jobs.has_read_pods else 0

@@ -85,6 +85,7 @@ from ganger.live.observed_pods import EncodedPod, status_of
 from ganger.live.read_kinds.event_slots import is_kept
 from ganger.live.read_kinds.keeping import owner_among
 from ganger.live.read_kinds.observing import ReadObserver
+from ganger.live.reporters.kubelet import PULLING
 from ganger.live.resized_pods import with_counted_requests
 from ganger.live.verdicts import Verdict, is_news, verdicts_of_group, verdicts_of_pod
 from ganger.live.versions.extra_resources import with_extra_resources
@@ -637,9 +638,16 @@ class Observer:
                 self._events[name] = digest
                 self._events.trim(_MOST_EVENTS)
                 yield from self._said_of(event.about, verdict, at)
-        elif is_kept(event) or self._only_read.events.ends_warning(event):
+        elif is_kept(event) or self._only_read.events.ends_warning(event) or self._holds_pod(event):
             yield from self._only_read.events.put(event, at)
         return key
+
+    def _holds_pod(self, event: KeptEvent) -> bool:
+        """Whether `event` tells of a pull that a Pod may still wait for."""
+        if event.reason != PULLING or event.metadata.namespace not in (None, event.about.namespace):
+            return False
+        pod = self._known.get((event.about.kind, event.about.key))
+        return pod is not None and pod.phase == "Pending"
 
     def _said_of(self, about: Reference, verdict: Verdict, at: int) -> Iterator[Payload]:
         """What a Kubernetes Event adds to the conditions of an object."""

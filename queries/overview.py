@@ -11,6 +11,7 @@ from ganger.domain.findings.phrase import Audience, Ref, sees_all
 from ganger.domain.findings.shown import shown_finding
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.state import State
+from ganger.live.advising.unread_objects import NO_PODS, has_read_pods
 from ganger.live.jobs.registry import READERS
 from ganger.live.read_kinds.objects import is_kind_read
 from ganger.queries.lookup.jobs import all_jobs
@@ -34,11 +35,16 @@ def overview_at(
             state, now = cluster.state.fork(share_pods=False), cluster.clock.now()
     else:
         state, now = cluster.state_at(moment.position), moment.now
+    has_pods = has_read_pods(cluster, state)
     return UnstartedJobs(
         at=LogMoment(position=state.position, time=rfc3339_micro(now)),
         namespace=namespace,
         items=tuple(unstarted_jobs(cluster, state, now, namespace, sees)),
-        lacks=tuple(_lacks(state, namespace)),
+        lacks=(
+            *_lacks(state, namespace),
+            *(() if has_pods else (f"{NO_PODS}. So a job that is not listed may wait, too",)),
+        ),
+        has_read_pods=has_pods,
         not_watched=(state.observed is not None and not_watched_at(cluster.log, now)) or UNSET,
     )
 

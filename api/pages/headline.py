@@ -86,7 +86,12 @@ def tone_of(status: Effect) -> Tone:
 def _of_finding(answer: Explanation, finding: ShownFinding) -> Headline:
     tone, lead = tone_of(finding.status), _LEADS[answer.verdict][1]
     if answer.placed:
-        return Headline(tone, "Does not run", finding.summary, finding.clauses)
+        return Headline(
+            tone,
+            "May not run" if answer.started is None else "Does not run",
+            finding.summary,
+            finding.clauses,
+        )
     if answer.waits_for_victims:  # the note says which they are, and until when they may stay
         return Headline(tone, lead, answer.note, finding.clauses)
     if answer.verdict is VerdictKind.WAITING_ON_PREEMPTION:

@@ -147,7 +147,13 @@ def unstarted(request: Request, served: Existing, at: At = None, namespace: str 
         causes.setdefault(each.code, []).append((each.job.subject, each.findings[0].text))
     shown = [(code, len(rows), rows[:ROWS]) for code, rows in causes.items()]
     return page.html(
-        "unstarted.html", title="Not started", total=len(jobs.items), lacks=jobs.lacks, causes=shown
+        "unstarted.html",
+        title="Not started",
+        total=len(jobs.items),
+        lacks=jobs.lacks,
+        verb=jobs.verb,
+        has_read_pods=jobs.has_read_pods,
+        causes=shown,
     )
 
 

@@ -14,6 +14,7 @@ from ganger.domain.explaining.waiting.answer import (
     is_in_doubt,
     pod_counts,
     state_of_job,
+    whether_it_runs,
     why_no_help,
 )
 from ganger.domain.kube.wording import so_many
@@ -45,7 +46,7 @@ def why_view(told: Explanation) -> Fields:
 def _first_line(told: Explanation) -> str:
     findings = findings_to_tell(told)
     if (job := told.job) is None:
-        state = f"{told.object.title} is {told.verdict}"
+        state = f"{told.object.title} is {told.verdict}{whether_it_runs(told)}"
     else:
         state = f"{job.kind} {job.namespace}/{job.name} {state_of_job(told)}"
     if findings:

@@ -1,13 +1,17 @@
 """`ganger why`."""
 
+import math
+import sys
+
 import click
 
 from ganger.cli import options
 from ganger.cli.console import print_json, print_text
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
+from ganger.cli.source.kubectl_flags import RequestTimeout
 from ganger.cli.targets import AskedName
-from ganger.domain.explaining.explanation import LEVELS, at_level
+from ganger.domain.explaining.explanation import LEVELS, Explanation, at_level
 
 
 def _check_level(context: click.Context, parameter: click.Parameter, level: int) -> int:
@@ -17,7 +21,23 @@ def _check_level(context: click.Context, parameter: click.Parameter, level: int)
     return level
 
 
-@click.command()
+class _WaitTimeout(RequestTimeout):
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> float:
+        return math.inf if value == "never" else super().convert(value, param, ctx)
+
+
+class _WhyCommand(click.Command):
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """`--wait` needs no value: in `--wait job/train`, the job is not the timeout."""
+        followed = zip(args, [*args[1:], ""], strict=False)
+        words = [
+            "--wait=never" if word == "--wait" and not then[:1].isdecimal() else word
+            for word, then in followed
+        ]
+        return super().parse_args(ctx, words)
+
+
+@click.command(cls=_WhyCommand)
 @click.argument("words", metavar="[[KIND/]NAME]", nargs=-1, type=options.KindName())
 @options.namespace_option
 @click.option("-A", "--all-namespaces", is_flag=True, help="Without a name: ask about all namespaces.")
@@ -36,6 +56,13 @@ def _check_level(context: click.Context, parameter: click.Parameter, level: int)
     help="Time to search for changes that would help; 0: no search. Default: a number of tries, with "
     "the same answer on every machine.",
 )
+@click.option(
+    "--wait",
+    type=_WaitTimeout(),
+    metavar="[TIMEOUT]",
+    help="With --context or --server: wait until it has started, is stuck, or this time is over, as in "
+    "--wait=10m. Prints the answer whenever the cause changes.",
+)
 @options.output_option("json")
 @options.at_option
 @options.server_option
@@ -48,6 +75,7 @@ def command(
     all_namespaces: bool,
     level: int,
     deadline: float | None,
+    wait: float | None,
     output: str | None,
     at: str | None,
     server: str | None,
@@ -61,6 +89,8 @@ def command(
 
     Exit code 0: the job has started, or the Pod or group is scheduled; 1: it is not so; 2: it never existed.
     """
+    if wait is not None:
+        _check_wait(settings, server, has_name=bool(words), at=at)
     if not words:
         from ganger.cli.overview import print_overview
 
@@ -71,11 +101,28 @@ def command(
         raise click.UsageError("give either a name or -A, not both")
     from ganger.cli.text.why import render_why
 
+    def show(explanation: Explanation) -> None:
+        if output == "json":
+            print_json(at_level(explanation, level))
+        else:
+            print_text(render_why(explanation, level=level, searched=deadline != 0))
+        sys.stdout.flush()
+
     target = AskedName(words, namespace, options.is_given("namespace"))
+    if wait is not None:
+        from ganger.cli.waiting import RepeatedQuestion, wait_for_start
+
+        return wait_for_start(RepeatedQuestion(settings, server, target, level, deadline), wait, show)
     with open_questions(settings, server) as questions:
         explanation, is_job = questions.why(target, at=at, level=level, deadline=deadline if level else 0.0)
-    if output == "json":
-        print_json(at_level(explanation, level))
-    else:
-        print_text(render_why(explanation, level=level, searched=deadline != 0))
+    show(explanation)
     return 0 if (explanation.started if is_job else explanation.placed) else 1
+
+
+def _check_wait(settings: Settings, server: str | None, *, has_name: bool, at: str | None) -> None:
+    if server is None and (settings.observed is None or settings.observed.files):
+        raise click.UsageError("--wait needs a running cluster, not a file: give --context or --server")
+    if not has_name:
+        raise click.UsageError("--wait needs the name of a job")
+    if at is not None:
+        raise click.UsageError("give either --wait or --at, not both")

@@ -5,7 +5,7 @@ from itertools import groupby
 from rich.text import Text
 
 from ganger.cli.text.lines import LABEL, Cell, TextLines
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.kube.wording import so_many
 from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
 
 
@@ -13,7 +13,9 @@ def render_overview(jobs: UnstartedJobs) -> Text:
     page, count = TextLines(), len(jobs.items)
     where = "" if jobs.namespace is None else f" in namespace {jobs.namespace}"
     if count:
-        page.line(f"{so_many(count, 'job')}{where} {number_of(count, 'has', 'have')} not started")
+        page.line(f"{so_many(count, 'job')}{where} {jobs.verb} started")
+    elif not jobs.has_read_pods:
+        page.line(f"Cannot tell whether a job{where} waits: no Pod was read.")
     else:
         page.line(f"No job{where} waits to start.", " `-A` asks about all namespaces." if where else "")
     for code, same in groupby(jobs.items, key=lambda each: each.code):

@@ -22,6 +22,7 @@ from ganger.domain.explaining.waiting.answer import (
     reason_without_findings,
     result_of,
     state_of_job,
+    whether_it_runs,
     why_no_help,
 )
 from ganger.domain.findings.finding import Effect, Stage
@@ -118,7 +119,12 @@ def _add_first_line(page: TextLines, answer: Brief, findings: Sequence[ShownFind
         verdict = answer.verdict.value
         at = f" at position {answer.at.position}" if past else ""
         verb = " was " if past else " is "
-        page.line((answer.object.title, LABEL), verb, (verdict, STYLES.get(verdict, LABEL)), at)
+        page.line(
+            (answer.object.title, LABEL),
+            verb,
+            (verdict, STYLES.get(verdict, LABEL)),
+            at or whether_it_runs(answer),
+        )
         return False
     name, state = f"{answer.job.kind} {answer.job.namespace}/{answer.job.name}", state_of_job(answer)
     summary = f": {findings[0].summary}" if findings else ""
@@ -139,7 +145,7 @@ def _passages(
     summary_is_told: bool,
     searched: bool,
 ) -> Iterator[_Passage]:
-    if answer.job is not None:
+    if answer.job is not None and not any(each.code == "controller.podsNotRead" for each in findings):
         yield _Passage("Pods", [_Fact(pod_counts(answer.job))], turn=-3)
     if not is_in_doubt(answer):
         yield from _beside_start(answer.findings if answer.job is not None else ())

@@ -11,7 +11,7 @@ from typing import Optional
 import msgspec
 from msgspec import UNSET, UnsetType, field
 
-from ganger.domain.findings.finding import Loss
+from ganger.domain.findings.finding import Loss, Outlook
 from ganger.domain.findings.shown import JobCounts, ShownAdmission, ShownFinding
 from ganger.domain.kube.versions.rules import ClusterVersion, Evidence
 
@@ -508,7 +508,7 @@ class Brief(ExplanationPart, frozen=True, kw_only=True):
 
     `not_watched` has a sentence for each gap of a record that the moment is in: the answer may be wrong.
     `job` is set if the question was about one. `started` is None where ganger cannot tell. The first of
-    `findings` is the headline.
+    `findings` is the headline. `outlook` says whether waiting can be enough for what has not started.
     """
 
     object: ObjectRef
@@ -519,6 +519,7 @@ class Brief(ExplanationPart, frozen=True, kw_only=True):
     not_watched: tuple[str, ...] | UnsetType = UNSET
     job: JobCounts | None = None
     started: bool | None = None
+    outlook: Outlook | UnsetType = UNSET
     findings: tuple[ShownFinding, ...] = ()
 
     @property
@@ -634,5 +635,6 @@ def at_level(explanation: Explanation, level: int) -> Brief:
         not_watched=explanation.not_watched,
         job=explanation.job,
         started=explanation.started,
+        outlook=explanation.outlook,
         findings=explanation.findings,
     )

@@ -34,6 +34,18 @@ class Effect(enum.StrEnum):
     """Nothing is in the way, and that is worth saying."""
 
 
+class Outlook(enum.StrEnum):
+    """Whether a job that has not started needs somebody to act."""
+
+    STUCK = "stuck"
+    """Waiting will not cure its main cause."""
+    WAITING = "waiting"
+    """Something is under way, or other Pods may have what it lacks."""
+    IDLE = "idle"
+    """It does not try to start: it has ended, is stopped, or is not due."""
+    UNKNOWN = "unknown"
+
+
 class Quoted(msgspec.Struct, frozen=True, kw_only=True):
     """What the program `by` said. It said so first at `since` and last at `last`, in microseconds."""
 

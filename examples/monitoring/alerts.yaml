@@ -4,7 +4,7 @@ groups:
   - name: ganger
     rules:
       - alert: GangerJobStuck
-        # The range bridges the moments in which a container runs between two crashes.
+        # The range bridges the moments in which a crashing container outlasts its last run, or its Pod is replaced.
         expr: max by (cluster, namespace, code) (max_over_time(ganger_unstarted_jobs{outlook="stuck"}[2m]))
         for: 15m
         labels: {severity: warning}

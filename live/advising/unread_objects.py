@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.wording import named, number_of, so_many
-from ganger.domain.log.events import NodeAdded, NotUnderstood
+from ganger.domain.log.events import NodeAdded, NotUnderstood, PodAdded
 from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
 
@@ -18,6 +18,7 @@ LISTS: Final = ("objects", "api")
 SOME_NAMESPACES: Final = (
     "only some namespaces are recorded: Pods of others use the Nodes too, and are not known"
 )
+NO_PODS: Final = "no Pod was read: either there is none, or they were left out"
 _SAVE_NODES: Final = "Save them with `kubectl get nodes -o yaml` and give that file, too"
 
 
@@ -45,6 +46,15 @@ def unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
     were = number_of(len(names), "was", "were")
     text = f"Pods run on {so_many(len(names), 'Node')} that {were} not read ({named(names)}). {_SAVE_NODES}"
     return UnreadNodes(text, all_of_them=False)
+
+
+def has_read_pods(cluster: Cluster, state: State) -> bool:
+    """Whether a Pod that `state` lacks does not exist. A file shows that only by another Pod."""
+    if state.observed is None or state.pods:
+        return True
+    is_refused = any(lack.startswith(f"{POD.resource} could not") for lack in state.observed.lacks)
+    is_listed = bool(state.listed) and not is_refused  # whoever lists any kind lists the Pods
+    return is_listed or any(cluster.log.of_type(PodAdded.__name__, until=state.position, limit=1))
 
 
 def lacks_other_namespaces(state: State) -> bool:

@@ -12,6 +12,7 @@ from ganger.live.kept_objects import KeptEvent, Reference
 from ganger.live.observed_manifests import check_name, digest_of
 from ganger.live.read_kinds.events import KUBE_EVENT, SLOTS, slot_key
 from ganger.live.read_kinds.keeping import bounded, kept_text
+from ganger.live.reporters.kubelet import PULLED, PULLING
 
 MOST_OF_REASON: Final = 3
 """Slots of an object that one reason may take, so that a flood does not push out the others."""
@@ -22,7 +23,7 @@ _LATEST_US: Final = 3600 * SECOND
 _LONGEST_WORD: Final = 128
 _AUTOSCALERS: Final = ("cluster-autoscaler", "karpenter")
 _OF_AUTOSCALERS: Final = frozenset({"Nominated", "NotTriggerScaleUp", "TriggeredScaleUp"})
-SUCCESSES: Final = frozenset({"ProvisioningSucceeded", "Pulled", "Pulling", "SuccessfulAttachVolume"})
+SUCCESSES: Final = frozenset({"ProvisioningSucceeded", PULLED, PULLING, "SuccessfulAttachVolume"})
 _OF_CORE: Final = frozenset({"PersistentVolumeClaim", "Pod", "ReplicationController"})
 _OF_SECRETS: Final = ("Certificate", "Secret")
 
@@ -94,6 +95,11 @@ class EventSlots:
         if self._about.get(name, place) != place:
             yield from self.drop(name)
         slots = self._slots.get(place, ())
+        if reason == PULLED and all(each.reason == PULLING for each in slots):
+            for pull in slots:  # a pull that went well leaves nothing behind
+                if pull.last <= last:
+                    yield from self.drop(pull.event)
+            return
         digest = digest_of(ascii((reason, message)).encode())
         new = _Slot(0, name, event.metadata.uid, reason, digest, since, last)
         number = _slot_for(new, slots)

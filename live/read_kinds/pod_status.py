@@ -41,7 +41,8 @@ _decode: Final = msgspec.json.Decoder(_WithStatus).decode
 def trouble_of(state: State, pod: Pod) -> dict[str, Any] | None:
     """The `status` of a bound Pod that has failed, or that something keeps from running; else None.
 
-    Plain pulling and creating is no trouble. An init container that runs is.
+    Plain pulling and creating is no trouble. An init container that runs is, and so is a restart: whether a
+    container has recovered depends on the time of the question.
     """
     found = state.read_objects.get(POD_STATUS.name, {}).get(pod.key)
     return None if found is None or found.uid != pod.uid else found.manifest["status"]
@@ -60,6 +61,8 @@ def trouble_in(pod: KeptPod, source: Source) -> dict[str, Any] | None:
     status = _decode(text).status
     if phase != "Failed" and not _is_held(pod, status):
         return None
+    if phase == "Running":
+        status.pop("conditions", None)  # each change of its readiness would be an event
     kept: dict[str, Any] = only(status, _STATUS)
     return kept
 
@@ -73,7 +76,12 @@ def _is_held(pod: KeptPod, status: dict[str, Any]) -> bool:
             return True
         if (state.get("terminated") or {}).get("exitCode"):
             return True
-    return pod.status.phase != "Running" and any(
+    if pod.status.phase == "Running":
+        return any(
+            "waiting" in (each.get("state") or {}) or (each.get("lastState") or {}).get("terminated")
+            for each in status.get("containerStatuses") or ()
+        )
+    return any(
         (each.get("state") or {}).get("running") is not None
         and not (each.get("name") in sidecars and each.get("started"))
         for each in first

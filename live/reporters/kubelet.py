@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.kube.times import SECOND, parse_rfc3339
 
 KUBELET: Final = "kubelet"
 
@@ -33,10 +33,17 @@ SANDBOX_FAILURES: Final = frozenset(
     {"FailedCreatePodSandBox", "FailedCreatePodContainer", "NetworkNotReady", DEVICES_FAILED}
 )
 
+PULLING: Final = "Pulling"
+PULLED: Final = "Pulled"
+
+_LONG_RUN_US: Final = 600 * SECOND
+"""After a run of this length, the kubelet also forgets the earlier crashes of a container."""
+_OUTLASTED_US: Final = 10 * SECOND
+
 _ON_ITS_WAY: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 _BACK_OFF: Final = "CrashLoopBackOff"
 _NOT_STARTED: Final = frozenset({"StartError", "ContainerCannotRun"})
-_PAST_SETUP: Final = frozenset({"Pulling", "Pulled"})
+_PAST_SETUP: Final = frozenset({PULLING, PULLED})
 _REJECTIONS: Final = re.compile(
     r"OutOf.+|.*Affinity(Error)?|UnexpectedAdmissionError|SMTAlignmentError|NodePorts"
 )
@@ -66,11 +73,16 @@ class ContainerExit(NamedTuple):
     began: int
     ended: int
 
+    @property
+    def length(self) -> int:
+        return max(self.ended - self.began, 0) if self.began else 0
+
 
 class ContainerReport(NamedTuple):
     """The status of a container. `waits` is its reason to wait, unless it is merely being pulled or created.
 
-    `failure` is the end of its last run, if that keeps it from running now.
+    `failure` is the end of its last run, if that keeps it from running now. `before` is the end of the run
+    before its present state. `began` is when the present run began, in microseconds; 0 if that is not known.
     """
 
     name: str
@@ -81,6 +93,24 @@ class ContainerReport(NamedTuple):
     waits: str
     message: str
     failure: ContainerExit | None
+    before: ContainerExit | None
+    began: int
+    has_passed_probe: bool
+    has_ended: bool
+
+    def works(self, now: int) -> bool:
+        """Whether it runs or has succeeded.
+
+        After a crash it counts again once this run has outlasted the last by 10 s, or either has lasted
+        10 minutes.
+        """
+        if self.failure is not None:
+            return self.has_crashed and self.failure.length >= _LONG_RUN_US
+        if not self.is_running:
+            return self.has_ended
+        if self.before is None or self.before.length >= _LONG_RUN_US:
+            return True
+        return now - self.began >= min(self.before.length + _OUTLASTED_US, _LONG_RUN_US)
 
     @property
     def cannot_be_started(self) -> bool:
@@ -109,6 +139,7 @@ def containers_in(status: Mapping[str, Any]) -> Iterator[ContainerReport]:
             state = each.get("state") or {}
             waiting = state.get("waiting") or {}
             reason = waiting.get("reason") or ""
+            ended, before = _exit_in(state), _exit_in(each.get("lastState") or {})
             yield ContainerReport(
                 name=each.get("name") or "",
                 image=each.get("image") or "",
@@ -117,17 +148,31 @@ def containers_in(status: Mapping[str, Any]) -> Iterator[ContainerReport]:
                 restarts=each.get("restartCount") or 0,
                 waits="" if reason in _ON_ITS_WAY else reason,
                 message=waiting.get("message") or "",
-                failure=_failure(each, backs_off=reason == _BACK_OFF),
+                failure=_failure(ended, before, backs_off=reason == _BACK_OFF),
+                before=before,
+                began=_time((state.get("running") or {}).get("startedAt")),
+                has_passed_probe=bool(each.get("started")),
+                has_ended=ended is not None,
             )
 
 
-def _failure(container: Mapping[str, Any], *, backs_off: bool) -> ContainerExit | None:
-    ended = (container.get("lastState" if backs_off else "state") or {}).get("terminated") or {}
-    if not (backs_off or ended.get("exitCode")):
+def _exit_in(state: Mapping[str, Any]) -> ContainerExit | None:
+    if not (ended := state.get("terminated")):
         return None
-    code = ended.get("exitCode", 0 if ended else -1)
     times = (_time(ended.get(field)) for field in ("startedAt", "finishedAt"))
-    return ContainerExit(code, ended.get("reason") or "", ended.get("message") or "", *times)
+    return ContainerExit(
+        ended.get("exitCode", 0), ended.get("reason") or "", ended.get("message") or "", *times
+    )
+
+
+def _failure(
+    ended: ContainerExit | None, before: ContainerExit | None, *, backs_off: bool
+) -> ContainerExit | None:
+    """The exit code 0 is a failure, too, where the kubelet starts the container again after it."""
+    if backs_off:
+        return before or ContainerExit(-1, "", "", 0, 0)
+    is_repeated = before is not None and before.code == 0
+    return ended if ended is not None and (ended.code or is_repeated) else None
 
 
 def _time(text: str | None) -> int:
@@ -217,3 +262,17 @@ def pull_cause(message: str) -> str | None:
 def failed_pull(events: Sequence[Quoted], image: str) -> Quoted | None:
     """The Event with the registry's answer, which the status of a container in back-off can lack."""
     return next((each for each in events if each.message.startswith(f'Failed to pull image "{image}"')), None)
+
+
+def pull_under_way(events: Sequence[Quoted]) -> Quoted | None:
+    """The Event of a pull that has not ended. `events` are newest first."""
+    steps = [each for each in events if each.reason in _PAST_SETUP]
+    return steps[0] if steps and steps[0].reason == PULLING else None
+
+
+def failed_startup_probe(events: Sequence[Quoted]) -> Quoted | None:
+    return next((each for each in events if each.message.startswith("Startup probe ")), None)
+
+
+def failed_hook(events: Sequence[Quoted]) -> Quoted | None:
+    return next((each for each in events if each.reason == "FailedPostStartHook"), None)

@@ -7,6 +7,7 @@
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, TypeAlias
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.domain.explaining.explanation import (
@@ -32,6 +33,7 @@ from ganger.live.advising.unjudged_reasons import kind_of_reason
 from ganger.live.verdicts import GATED
 from ganger.queries.observed_preemptions import preemption_of_group, preemption_of_pod
 from ganger.queries.stages.case import SCHEDULED_KINDS, Case
+from ganger.queries.stages.outlook import outlook_of
 from ganger.queries.stages.queue.kueue.lookup import ticket_of
 from ganger.queries.stages.remedies import Remedied, helpful_changes
 from ganger.queries.stages.started import counts_of, has_started
@@ -72,7 +74,8 @@ def explanation_of(case: Case, found: Remedied, audience: Audience) -> Explanati
         would_help=helpful_changes(_remedies(found), audience),
         would_help_cut_off=found.cut_off,
         job=None if case.ref.kind in SCHEDULED_KINDS else counts_of(case),
-        started=has_started(case, findings),
+        started=(started := has_started(case, findings)),
+        outlook=UNSET if started or not findings else outlook_of(case, findings),
         admission=_admission(case, audience),
     )
 

@@ -1,11 +1,11 @@
 """Whether a job that has not started needs somebody to act."""
 
-import enum
 from collections.abc import Sequence
 from typing import Final
 
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.queries.stages.case import Case
+from ganger.queries.stages.started import enough_are_bound
 
 _NOT_WAITING: Final = frozenset(
     (
@@ -19,19 +19,11 @@ _NOT_WAITING: Final = frozenset(
 )
 
 
-class Outlook(enum.StrEnum):
-    STUCK = "stuck"
-    """Waiting will not cure its main cause."""
-    WAITING = "waiting"
-    """Something is under way, or other Pods may have what it lacks."""
-    IDLE = "idle"
-    """It does not try to start: it has ended, is stopped, or is not due."""
-    UNKNOWN = "unknown"
-
-
 def outlook_of(case: Case, findings: Sequence[Finding]) -> Outlook:
     """By the headline. What would stop the job later counts when it has come there."""
     job, headline = case.job, findings[0]
+    if headline.stage in (Stage.CREATION, Stage.SCHEDULING) and enough_are_bound(case):
+        headline = next((each for each in findings if each.stage is Stage.STARTUP), headline)
     has_ended = job.pods and not job.missing and all(pod.terminal for pod in job.pods)
     if has_ended or any(each.holds and each.code in _NOT_WAITING for each in findings):
         return Outlook.IDLE

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import named, number_of
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.live.jobs.view import JobView
@@ -15,6 +16,7 @@ class PodFault(NamedTuple):
     """What is wrong with one Pod. Faults with the same `code` and `clauses` are equal.
 
     `happens` follows "2 of its Pods", and is the same for one Pod. `names_nodes` adds their nodes.
+    `since` is when this state began, in microseconds; the finding names the earliest.
     """
 
     code: str
@@ -24,16 +26,22 @@ class PodFault(NamedTuple):
     said: Quoted | None = None
     status: Effect = Effect.BLOCKS
     names_nodes: bool = False
+    since: int = 0
 
 
 def findings_for(case: Case, faults: Iterable[tuple[Pod, PodFault]]) -> Iterator[Finding]:
     """One finding for each fault, the most frequent first. Its first Pod gives quote and remedies."""
     equal: dict[object, tuple[PodFault, list[Pod]]] = {}
+    times: dict[object, list[int]] = {}
     for pod, fault in faults:
+        times.setdefault((fault.code, fault.clauses), []).append(fault.since)
         equal.setdefault((fault.code, fault.clauses), (fault, []))[1].append(pod)
     for fault, pods in sorted(equal.values(), key=lambda each: -len(each[1])):
         nodes = sorted({pod.node for pod in pods if pod.node}) if fault.names_nodes else []
-        where = [(f"this is on {number_of(len(nodes), 'node', 'nodes')} {named(nodes)}",)] if nodes else []
+        since = min(filter(None, times[fault.code, fault.clauses]), default=0)
+        place = f" on {number_of(len(nodes), 'node', 'nodes')} {named(nodes)}" if nodes else ""
+        whence = f"this has been so{place} since {rfc3339(since)}" if since else f"this is{place}"
+        where = [(whence,)] if nodes or since else []
         yield Finding(
             code=fault.code,
             status=fault.status,

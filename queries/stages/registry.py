@@ -68,6 +68,7 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         "runtime",
         "crash",
         "init_waits",
+        "under_way",
     ),
 }
 

@@ -1,15 +1,26 @@
 """Runs the checks of all stages on a Case."""
 
 from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.headline import headline_first
 from ganger.domain.kube.wording import plural
 from ganger.live.advising.unread_kinds import how_to_get
+from ganger.live.advising.unread_objects import NO_PODS, has_read_pods
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
 from ganger.queries.stages.registry import checks_of
 from ganger.queries.stages.started import has_started
+
+_PODS_NOT_READ: Final = Finding(
+    code="controller.podsNotRead",
+    status=Effect.UNKNOWN,
+    summary=("cannot tell whether it has Pods",),
+    clauses=((NO_PODS,), ("save them with `kubectl get pods -A -o yaml`, and give that file, too",)),
+)
 
 
 def findings_of(case: Case) -> list[Finding]:
@@ -20,11 +31,32 @@ def findings_of(case: Case) -> list[Finding]:
     for check in every:
         if check.is_last_resort and not any(finding.holds for finding in found):
             found += check.run(case)
-    if not any(each.holds or each.not_judged for each in found) and not has_started(case, found):
+    unread = [finding for stage, some in checks.items() for finding in _not_read(case, stage, some)]
+    if _depends_on_unread_pods(case, found):
+        ahead = (replace(each, status=Effect.WOULD_BLOCK) for each in found if _is_ahead(each))
+        doubts = (each for each in found if (each.stage, each.status) == (Stage.CONTROLLER, Effect.UNKNOWN))
+        return [*doubts, _PODS_NOT_READ, *headline_first([*ahead, *unread])]
+    is_told = any(each.holds or each.not_judged or each.code == "startup.noStatus" for each in found)
+    if not is_told and not has_started(case, found):
         found.insert(0, _nothing_found(case))
-    for stage, some in checks.items():
-        found += _not_read(case, stage, some)
-    return headline_first(found)
+    return headline_first([*found, *unread])
+
+
+def _depends_on_unread_pods(case: Case, found: Sequence[Finding]) -> bool:
+    """Whether no Pod was read, and only their absence would say that the job has not started."""
+    if case.forked_at is not None or has_read_pods(case.cluster, case.state):
+        return False
+    is_certain = any(each.holds and (each.said or not _is_about_absence(each)) for each in found)
+    return not (is_certain or has_started(case, found))
+
+
+def _is_about_absence(finding: Finding) -> bool:
+    return finding.stage in (Stage.CREATION, Stage.SCHEDULING) or finding.code == "controller.podsNotMade"
+
+
+def _is_ahead(finding: Finding) -> bool:
+    """Whether it would stop Pods that are still to be made."""
+    return finding.status is Effect.WOULD_BLOCK or (finding.needs_change and finding.stage is Stage.CREATION)
 
 
 def _stages_of(case: Case) -> list[Stage]:

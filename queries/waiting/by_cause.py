@@ -14,6 +14,7 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
+from ganger.domain.findings.finding import Outlook
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import CLUSTER, Advised, subjects
@@ -26,7 +27,7 @@ from ganger.live.read_kinds.pod_status import POD_STATUS
 from ganger.queries.lookup.jobs import all_jobs
 from ganger.queries.stages.case import SCHEDULED_KINDS, Case
 from ganger.queries.stages.many_jobs import ManyJobs
-from ganger.queries.stages.outlook import Outlook, outlook_of
+from ganger.queries.stages.outlook import outlook_of
 from ganger.queries.stages.started import has_started, plainly_runs
 from ganger.queries.waiting.job_demand import gpus_of, waits_since
 from ganger.store.log import EventLog

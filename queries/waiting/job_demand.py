@@ -9,11 +9,14 @@ from ganger.domain.findings.finding import Finding
 from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.kube.resources import amounts_of, effective_requests
 from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.state.objects import Pod
 from ganger.live.creation.as_created import as_created
 from ganger.live.creation.missing_pods import creation_of
 from ganger.live.jobs.reader import is_active
 from ganger.live.read_kinds.pod_status import trouble_of
+from ganger.live.reporters.kubelet import containers_in
 from ganger.queries.stages.case import Case
+from ganger.queries.stages.started import runs
 from ganger.queries.trials.admitted_gangs import why_not_planned
 
 
@@ -48,14 +51,21 @@ def waits_since(case: Case, headline: Finding) -> int | None:
     A job that has Pods may have run for months before it lost one. So its own age counts only without Pods.
     """
     job, state = case.job, case.state
-    held = (pod for pod in filter(is_active, job.pods) if pod.phase != "Running" or trouble_of(state, pod))
-    times = [pod.created_us for pod in held]
+    times = [_stopped_at(case, pod) for pod in filter(is_active, job.pods) if not runs(case, pod)]
     if case.record is not None and (since := waiting_since(state, case.record)) is not None:
         times.append(since)
-    if headline.said is not None:
+    if headline.said is not None and headline.code != "startup.crashed":  # that quote is as old as its Pod
         times.append(headline.said.since)
     manifest = job.parts[0].manifest if job.parts and not job.pods else None
     if manifest is not None and (created := manifest["metadata"].get("creationTimestamp")):
         with suppress(ValueError):  # a file can have any text there, which then tells nothing
             times.append(parse_rfc3339(created))
     return min(filter(None, times), default=None)
+
+
+def _stopped_at(case: Case, pod: Pod) -> int:
+    """A Pod that has crashed may have run for long before. Its wait begins at the restart."""
+    status = trouble_of(case.state, pod) if pod.phase == "Running" else None
+    held = (each for each in containers_in(status or {}) if not (each.is_init or each.works(case.now)))
+    restarts = (each.began or ((last := each.failure or each.before) and last.began) for each in held)
+    return min(filter(None, restarts), default=pod.created_us)

@@ -123,10 +123,10 @@ def test_a_job_that_has_started_takes_two_lines():
 
 
 @pytest.mark.parametrize("level", [0, 1])
-def test_a_bound_pod_keeps_its_first_line_and_the_next_says_why_it_does_not_run(level):
+def test_the_first_line_says_that_a_bound_pod_does_not_run_and_the_next_says_why(level):
     image = finding(Effect.BLOCKS, "it cannot start", "tiny:1 cannot be pulled", code="startup.image")
     assert lines(image, job=None, verdict=VerdictKind.SCHEDULED, level=level)[:2] == [
-        "Pod team/train-0 is Scheduled",
+        "Pod team/train-0 is Scheduled, but does not run",
         "  Because      it cannot start: tiny:1 cannot be pulled",
     ]
 

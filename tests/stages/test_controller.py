@@ -43,7 +43,8 @@ LATE = {"activeDeadlineSeconds": 5, "status": {"startTime": "2025-12-31T00:00:00
         ([made("Deployment", replicas=0, template=TEMPLATE)], "scaledToZero", "cleared", True),
         ([CRON], "noJobYet", "waits", False),
         ([batch_job(managedBy="kueue.x-k8s.io/multikueue")], "managedElsewhere", "unknown", None),
-        ([batch_job()], "podsNotMade", "blocks", False),
+        ([batch_job()], "podsNotRead", "unknown", None),
+        ([batch_job(), pod("other", FLOW | {"kind": "Other"})], "podsNotMade", "blocks", False),
         ([ORDERED, pod("train-0", ORDERED)], "podsNotMade", "waits", False),
     ],
 )

@@ -188,6 +188,10 @@ def ask(tmp_path):
             "sandboxFailed",
             "no handler kata",
         ),
+        (CREATING, [], "creating", "waits: "),
+        (CREATING, [NO_MOUNT, event("Pulling", "Pulling image", second=2)], "pulling", "waits: "),
+        (CREATING, [NO_ATTACH, event("SuccessfulAttachVolume", "done", second=2)], "creating", "waits: "),
+        (crashing("20:00:00", "20:00:05"), [], "crashed", "exit code 1"),
         (waiting("WordsOfTomorrow"), [], "runtimeFailed", "WordsOfTomorrow"),
         (crashing(reason="StartError"), [], "runtimeFailed", "StartError"),
         (crashing(), [], "crashed", "exit code 1"),
@@ -204,29 +208,19 @@ def test_a_bound_pod_that_does_not_run(ask, status, events, code, words):
     assert words in found[f"startup.{code}"]
 
 
+def test_a_sidecar_is_no_init_container_that_must_end(ask):
+    spec = spec_of(initContainers=[{"name": "prepare", "restartPolicy": "Always"}])
+    assert list(ask([node(), *job(on_node({"running": {}}, **IN_INIT), spec=spec)])) == [
+        "startup.sidecarNotStarted"
+    ]
+
+
 @pytest.mark.parametrize(
     "objects",
     [
-        pytest.param(job(CREATING), id="being created"),
         pytest.param([*job(RUNNING), NO_MOUNT], id="runs after a warning"),
-        pytest.param(
-            [*job(CREATING), NO_MOUNT, event("Pulling", "Pulling image", second=2)],
-            id="pulls after a warning",
-        ),
-        pytest.param(
-            [*job(CREATING), NO_ATTACH, event("SuccessfulAttachVolume", "done", second=2)],
-            id="attached after a warning",
-        ),
         pytest.param(job(crashing(ended="12:00:00")), id="crash after a long run"),
-        pytest.param(job(crashing("20:00:00", "20:00:05")), id="short crashes after a long run"),
         pytest.param(job(REJECTED, RUNNING, size=1), id="a rejected Pod was replaced"),
-        pytest.param(
-            job(
-                on_node({"running": {}}, **IN_INIT),
-                spec=spec_of(initContainers=[{"name": "prepare", "restartPolicy": "Always"}]),
-            ),
-            id="sidecar",
-        ),
     ],
 )
 def test_what_is_no_cause(ask, objects):

@@ -5,7 +5,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.explaining.explanation import Brief, Explanation, HelpfulChange, VerdictKind
-from ganger.domain.findings.finding import Effect
+from ganger.domain.findings.finding import Effect, Stage
 from ganger.domain.findings.shown import JobCounts, ShownFinding, ShownQuote, sentence_of
 
 HOLDING: Final = (Effect.BLOCKS, Effect.WAITS)
@@ -25,7 +25,7 @@ def findings_to_tell(answer: Brief) -> tuple[ShownFinding, ...]:
     """The findings, the headline first; none if nothing is in the way of what was asked about."""
     if answer.job is not None:
         return () if answer.started else answer.findings
-    is_held = any(each.status in HOLDING for each in answer.findings)
+    is_held = any(each.status in HOLDING or each.code == "startup.noStatus" for each in answer.findings)
     return answer.findings if is_held or _waits(answer) else ()
 
 
@@ -75,6 +75,16 @@ def state_of_job(answer: Brief) -> str:
     if answer.started and any(each.code == "queue.finished" for each in answer.findings):
         return "has finished"
     return {True: "has started", False: "has not started", None: "may not have started"}[answer.started]
+
+
+def whether_it_runs(answer: Brief) -> str:
+    """What follows the verdict of a Pod or group that is bound, and is not known to run."""
+    is_on_node = any(
+        each.stage is Stage.STARTUP or each.code.endswith(".nothingFound") for each in answer.findings
+    )
+    if not answer.placed or answer.started or not is_on_node:
+        return ""
+    return "; cannot tell whether it runs" if answer.started is None else ", but does not run"
 
 
 def pod_counts(job: JobCounts) -> str:

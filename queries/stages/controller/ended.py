@@ -63,7 +63,7 @@ def _failed(case: Case, part: JobPart, said: Quoted) -> Finding:
         clauses=tuple(clauses),
         said=said,
         remedies=(Remedy(kind="resubmit", phrase=phrase, commands=logs),),
-        results_from=("startup.rejected", "startup.crashed", "startup.initFailed"),
+        results_from=("startup.rejected", "startup.evicted", "startup.crashed", "startup.initFailed"),
     )
 
 

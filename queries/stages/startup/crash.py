@@ -1,18 +1,15 @@
-"""A container fails before the job ever ran."""
+"""A container fails soon after its start, and has not shown since that it works."""
 
 from typing import Final
 
 from ganger.domain.findings.commands import kubectl
-from ganger.domain.kube.times import SECOND
+from ganger.domain.findings.finding import Effect
 from ganger.live.reporters import kubelet
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.pod_faults import PodFault, advice
 from ganger.queries.stages.startup.stuck_pods import StartupCheck, StuckPod, container_named
 
-_RAN_US: Final = 600 * SECOND
-"""After a run of this length, the kubelet also forgets the earlier crashes of a container."""
-
-_LONGEST_BACK_OFF_US: Final = 300 * SECOND
+_RESTARTED: Final = "it was restarted, and has not yet outlasted its last run"
 
 
 class CrashAtStart(StartupCheck):
@@ -21,18 +18,20 @@ class CrashAtStart(StartupCheck):
     def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         if stuck.status.get("reason") or stuck.pod.disruption is not None:
             return None  # it was ended from outside
-        container = next(
-            (each for each in stuck.containers if each.has_crashed and not _ran(case, stuck, each)), None
-        )
-        if container is None or (ended := container.failure) is None:
+        container = next((each for each in stuck.containers if _is_crashing(case, stuck, each)), None)
+        if container is None or (ended := container.failure or container.before) is None:
             return None
         name = container_named(container)
         logs = kubectl("logs", stuck.pod.name, "-c", container.name, namespace=stuck.pod.namespace)
+        said = stuck.quote(container.waits or ended.reason, ended.message or container.message)
         if ended.reason == kubelet.OOM_KILLED:
             why, remedy = (
                 "ran out of memory (OOMKilled)",
                 advice("fixTemplate", f"raise the memory limit of {name}"),
             )
+        elif hook := kubelet.failed_hook(case.said(stuck.pod.uid)):
+            why, said = "was ended, since a postStart hook failed", hook
+            remedy = advice("fixTemplate", "correct the postStart hook")
         else:
             why = "ends again and again" if ended.code < 0 else f"ended with exit code {ended.code}"
             remedy = advice("readLogs", f"read the log of {name}, and correct what it reports", logs)
@@ -40,24 +39,22 @@ class CrashAtStart(StartupCheck):
         return PodFault(
             self.codes[is_init],
             "failed in an init container" if is_init else "crashed at the start",
-            ((f"{name} {why}",),),
+            ((f"{name} {why}",), *([] if container.failure else [(_RESTARTED,)])),
             remedy,
-            stuck.quote(container.waits or ended.reason, ended.message or container.message),
+            said,
+            Effect.BLOCKS if container.failure or container.restarts > 1 else Effect.WAITS,
+            since=container.began,
         )
 
 
-def _ran(case: Case, stuck: StuckPod, container: kubelet.ContainerReport) -> bool:
-    """Whether the container worked for a while. A status has only the last run.
-
-    An earlier run was long if the Pod is older than short runs and their back-offs can explain.
-    """
-    ended = container.failure
-    if ended is None or not ended.began or (container.is_init and not stuck.is_sidecar(case, container)):
-        return False
-    if ended.ended - ended.began >= _RAN_US:
-        return True
-    explained = (container.restarts + 1) * (_RAN_US + _LONGEST_BACK_OFF_US)
-    return container.restarts > 0 and ended.ended - (stuck.pod.started_us or ended.began) > explained
+def _is_crashing(case: Case, stuck: StuckPod, container: kubelet.ContainerReport) -> bool:
+    if container.is_init:
+        is_plain = container.has_crashed and not stuck.is_sidecar(case, container)
+        return is_plain or (container.has_crashed and not container.works(case.now))
+    is_suspect = container.has_crashed or (
+        container.before is not None and not container.waits and not container.failure
+    )
+    return is_suspect and not container.works(case.now)
 
 
 CHECK = CrashAtStart()

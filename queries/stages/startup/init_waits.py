@@ -23,6 +23,7 @@ class InitContainerRuns(StartupCheck):
             ((f"{name} still runs", ", after a restart" if container.restarts else ""),),
             advice("readLogs", f"read in the log of {name} what it waits for", logs),
             status=Effect.WAITS,
+            since=container.began,
         )
 
 

@@ -15,7 +15,7 @@ class LostNode(StartupCheck):
 
     def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         state, node = case.state, str(stuck.pod.node)
-        if stuck.pod.phase != "Pending" or not state.node_records:
+        if stuck.pod.phase not in ("Pending", "Unknown") or not state.node_records:
             return None
         delete = kubectl_delete(stuck.ref)
         if node not in state.node_records:

@@ -1,4 +1,4 @@
-"""The kubelet did not admit a Pod that the scheduler gave to its node."""
+"""The kubelet did not admit a Pod that the scheduler gave to its node, or has evicted it."""
 
 from typing import Final
 
@@ -27,11 +27,11 @@ _MEANINGS: Final = {
 
 
 class RejectedByKubelet(StartupCheck):
-    codes = ("startup.rejected",)
+    codes = ("startup.rejected", "startup.evicted")
 
     def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         if not kubelet.is_rejection(stuck.status):
-            return None
+            return self._evicted(stuck) if stuck.status.get("reason") == "Evicted" else None
         reason = stuck.status.get("reason") or "no reason"
         meaning, remedy = _MEANINGS.get(reason, ("", "check the kubelet of the node"))
         if resource := kubelet.lacking_resource(reason):
@@ -46,6 +46,14 @@ class RejectedByKubelet(StartupCheck):
             stuck.quote(reason, stuck.status.get("message") or ""),
             names_nodes=True,
         )
+
+    def _evicted(self, stuck: StuckPod) -> PodFault:
+        why = "the kubelet evicted it, for a limit of the Pod or a shortage on the node"
+        remedy = advice(
+            "fixTemplate", "request more of the resource that the kubelet names, or use less of it"
+        )
+        said = stuck.quote("Evicted", stuck.status.get("message") or "")
+        return PodFault(self.codes[1], "got evicted", ((why,),), remedy, said, names_nodes=True)
 
 
 CHECK = RejectedByKubelet()

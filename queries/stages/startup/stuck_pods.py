@@ -4,7 +4,7 @@ from abc import abstractmethod
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-from ganger.domain.findings.finding import Finding, Quoted
+from ganger.domain.findings.finding import Effect, Finding, Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.resources import is_sidecar
 from ganger.domain.state.objects import Pod
@@ -13,13 +13,18 @@ from ganger.live.reporters.kubelet import KUBELET, ContainerReport, containers_i
 from ganger.queries.stages.case import Case
 from ganger.queries.stages.check import Check
 from ganger.queries.stages.pod_faults import PodFault, findings_for, pods_needed
+from ganger.queries.stages.started import enough_run, runs
 
 
 class StuckPod(NamedTuple):
-    """A Pod and its kept `status`, which is empty while its containers are being pulled or created."""
+    """A Pod and its kept `status`, which is empty while its containers are being pulled or created.
+
+    `is_retried`: it is the first failure in its place, and the Pod that replaces it is on a node.
+    """
 
     pod: Pod
     status: Mapping[str, Any]
+    is_retried: bool = False
 
     @property
     def ref(self) -> Ref:
@@ -54,8 +59,12 @@ class StartupCheck(Check):
     """A check of each Pod that has a node and does not run."""
 
     def run(self, case: Case) -> Iterable[Finding]:
-        faults = ((each.pod, self.fault(case, each)) for each in case.once(_stuck_pods))
-        return findings_for(case, ((pod, fault) for pod, fault in faults if fault is not None))
+        faults = (
+            (each.pod, fault._replace(status=Effect.WAITS) if each.is_retried else fault)
+            for each in case.once(_stuck_pods)
+            if (fault := self.fault(case, each)) is not None
+        )
+        return findings_for(case, faults)
 
     @abstractmethod
     def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
@@ -67,31 +76,25 @@ def container_named(container: ContainerReport) -> str:
 
 
 def _stuck_pods(case: Case) -> list[StuckPod]:
-    """Empty if enough Pods run. A failed Pod counts until another one has taken its place."""
+    """Empty if enough Pods run. A failed Pod counts until another one runs in its place."""
     job = case.job
     facts = job.parts[0].facts if job.parts else None
     if facts is not None and facts.succeeded is not None:
         return []
-    stuck, failed, running, present = [], [], 0, 0
-    for pod in job.pods:
-        if pod.deletion is not None or pod.phase == "Succeeded":
-            continue
-        present += pod.phase != "Failed"
-        if pod.bound_to is None:
-            continue
-        status = trouble_of(case.state, pod)
-        if pod.phase == "Failed":
-            failed.append(StuckPod(pod, status or {}))
-        elif status is not None or pod.phase == "Pending":
-            stuck.append(StuckPod(pod, status or {}))
-        else:
-            running += 1
+    present = [pod for pod in job.pods if pod.deletion is None and pod.phase != "Succeeded"]
+    held = (pod for pod in present if pod.bound_to is not None and not runs(case, pod))
+    every = [StuckPod(pod, trouble_of(case.state, pod) or {}) for pod in held]
     if facts is not None and facts.failed is not None:
-        return stuck + failed
+        return sorted(every, key=lambda each: each.pod.terminal)
+    if case.once(enough_run):
+        return []
+    stuck, failed = ([each for each in every if each.pod.terminal is ended] for ended in (False, True))
     needed = pods_needed(job)
     if needed is None:
         return stuck if any(pod.phase != "Failed" for pod in job.pods) else failed
-    if running >= needed:
-        return []
-    newest_first = sorted(failed, key=lambda each: (-each.pod.created_us, each.pod.key))
-    return stuck + newest_first[: max(needed - present, 0)]
+    failed.sort(key=lambda each: (-each.pod.created_us, each.pod.key))
+    missing = max(needed - sum(not pod.terminal for pod in present), 0)
+    newest = max((each.pod.created_us for each in stuck), default=-1)
+    replaced = [each for each in failed[missing:] if each.pod.created_us <= newest][: len(stuck)]
+    is_first = len(failed) <= missing + len(stuck)
+    return stuck + failed[:missing] + [each._replace(is_retried=is_first) for each in replaced]

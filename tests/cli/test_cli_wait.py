@@ -1,0 +1,129 @@
+"""`why --wait`, against a real control plane and against `ganger serve`."""
+
+import math
+import signal
+import subprocess
+import sys
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from cli_world import Ganger
+from creating import spec_of
+from ganger.cli import waiting
+from ganger.cli.errors import CannotDo
+from ganger.cli.settings import Settings
+from ganger.cli.targets import AskedName
+from job_objects import NODE
+from real_api_server import needs_assets, real_api_server, wait_until
+from serving import serving
+
+PODS = "/api/v1/namespaces/default/pods"
+JOBS = "/apis/batch/v1/namespaces/default/jobs"
+
+
+@pytest.fixture
+def ganger(capsys, monkeypatch):
+    monkeypatch.setattr(waiting, "SETTLED_S", 0.1)
+    monkeypatch.setattr(waiting, "PAUSE_S", 0.1)
+    return Ganger(capsys, monkeypatch)
+
+
+def job(name, cpu="1", **more):
+    spec = spec_of({"cpu": cpu}) | {"restartPolicy": "Never", **more}
+    return {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "metadata": {"name": name},
+        "spec": {"template": {"spec": spec}},
+    }
+
+
+@contextmanager
+def waits(*words):
+    """A process of `why`, and the first line of its first answer."""
+    command = [Path(sys.executable).with_name("ganger"), "why", *words]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        try:
+            yield process, process.stdout.readline()
+        finally:
+            process.kill()
+
+
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        ("job/a --wait -f dump.json", "--wait needs a running cluster"),
+        ("job/a --wait", "--wait needs a running cluster"),
+        ("job/a --wait=soon --context c", "'soon' is not a duration"),
+        ("job/a --wait=-5s --context c", "'-5s' is not a duration"),
+        ("--wait --server unused", "--wait needs the name of a job"),
+        ("--wait job/a --at 3 --server unused", "either --wait or --at"),
+    ],
+)
+def test_bad_input_gets_one_line(ganger, words, said):
+    code, out, error = ganger("why", *words.split())
+    assert (code, out, error.count("\n")) == (2, "", 1)
+    assert said in error
+
+
+@needs_assets
+def test_on_a_real_control_plane(ganger, tmp_path):
+    with real_api_server(tmp_path, controllers="job") as server:
+        source = ("--kubeconfig", str(tmp_path / "admin.kubeconfig"), "--context", "real")
+        server.post("/api/v1/nodes", NODE)
+        _set_status(server, "/api/v1/nodes/n", conditions=[{"type": "Ready", "status": "True"}])
+        server.post(JOBS, job("train", nodeName="n"))
+        wait_until(lambda: server.client.get(PODS).json()["items"], "the Job has a Pod")
+        pod = f"{PODS}/{server.client.get(PODS).json()['items'][0]['metadata']['name']}"
+
+        code, out, error = ganger("why", "job/train", "--wait=1s", *source)
+        assert (code, out.count("must wait for the kubelet"), "is over" in error) == (1, 1, True)
+
+        container = {"name": "main", "image": "a", "state": {"waiting": {"reason": "InvalidImageName"}}}
+        _set_status(server, pod, containerStatuses=[container])
+        code, out, error = ganger("why", "job/train", "--wait", *source)
+        assert (code, "cannot get an image" in out, "waiting will not" in error) == (1, True, True)
+
+        _set_status(server, pod, containerStatuses=None)
+        with waits("--wait", "job/train", *source) as (process, first):
+            assert "has not started" in first
+            _set_status(server, pod, phase="Running")
+            assert "Job default/train has started" in process.stdout.read()
+            assert process.wait() == 0
+
+
+def _set_status(server, path, **status):
+    headers = {"Content-Type": "application/merge-patch+json"}
+    reply = server.client.patch(f"{path}/status", json={"status": status}, headers=headers)
+    assert reply.status_code == 200, reply.text
+
+
+def pod_for(name):
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec_of({"cpu": "40"})}
+
+
+def test_a_server_is_asked_until_it_runs(tmp_path):
+    with serving(tmp_path) as server:
+        server.post("/api/v1/nodes", NODE)
+        server.post(PODS, pod_for("first"))
+        wait_until(lambda: server.get(f"{PODS}/first")["status"]["phase"] == "Running", "the first runs")
+        server.post(PODS, pod_for("second"))
+        with waits("pod/second", "--wait=2m", "--server", server.url) as (process, first):
+            assert "is Scheduled" not in first
+            server.client.delete(f"{PODS}/first", params={"gracePeriodSeconds": 0})
+            assert "Pod default/second is Scheduled\n" in process.stdout.read()
+            assert process.wait() == 0
+
+
+@pytest.mark.parametrize("stop", [signal.SIGKILL, signal.SIGSTOP])
+def test_a_server_that_stops_answering_is_no_success(tmp_path, monkeypatch, stop):
+    monkeypatch.setattr(waiting, "PATIENCE_S", 0.3)
+    monkeypatch.setattr(waiting, "_PAUSE_FACTOR", 0)
+    with serving(tmp_path) as server:
+        server.post(PODS, pod_for("alone"))
+        target = AskedName(("pod/alone",), "default", True)
+        question = waiting.RepeatedQuestion(Settings("", "default"), server.url, target, 0, None)
+        with pytest.raises(CannotDo, match="cannot tell any longer whether it starts"):
+            waiting.wait_for_start(question, math.inf, lambda _: server.process.send_signal(stop))
