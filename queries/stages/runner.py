@@ -47,7 +47,8 @@ def _depends_on_unread_pods(case: Case, found: Sequence[Finding]) -> bool:
     if case.forked_at is not None or has_read_pods(case.cluster, case.state):
         return False
     is_certain = any(each.holds and (each.said or not _is_about_absence(each)) for each in found)
-    return not (is_certain or has_started(case, found))
+    is_elsewhere = any(each.code in ("controller.managedElsewhere", "queue.sentElsewhere") for each in found)
+    return not (is_certain or is_elsewhere or has_started(case, found))
 
 
 def _is_about_absence(finding: Finding) -> bool:

@@ -9,6 +9,7 @@ import pytest
 
 from asking import answer, codes
 from cli_world import Ganger
+from job_objects import batch_job, pod
 
 NAMED = Path(__file__).parent / "quota" / "named"
 NO_CHANGE_ON_A_COPY = {"admission-check-pending"}
@@ -104,7 +105,7 @@ def test_why_says_that_it_stopped_early(monkeypatch):
 
 
 def test_an_admitted_workload_without_a_job_lacks_only_that():
-    told = answer(objects_of("greedy-pod-sets"), "PodGroup/n29/train")
+    told = answer([*objects_of("greedy-pod-sets"), pod("other", batch_job())], "PodGroup/n29/train")
     assert "Kueue has admitted it, but no job was found" in told.findings[0].text
     assert told.admission.outcome == "admitted"
 

@@ -116,6 +116,9 @@ def test_an_audit_log_without_statuses_cannot_tell(ganger):
             {
                 "kind": "Event",
                 "apiVersion": "audit.k8s.io/v1",
+                "auditID": str(version),
+                "requestURI": f"/{resource}",
+                "requestReceivedTimestamp": "2026-06-01T00:00:00.000000Z",
                 "level": "RequestResponse",
                 "stage": "ResponseComplete",
                 "verb": "create",
