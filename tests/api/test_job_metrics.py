@@ -146,7 +146,8 @@ def test_the_page_lists_the_jobs_by_cause_and_leads_to_each(recorded):
     link = "/clusters/default/ui/namespaces/own/job/tune"
     assert f'href="{link}"' in one
     assert "ServiceAccount" in recorded.client.get(link).raise_for_status().text
-    assert "No job in namespace idle waits" in recorded.client.get("/ui/why?namespace=idle").text
+    without_pods = recorded.client.get("/ui/why?namespace=idle").text
+    assert "Cannot tell whether a job in namespace idle waits" in without_pods
 
 
 def test_a_tenant_gets_the_page_of_its_own_jobs_alone(recorded, tmp_path):
