@@ -38,10 +38,11 @@ def _without_constraints(context: SearchContext) -> Iterator[tuple[CandidateChan
             recreated = context.all_recreated(partial(_unconstrain, group))
             as_it_was = context.all_recreated(unchanged)
             if recreated is not None and as_it_was is not None:
+                is_made = group.foreign and bool(context.state.schedules)  # there may be no such object
+                what = "its job" if is_made else f"{group.kind} {group.key}{_and_all(context)}"
                 candidate = CandidateChange(
                     kind="dropConstraint",
-                    text=f"recreate {group.kind} {group.key}{_and_all(context)} without its topology "
-                    f"constraint ({group.topology_key})",
+                    text=f"recreate {what} without its topology constraint ({group.topology_key})",
                     edits=(recreated,),
                     subjects=(group.subject,),
                     before=group.topology_key,

@@ -38,6 +38,11 @@ class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
     required: tuple[Required, ...] = ()
 
     @property
+    def ageless(self) -> "GangMember":
+        """What it has in common with the other Pods of its template."""
+        return msgspec.structs.replace(self, created="") if self.created else self
+
+    @property
     def is_active(self) -> bool:
         return not (self.succeeded or self.is_terminating)
 
@@ -46,9 +51,9 @@ class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return self.is_active and not self.is_bound
 
 
-def is_ours(pod: KeptPod, schedules: Sequence[str]) -> bool:
-    """Whether ganger is the scheduler of `pod`."""
-    return (pod.spec.scheduler_name or DEFAULT_SCHEDULER) in (schedules or (_USUAL_NAME,))
+def is_ours(scheduler: str | None, schedules: Sequence[str]) -> bool:
+    """Whether a Pod with this `schedulerName` is for ganger."""
+    return (scheduler or DEFAULT_SCHEDULER) in (schedules or (_USUAL_NAME,))
 
 
 def owner_uid_of(pod: KeptPod) -> str:
@@ -68,7 +73,7 @@ def member_of(pod: KeptPod, group: str | None, schedules: Sequence[str]) -> Gang
     """What `pod` means for `group`; None if nothing."""
     if group is None or pod.status.phase == "Failed":
         return None
-    metadata, ours = pod.metadata, is_ours(pod, schedules)
+    metadata, ours = pod.metadata, is_ours(pod.spec.scheduler_name, schedules)
     succeeded, is_bound = pod.status.phase == "Succeeded", bool(pod.spec.node_name)
     is_terminating = bool(metadata.deletion_timestamp)
     if not ours and (pod.spec.scheduling_group or (not succeeded and (is_bound or is_terminating))):
@@ -112,7 +117,7 @@ class GangMembers:
         return iter(self._pods)
 
     def of(self, group: str) -> Mapping[GangMember, set[str]]:
-        """The keys of the Pods that are each member."""
+        """The keys of the Pods that are each member, whatever their age."""
         return self._pods.get(group, {})
 
     def groups_of(self, owner_uid: str) -> set[str]:
@@ -142,7 +147,7 @@ class GangMembers:
     def _matters(self, changed: GangMember) -> bool:
         """One more of the same, or one less, changes nothing for a gang of which none has succeeded."""
         members = self.of(changed.group)
-        is_news = len(members.get(changed, ())) <= 1 or any(each.succeeded for each in members)
+        is_news = len(members.get(changed.ageless, ())) <= 1 or any(each.succeeded for each in members)
         return is_news and self.has_pending(changed.group)
 
     def move(self, pod: str, group: str | None) -> list[str]:
@@ -166,22 +171,32 @@ class GangMembers:
         members = self.of(group)
         pending = [each for each in members if each.is_pending]
         leavers = sorted(
-            (pod, each)
-            for each, pods in members.items()
-            if any(each.is_terminating or _replaces(new, each) for new in pending)
+            pod
+            for old, pods in members.items()
+            if any(old.is_terminating or self._replaces(new, old) for new in pending)
             for pod in pods
         )
-        for pod, member in leavers:
-            self._remove(pod, member)
+        for pod in leavers:
+            self._remove(pod, self._members[pod])
             self._left[pod] = True
-        return [pod for pod, _ in leavers]
+        return leavers
+
+    def _replaces(self, new: GangMember, old: GangMember) -> bool:
+        if not old.is_bound or new.owner != old.owner or new.owner_uid == old.owner_uid:
+            return False
+        return self._newest(new) >= self._newest(old)
+
+    def _newest(self, member: GangMember) -> str:
+        return max(self._members[pod].created for pod in self.of(member.group)[member])
 
     def _index(self, pod: str, member: GangMember) -> None:
+        member = member.ageless
         self._pods.setdefault(member.group, {}).setdefault(member, set()).add(pod)
         self._by_owner.setdefault(member.owner_uid, set()).add(member)
 
     def _remove(self, pod: str, member: GangMember) -> None:
         self._members.pop(pod)
+        member = member.ageless
         members, of_owner = self._pods[member.group], self._by_owner[member.owner_uid]
         members[member].remove(pod)
         if not members[member]:
@@ -191,12 +206,3 @@ class GangMembers:
             del self._pods[member.group]
         if not of_owner:
             del self._by_owner[member.owner_uid]
-
-
-def _replaces(new: GangMember, old: GangMember) -> bool:
-    return (
-        old.is_bound
-        and new.owner == old.owner
-        and new.owner_uid != old.owner_uid
-        and new.created >= old.created
-    )

@@ -39,7 +39,7 @@ class GangTerms:
 
     def gang_for_topology(self, pod: KeptPod, schedules: Sequence[str]) -> str | None:
         """The name of a gang for a Pod that names none, but requires a topology: one for each owner."""
-        if not is_ours(pod, schedules):
+        if not is_ours(pod.spec.scheduler_name, schedules):
             return None
         if not required_by(pod) and not any(self._owners.required_by(owner_uid_of(pod))):
             return None

@@ -19,6 +19,8 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM
 from ganger.live.creation.as_created import as_created
+from ganger.live.foreign.gang_members import is_ours
+from ganger.live.foreign.topologies import Constraint, Required, constraint_of, required_of_pod
 from ganger.live.jobs.pods_of_jobs import owner_reference
 from ganger.live.jobs.reader import PodRole
 from ganger.queries.stages.case import Case
@@ -105,8 +107,9 @@ class _Planner:
     def plan(self) -> PlannedJob:
         roles = [role for role in self._job.missing if role.number] or self._roles_of_gang()
         sets, reason = self._sets_of(roles)
-        if reason:
-            return PlannedJob(self._trial, None, reason)
+        label, refusal = Constraint() if reason else self._constraint(roles)
+        if reason or refusal:
+            return PlannedJob(self._trial, None, reason or refusal)
         number = len(self._waiting) + sum(role.number for role in roles)
         if not number:
             return PlannedJob(self._trial, None)
@@ -116,6 +119,8 @@ class _Planner:
         group = gang or (self._leaves[0].key if len(self._leaves) == 1 else None)
         if gang is None and group is not None:
             self._trial.assume(self._fitted(self._leaves[0], number, min(priorities)))
+        if label and group is not None:
+            self._trial.assume([self._within(self._trial.state.groups[group], label)])
         self._trial.assume(self._released(gang))
         self._trial.assume(self._made(sets, group, self._free_names(self._state.pods), {}))
         for root in self._job.groups:
@@ -147,6 +152,21 @@ class _Planner:
         except ValueError as error:
             return [], f"it is invalid: {error}"
         return sets, self._why_not(roles, sets)
+
+    def _constraint(self, roles: Sequence[PodRole]) -> Constraint:
+        """What the templates require of `ganger schedule`. A queue would turn that into selectors."""
+        required: list[Required] = []
+        for role in () if self._state.observed is None or self._placings else roles:
+            metadata, spec = ((role.template or {}).get(part) or {} for part in ("metadata", "spec"))
+            if is_ours(spec.get("schedulerName"), self._state.schedules):
+                annotations, labels = metadata.get("annotations") or {}, metadata.get("labels") or {}
+                required += required_of_pod(annotations, labels, spec.get("nodeSelector") or {})
+        return constraint_of(required, None)
+
+    def _within(self, group: Group, label: str) -> Payload:
+        manifest = self._trial.manifest_at(group.manifest)
+        spec = {**manifest["spec"], "schedulingConstraints": {"topology": [{"key": label}]}}
+        return PodGroupUpdated(key=group.key, object=Raw(canonical({**manifest, "spec": spec})))
 
     def _roles_of_gang(self) -> list[PodRole]:
         """What the only group says of its Pods, if it has none and the job does not tell them."""

@@ -4,6 +4,7 @@ from io import BytesIO
 
 import pytest
 
+from asking import answer, codes
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.live.journal import Journal
 from ganger.live.observer import Observer
@@ -11,6 +12,7 @@ from ganger.live.scheduling.pod_status import wanted_of
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.files.importing import import_log
+from ganger.testing import manifests
 from ganger.worker.cluster import Cluster
 from scheduling.test_rules import Scheduled, codes_of, manifest, node, pod, stored
 
@@ -217,6 +219,32 @@ def test_preferences_and_what_kueue_has_placed_never_block(annotations, selector
     world.add_racks(a1=4)
     world.see(*world.pods("a", annotations=annotations, selector=selector))
     assert len(world.run()) == 4
+
+
+@pytest.mark.parametrize(
+    ("annotations", "room"), [({}, "cleared"), ({REQUIRED: RACK}, "wouldBlock"), ({SLICES: RACK}, "unknown")]
+)
+def test_the_room_for_a_job_without_pods_is_judged_with_its_topology(annotations, room):
+    spec = manifests.pod("any", gpu=1, schedulerName="ganger", restartPolicy="Never")["spec"]
+    job = Gang().job(4, 0)
+    job["spec"]["template"] = {"metadata": {"annotations": annotations}, "spec": spec}
+    nodes = [manifests.node(rack, gpu=2, labels={RACK: rack}) for rack in "ab"]
+    assert ("scheduling.room", room) in codes(
+        answer([*nodes, job, pod("other", on="a", phase="Succeeded")], "Job/default/job")
+    )
+
+
+def test_a_dump_is_judged_by_the_same_terms():
+    world, nodes = Gang(), [node("n", 6)]
+    again = [
+        *nodes,
+        world.job(4, 0),
+        *world.pods("old", on="n", uid="deleted", **DELETED),
+        *world.pods("new"),
+    ]
+    assert ("scheduling.resources", "blocks") in codes(answer(again, "Job/default/job"))
+    refused = [*nodes, world.job(4, 0), *world.pods("new", annotations={SLICES: RACK})]
+    assert ("scheduling.refusedTopology", "blocks") in codes(answer(refused, "Job/default/job"))
 
 
 def test_the_gangs_of_other_schedulers_get_no_terms():
