@@ -2,7 +2,8 @@
 
 import os
 import signal
-from queue import SimpleQueue
+from contextlib import suppress
+from queue import Empty, SimpleQueue
 from types import FrameType, TracebackType
 from typing import Final, Self
 
@@ -10,6 +11,9 @@ import click
 
 CODES: Final = {signal.SIGTERM: 0, signal.SIGINT: 130}
 """The exit code after each signal."""
+WAKE_S: Final = 0.2
+"""Any thread can get a signal, as often happens after SIGSTOP. That does not wake the main thread, in which
+alone Python runs handlers. So the main thread never waits for longer than this."""
 
 
 class Ending:
@@ -31,7 +35,7 @@ class Ending:
 
     def wait(self) -> None:
         """Wait for the end of the work. Raises the error that ended it, and Exit after a signal."""
-        end = self._ends.get()
+        end = self._next_end()
         if isinstance(end, Exception):
             raise end
         if end is not None:
@@ -46,6 +50,11 @@ class Ending:
     ) -> None:
         for each, handler in self._before.items():  # a second signal changes nothing
             signal.signal(each, handler if self._number is None else signal.SIG_IGN)
+
+    def _next_end(self) -> Exception | int | None:
+        while True:
+            with suppress(Empty):
+                return self._ends.get(timeout=WAKE_S)
 
     def _handle(self, number: int, frame: FrameType | None) -> None:
         if not self.working:
