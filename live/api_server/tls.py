@@ -7,6 +7,7 @@ time is not asked here either, and a trusted certificate need not be that of a r
 
 import re
 import ssl
+from functools import lru_cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
@@ -21,13 +22,31 @@ _PEM_BLOCK: Final = re.compile(rb"-----BEGIN CERTIFICATE-----[\sA-Za-z0-9+/=]+--
 def tls_context(cluster: ClusterEntry, certificate: Certificate | None) -> ssl.SSLContext:
     """What a connection to `cluster` checks and shows. Raises BadKubeconfig."""
     authorities = data_or_file(cluster.certificate_authority_data, cluster.certificate_authority)
+    insecure = bool(cluster.insecure_skip_tls_verify)
+    if authorities:
+        return _context(authorities, certificate, insecure=insecure)
+    return _shared_context(ssl.get_default_verify_paths(), certificate, insecure=insecure)
+
+
+@lru_cache(maxsize=1)
+def _shared_context(
+    _paths: ssl.DefaultVerifyPaths, certificate: Certificate | None, *, insecure: bool
+) -> ssl.SSLContext:
+    """To read the authorities of this machine costs ten handshakes, and each kind has its connection.
+
+    Only this context can be shared: a connection to a proxy adds those authorities to the one that it gets.
+    """
+    return _context(None, certificate, insecure=insecure)
+
+
+def _context(authorities: bytes | None, certificate: Certificate | None, *, insecure: bool) -> ssl.SSLContext:
     try:
         context = ssl.create_default_context(cadata=_blocks(authorities) if authorities else None)
     except (ssl.SSLError, ValueError) as error:
         raise BadKubeconfig("certificate-authority in the kubeconfig is no certificate in PEM") from error
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-    if cluster.insecure_skip_tls_verify:
+    if insecure:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
     if certificate is not None:

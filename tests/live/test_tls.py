@@ -15,6 +15,7 @@ import trustme
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import BadKubeconfig, ClusterError, CredentialsFailed
 from ganger.live.api_server.opening import find_access, open_cluster
+from ganger.live.api_server.tls import tls_context
 from scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
 
 ALL = 8
@@ -51,6 +52,12 @@ def _read(folder: Path, server: ScriptedApiServer, user: dict[str, Any] | None =
     entries = {name.replace("_", "-"): value for name, value in cluster.items()}
     with open_cluster(kubeconfig=write_kubeconfig(folder, server.url, cluster=entries, user=user)) as source:
         return len(list(source.moments))
+
+
+def test_the_authorities_of_this_machine_are_read_once(secured: ScriptedApiServer, tmp_path: Path) -> None:
+    cluster = find_access(None, write_kubeconfig(tmp_path, secured.url)).cluster
+
+    assert tls_context(cluster, None) is tls_context(cluster, None)
 
 
 @pytest.mark.parametrize("says", ["certificate_authority", "certificate_authority_data", "insecure"])
