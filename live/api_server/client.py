@@ -134,14 +134,21 @@ class ApiClient:
         return Reply(body, _time_of(response))
 
     def stream(
-        self, path: str, query: Mapping[str, str | int], *, in_bursts: bool = False
+        self,
+        path: str,
+        query: Mapping[str, str | int],
+        *,
+        in_bursts: bool = False,
+        patience_s: float | None = None,
     ) -> Iterator[bytes]:
         """The lines of the answer to a GET with their ends, as they come. Returns when the answer has begun.
 
         With `in_bursts`, a line can be some hundredths of a second late, which saves cpu.
+        `patience_s` replaces that of the client.
         Raises as `get`, then Unreachable or Silent. Call `close` after reading only some of the lines.
         """
-        return self._lines(self._accepted(path, query, _JSON, streams=True)[0], in_bursts=in_bursts)
+        response, _ = self._accepted(path, query, _JSON, silent_s=patience_s or self._patience_s)
+        return self._lines(response, in_bursts=in_bursts)
 
     def _lines(self, response: BaseHTTPResponse, *, in_bursts: bool) -> Iterator[bytes]:
         rest = b""
@@ -156,14 +163,14 @@ class ApiClient:
             raise Unreachable(f"{self.who} closed the connection in the middle of a watch") from error
 
     def _accepted(
-        self, path: str, query: Mapping[str, str | int], accept: str, *, streams: bool = False
+        self, path: str, query: Mapping[str, str | int], accept: str, *, silent_s: float | None = None
     ) -> tuple[BaseHTTPResponse, bytes]:
-        """The first answer with 200, and its body unless the caller `streams` it."""
+        """The first answer with 200, and its body, unless it is a stream, which may pause for `silent_s`."""
         target = path + (f"?{urlencode(query)}" if query else "")
         cut, renewed = 0, False
         for tries_left in reversed(range(TRIES)):
             try:
-                response, body = self._exchange(target, accept, streams=streams)
+                response, body = self._exchange(target, accept, silent_s=silent_s)
             except IncompleteRead as error:
                 cut += 1
                 if cut < CUT_TRIES and tries_left:
@@ -198,15 +205,16 @@ class ApiClient:
         return self.decoded(body, form, path)
 
     def _exchange(
-        self, target: str, accept: str, document: bytes | None = None, *, streams: bool = False
+        self, target: str, accept: str, document: bytes | None = None, *, silent_s: float | None = None
     ) -> tuple[BaseHTTPResponse, bytes]:
         """Send a request and read its answer. Raises IncompleteRead for half an answer, else as `get`."""
+        streams = silent_s is not None
         headers = [("Accept", accept), ("Accept-Encoding", "identity" if streams else "gzip")]
         headers += [] if document is None else [("Content-Type", _JSON)]
         headers += self._credentials.headers()
         method = "GET" if document is None else "POST"
         # A watch is silent for as long as nothing changes.
-        patience_s = self._patience_s if streams else self.access.request_timeout_s or self._patience_s
+        patience_s = silent_s or self.access.request_timeout_s or self._patience_s
         response = None
         try:
             response = self._transport.request(

@@ -53,13 +53,19 @@ class _Failure(msgspec.Struct, frozen=True):
     message: str = ""
 
 
-def watch(client: ApiClient, collection: Collection, version: str, timeout_s: int) -> Iterator[WatchEvent]:
+def watch(
+    client: ApiClient, collection: Collection, version: str, timeout_s: int, patience_s: float | None = None
+) -> Iterator[WatchEvent]:
     """The changes after `version`, until the server ends the watch. Returns when it has accepted the watch.
 
     Raises as `ApiClient.stream`, and RequestRefused for a refusal within the stream.
     """
     return _events(
-        client, collection, {"resourceVersion": version, "timeoutSeconds": timeout_s}, in_bursts=True
+        client,
+        collection,
+        {"resourceVersion": version, "timeoutSeconds": timeout_s},
+        in_bursts=True,
+        patience_s=patience_s,
     )
 
 
@@ -80,7 +86,12 @@ def number_of_version(version: str) -> int:
 
 
 def _events(
-    client: ApiClient, collection: Collection, query: Mapping[str, str | int], *, in_bursts: bool = False
+    client: ApiClient,
+    collection: Collection,
+    query: Mapping[str, str | int],
+    *,
+    in_bursts: bool = False,
+    patience_s: float | None = None,
 ) -> Iterator[WatchEvent]:
     path, kind = collection.path, collection.kind
 
@@ -100,4 +111,4 @@ def _events(
         return WatchEvent(version, seen, len(text))
 
     query = {"watch": 1, "allowWatchBookmarks": "true", **collection.selector, **query}
-    return map(event_in, client.stream(path, query, in_bursts=in_bursts))
+    return map(event_in, client.stream(path, query, in_bursts=in_bursts, patience_s=patience_s))

@@ -8,8 +8,10 @@ from ganger.domain.kube.kinds import EVENT, NODE, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Advised
 from ganger.live.advising.adviser import Adviser
+from ganger.live.jobs.registry import READERS
 from ganger.live.needed_kinds import is_only_read
-from ganger.live.recording.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBroke
+from ganger.live.read_kinds.gang_queues import GANG_QUEUE_KINDS
+from ganger.live.recording.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBegan, WatchBroke
 from ganger.live.recording.gaps import SHORTEST_US, Gaps
 from ganger.worker.cluster import Cluster
 
@@ -17,12 +19,16 @@ PAUSE_AFTER_ERROR_US: Final = 60 * SECOND
 
 _NEEDED: Final = (NODE.plural, POD.plural)
 """There is no advice without these. Another kind that cannot be read is not waited for."""
+_ABOUT_GANGS: Final = frozenset(
+    each.kind.resource for each in (*(reader.declared for reader in READERS), *GANG_QUEUE_KINDS)
+)
+"""Kinds that are only read, but on which the minimum or the topology of a gang can depend."""
 
 log = logging.getLogger("ganger.recorder")
 
 
 class RecorderAdvice:
-    """The advice of one recorder, which has no list of `unlisted` yet."""
+    """The advice of one recorder, which has yet to list `unlisted`, or to catch up with them."""
 
     def __init__(self, cluster: Cluster, gaps: Gaps, unlisted: Iterable[Scope]) -> None:
         self._adviser = Adviser(cluster)
@@ -38,7 +44,7 @@ class RecorderAdvice:
         match arrival:
             case ListPart():
                 self._unlisted.add(arrival.scope)
-            case ListEnded():
+            case ListEnded() | WatchBegan(has_caught_up=True):
                 self._unlisted.discard(arrival.scope)
                 self._adviser.pause()
             case WatchBroke() if arrival.problem and arrival.scope.resource not in _NEEDED:
@@ -65,4 +71,6 @@ class RecorderAdvice:
 
 def is_decided_on(scope: Scope) -> bool:
     """Whether advice and decisions depend on the objects of `scope`."""
+    if scope.resource in _ABOUT_GANGS:
+        return True
     return scope.kind != EVENT.name and not is_only_read(scope.api_group, scope.kind)

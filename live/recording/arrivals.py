@@ -70,10 +70,14 @@ class ListEnded(NamedTuple):
 
 
 class WatchBegan(NamedTuple):
-    """The server has accepted a watch, at a time in microseconds."""
+    """The server has accepted a watch, at a time in microseconds.
+
+    `has_caught_up` says that all changes from before the start of its reflector have been passed.
+    """
 
     scope: Scope
     at: int
+    has_caught_up: bool = False
 
 
 class WatchBroke(NamedTuple):

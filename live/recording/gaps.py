@@ -27,6 +27,7 @@ class _Gap:
     broken: set[Scope] = field(default_factory=set)
     until: int | None = None
     listed_at: int = 0
+    has_caught_up: bool = False
     lost: bool = False
     written_as: GapCause | None = None
     problem: str = ""
@@ -59,6 +60,7 @@ class Gaps:
             gap.since, gap.cause = arrival.since, arrival.cause
         gap.broken.add(arrival.scope)
         gap.until = None
+        gap.has_caught_up &= not arrival.problem
         is_vague = not gap.is_written and gap.cause in ("listing", "unreachable")
         if is_vague or (arrival.cause == "forbidden" and gap.cause in ("listing", "stopped", "undiscovered")):
             gap.cause = arrival.cause
@@ -74,10 +76,11 @@ class Gaps:
         if gap.cause != "listing" and (scope.resource, gap.cause) != ("events", "expired"):
             gap.lost = True
 
-    def watched(self, scope: Scope, at: int) -> None:
+    def watched(self, scope: Scope, at: int, *, has_caught_up: bool = False) -> None:
         """A scope is watched again."""
         gap = self._gaps.get(scope.resource)
         if gap is not None:
+            gap.has_caught_up |= has_caught_up
             gap.broken.discard(scope)
             gap.until = None if gap.broken else max(at, gap.since, gap.listed_at)
 
@@ -94,7 +97,7 @@ class Gaps:
         gap = self._gaps.get(resource)
         if gap is None or gap.until is None:
             return self.since(resource) is None
-        return bool(gap.listed_at) or not _is_notable(gap, gap.until)
+        return gap.has_caught_up or bool(gap.listed_at) or not _is_notable(gap, gap.until)
 
     def problems(self) -> set[str]:
         """What keeps the gaps in the log from ending."""

@@ -108,10 +108,18 @@ class Recorder:
             self._gaps.resume(self._resources, unended, self._writer.written_at)
         versions |= {scope: "" for scope in versions if self._is_outdated(scope)}
         unlisted = {scope for scope in map(Scope.of, self._collections) if not versions.get(scope)}
-        self._advice = RecorderAdvice(cluster, self._gaps, unlisted)
+        decided_on = filter(is_decided_on, map(Scope.of, self._collections))
+        self._awaited = frozenset(() if steering is None else decided_on)
+        self._advice = RecorderAdvice(cluster, self._gaps, unlisted | self._awaited)
         self._sorter = Sorter()
         self._reflectors = Reflectors(
-            client, namespaces, self._sorter.put, identity=identity, now=self._now, versions=versions
+            client,
+            namespaces,
+            self._sorter.put,
+            identity=identity,
+            now=self._now,
+            versions=versions,
+            awaited=self._awaited,
         )
         self._reflectors.minor = minor
         self._tick_s = TICK_S
@@ -127,7 +135,9 @@ class Recorder:
     def run(self, discover_every_s: float = DISCOVER_EVERY_S) -> None:
         """Record until `stop`. Raises ClusterReplaced, and errors of the store that do not pass."""
         if facts := handed_over(self._cluster.state, None if self._steering is None else self._steering.role):
-            self.add(facts)
+            self._facts += facts
+            self._versions = dict.fromkeys(self._awaited, "")  # or a successor would not list them
+            self._flush()
         self._reflectors.start(self._collections, discover_every_s)
         try:
             while not self._stopped.is_set() and self._reflectors.failure is None:
@@ -164,9 +174,10 @@ class Recorder:
     def _is_outdated(self, scope: Scope) -> bool:
         """Whether a list is needed. A gang of another system may have become a declared kind, too.
 
-        A scheduler begins with lists: a watch does not tell when it has caught up.
+        A scheduler which is new to the record begins with lists: it reads its own Pods by other rules.
         """
-        if self._steering is not None and is_decided_on(scope):
+        steering = self._steering
+        if steering is not None and is_decided_on(scope) and handed_over(self._cluster.state, steering.role):
             return True
         is_declared = (scope.api_group, scope.kind) in DECLARED
         return self._writer.is_outdated(scope.name) or (is_declared and bool(self._newly_listed(scope)))
@@ -210,7 +221,7 @@ class Recorder:
                 self._resources.add(scope.resource)
                 # After half a list, a watch from the old version would undo what the list has said.
                 self._versions[scope] = ""
-                self._flush()
+                self._flush_events()
                 self._writer.begin_list(scope.api_group, scope.kind, scope.namespace)
             case ListPart():
                 self._seen += arrival.seen
@@ -218,7 +229,7 @@ class Recorder:
             case ListEnded():
                 self._end_list(scope, arrival.version)
             case WatchBegan():
-                self._gaps.watched(scope, arrival.at)
+                self._gaps.watched(scope, arrival.at, has_caught_up=arrival.has_caught_up)
             case WatchBroke() if scope in self._unread:
                 self._unread.broke(arrival)
             case WatchBroke():
@@ -226,7 +237,8 @@ class Recorder:
                 self._gaps.broke(arrival)
 
     def _end_list(self, scope: Scope, version: str) -> None:
-        self._flush()
+        self._flush_events()
+        self._versions.pop(scope, None)
         # In the transaction of the version: a recorder which resumes there does not list again.
         facts = self._newly_listed(scope) if version else []
         versions = {scope.name: version}
@@ -238,6 +250,11 @@ class Recorder:
         else:
             self._gaps.watched(scope, self._now())
             self._resources.discard(scope.resource)
+
+    def _flush_events(self) -> None:
+        """Versions alone wait for the next commit. So an empty list, as most are, needs only one."""
+        if self._seen or self._facts:
+            self._flush()
 
     def _flush(self) -> None:
         seen, facts = self._seen, self._facts

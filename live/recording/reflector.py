@@ -5,6 +5,10 @@ ended after less than a minute. A connection without a byte for longer than the 
 
 A server accepts a watch with the version of another or a restored cluster, and then sends nothing. So the
 cluster's uid is compared before each watch. The version is compared too, unless the last watch was healthy.
+
+A watch does not tell when it has caught up, which a scheduler must know. So its first watches are short. It
+has caught up at the version that the cluster had before them, or when the server ends one after a silence.
+A server sends what it has at once, and the end shows that nothing is still on the way.
 """
 
 import random
@@ -34,6 +38,10 @@ from ganger.live.recording.arrivals import (
 
 WATCH_TIMEOUTS_S: Final = range(45, 60)
 """Below the client's patience, and below the minute after which load balancers close idle connections."""
+CATCH_UP_TIMEOUT_S: Final = 1
+CATCH_UP_PATIENCE_S: Final = 5
+"""Not every proxy passes the timeout on, or the end of a watch."""
+SILENCE_US: Final = SECOND // 2
 FIRST_PAUSE_S: Final = 0.02
 LONGEST_PAUSE_S: Final = 15.0
 
@@ -46,6 +54,7 @@ class Reflector:
     """Passes what happens in `collection` after `version` to `put`; without a version, a list first.
 
     `identity` is the uid of kube-system, empty if it is not known. `now` is the time in microseconds.
+    If it `catches_up`, it tells when it has, by a WatchBegan or, if a watch fails before that, by a list.
     """
 
     def __init__(
@@ -57,6 +66,7 @@ class Reflector:
         identity: str,
         now: Callable[[], int],
         version: str = "",
+        catches_up: bool = False,
     ) -> None:
         self.client = client
         self.collection = collection
@@ -67,6 +77,7 @@ class Reflector:
         self._now = now
         self._heard_at = now()
         self._is_version_trusted = False
+        self._is_behind = catches_up
         self._has_watch_list = True
         self._pause_s = 0.0
 
@@ -83,7 +94,10 @@ class Reflector:
         except ClusterError as error:
             self.client.close()
             self._is_version_trusted = False
-            self._put(self._broken_by(error))
+            was_catching_up, broke = self._is_behind and self.version, self._broken_by(error)
+            if was_catching_up:  # a kind with a problem is not waited for, so the list is tried first
+                self.version, broke = "", broke._replace(problem="")
+            self._put(broke)
         if self._now() - began > LONGEST_PAUSE_S * SECOND:
             self._pause_s = 0
         return self._pause_s * random.uniform(0.5, 1)
@@ -127,13 +141,22 @@ class Reflector:
 
     def _watch(self) -> None:
         reached = number_of_version(self.version)
-        if not self._is_version_trusted and self._is_before(reached):
+        is_sure = self._is_version_trusted and not self._is_behind
+        newest = 0 if is_sure else number_of_version(newest_version(self.client, self.collection))
+        if 0 < newest < reached:  # the cluster's etcd was restored from a backup
             self.version = ""
             self._put(WatchBroke(self._scope, self._now(), "restored"))
             return
-        events = watch(self.client, self.collection, self.version, random.choice(WATCH_TIMEOUTS_S))
+        self._tell_if_caught_up(0 < newest == reached)
+        if self._is_behind:
+            events = watch(
+                self.client, self.collection, self.version, CATCH_UP_TIMEOUT_S, CATCH_UP_PATIENCE_S
+            )
+        else:
+            events = watch(self.client, self.collection, self.version, random.choice(WATCH_TIMEOUTS_S))
         self._heard_at, self._is_version_trusted = self._now(), False
         self._put(WatchBegan(self._scope, self._heard_at))
+        idle_since = self._now()
         for event in events:
             self._heard_at = self._now()
             number = number_of_version(event.version)
@@ -142,17 +165,22 @@ class Reflector:
             reached, self.version = number, event.version
             self._is_version_trusted, self._pause_s = True, 0
             self._put(Changed(self._scope, event.version, event.seen, event.size))
+            self._tell_if_caught_up(0 < newest <= reached)
+            if event.seen is not None:
+                idle_since = self._now()
+        self._tell_if_caught_up(self._now() - idle_since >= SILENCE_US)
         self._put(WatchBroke(self._scope, self._now(), "unreachable"))
 
-    def _is_before(self, version: int) -> bool:
-        """Whether the cluster has not reached `version`: its etcd was restored from a backup."""
-        return 0 < number_of_version(newest_version(self.client, self.collection)) < version
+    def _tell_if_caught_up(self, has_caught_up: bool) -> None:
+        if self._is_behind and has_caught_up:
+            self._is_behind = False
+            self._put(WatchBegan(self._scope, self._now(), has_caught_up=True))
 
     # Lists
 
     def _list(self) -> None:
         self.version = (self._has_watch_list and self._list_by_watch()) or self._list_by_pages()
-        self._heard_at, self._is_version_trusted = self._now(), True
+        self._heard_at, self._is_version_trusted, self._is_behind = self._now(), True, False
         self._put(ListEnded(self._scope, self.version))
 
     def _list_by_watch(self) -> str:

@@ -40,7 +40,10 @@ class _Running(NamedTuple):
 
 
 class Reflectors:
-    """Passes all that happens after `versions` to `put`. `failure` is an error that has ended a thread."""
+    """Passes all that happens after `versions` to `put`. `failure` is an error that has ended a thread.
+
+    The scopes that are `awaited` are listed before all others, or else tell when they have caught up.
+    """
 
     def __init__(
         self,
@@ -51,6 +54,7 @@ class Reflectors:
         identity: str,
         now: Callable[[], int],
         versions: Mapping[Scope, str],
+        awaited: frozenset[Scope] = frozenset(),
     ) -> None:
         self.failure: Exception | None = None
         self.minor = 0
@@ -61,6 +65,7 @@ class Reflectors:
         self._identity = identity
         self._now = now
         self._versions = dict(versions)
+        self._awaited = awaited
         self._running: dict[Scope, _Running] = {}
         self._missing: set[Scope] = set()
         self._discovered_at: int | None = None
@@ -68,7 +73,7 @@ class Reflectors:
 
     def start(self, collections: Sequence[Collection], discover_every_s: float) -> None:
         """Follow `collections`, and what later discoveries find."""
-        self._follow(collections)
+        self._follow(sorted(collections, key=lambda each: Scope.of(each) not in self._awaited))
         self._discovery = self._thread("discovery", lambda: self._discover(discover_every_s))
 
     def stop(self) -> None:
@@ -110,7 +115,13 @@ class Reflectors:
         """Start a reflector, which makes its first list `after` another one; what the next one waits for."""
         version, client = self._versions.pop(scope, ""), self._client.another()
         reflector = Reflector(
-            client, collection, self._put, identity=self._identity, now=self._now, version=version
+            client,
+            collection,
+            self._put,
+            identity=self._identity,
+            now=self._now,
+            version=version,
+            catches_up=scope in self._awaited,
         )
         listed, stopped = Event(), Event()
 

@@ -118,7 +118,7 @@ class ResourceVersions:
         self._versions: dict[str, dict[str, str]] = {}
 
     def of(self, kind: str, key: str) -> str:
-        """Empty if there is no such object of Kubernetes' own."""
+        """Empty if this term has not seen such an object of Kubernetes' own."""
         return self._versions.get(kind, {}).get(key, "")
 
     def note(self, arrivals: Sequence[Arrival]) -> None:

@@ -13,7 +13,7 @@ from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.lists import PAGE, Collection
 from ganger.live.api_server.opening import find_access
 from ganger.live.recording.arrivals import Arrival, Changed, ListEnded, ListPart, WatchBegan, WatchBroke
-from ganger.live.recording.reflector import LONGEST_PAUSE_S, ClusterReplaced, Reflector
+from ganger.live.recording.reflector import LONGEST_PAUSE_S, SILENCE_US, ClusterReplaced, Reflector
 from scripted_api_server import Reply, ScriptedApiServer, made, recorded, recorded_body, write_kubeconfig
 
 PODS = "/api/v1/pods"
@@ -37,14 +37,27 @@ def version_in(line: bytes) -> str:
 class Following:
     """A reflector for Pods, and what it has passed on."""
 
-    def __init__(self, server: ScriptedApiServer, folder: Path, patience_s: float = 30) -> None:
+    def __init__(
+        self,
+        server: ScriptedApiServer,
+        folder: Path,
+        patience_s: float = 30,
+        *,
+        catches_up: bool = False,
+        tick_us: int = 1,
+    ) -> None:
         self.server = server.answer("/api/v1/namespaces", kube_system("ours"))
         self.arrivals: list[Arrival] = []
         self.pauses: list[float] = []
         access = find_access(None, write_kubeconfig(folder, server.url))
         client = ApiClient(access, pause=self.pauses.append, patience_s=patience_s)
         self.reflector = Reflector(
-            client, Collection(POD), self.arrivals.append, identity="ours", now=count().__next__
+            client,
+            Collection(POD),
+            self.arrivals.append,
+            identity="ours",
+            now=count(step=tick_us).__next__,
+            catches_up=catches_up,
         )
         self.close = client.close
 
@@ -83,6 +96,36 @@ def test_a_watch_list_ends_at_its_bookmark(following: Following, name: str) -> N
     assert following.parts() == [end]
     assert query["resourceVersion"] == version_in(lines_of(name)[end])
     assert query.keys() == {"allowWatchBookmarks", "resourceVersion", "timeoutSeconds", "watch"}
+
+
+@pytest.mark.parametrize(
+    ("versions", "tick_us", "expected"),
+    [
+        pytest.param([7, 1000], 1, True, id="a change after the newest version"),
+        pytest.param([7], SILENCE_US, True, id="an end after a silence"),
+        pytest.param([7], 1, False, id="an end that may have cut changes off"),
+    ],
+)
+def test_a_watch_has_caught_up_only_with_proof(
+    server: ScriptedApiServer, tmp_path: Path, versions: list[int], tick_us: int, expected: bool
+) -> None:
+    added = lines_of("watch/watch-list")[0]
+    lines = [added.replace(f'"{version_in(added)}"'.encode(), b'"%d"' % each) + b"\n" for each in versions]
+    with closing(Following(server, tmp_path, catches_up=True, tick_us=tick_us)) as following:
+        following.step(AT_999, made(b"".join(lines)), version="5")
+
+    told = [each for each in following.arrivals if isinstance(each, Changed | WatchBegan)]
+    assert following.versions() == list(map(str, versions))
+    assert (isinstance(told[-1], WatchBegan) and told[-1].has_caught_up) == expected
+
+
+def test_a_kind_that_cannot_catch_up_is_listed_and_still_awaited(
+    server: ScriptedApiServer, tmp_path: Path
+) -> None:
+    with closing(Following(server, tmp_path, catches_up=True)) as following:
+        following.step(AT_999, made({}, "500 Internal Server Error"), version="5")
+
+    assert (following.reflector.version, following.broke().problem) == ("", "")
 
 
 def test_a_large_watch_list_is_passed_on_in_parts(following: Following) -> None:
