@@ -29,7 +29,7 @@ MODULES = {
     "quota": ("P39",),
     "why": ("P60", "P61", "P62", "P63", "P64", "P65"),
     "why_large": ("P66",),
-    "schedule": ("P70",),
+    "schedule": ("P70", "P74", "P75"),
     "metrics": ("P71", "P72", "P73"),
 }
 """The modules, with the rows that each measures."""

@@ -2,6 +2,9 @@
 
 A scheduler has read the cluster and bound one Pod. It is paused while the Pods are created. The time runs
 from then until a watch has shown every binding. Only one scheduler runs at a time.
+
+A start is the time from a new process to the binding of a Pod that waits. A takeover begins when the leader
+has released its lease.
 """
 
 import json
@@ -11,24 +14,34 @@ import sys
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Final
 
 from benchmarks import kube
 from benchmarks.harness import THE_COST, Row
 from ganger.testing.manifests import Manifest, pod
-from real_api_server import HOW_TO_INSTALL, has_programs
+from real_api_server import HOW_TO_INSTALL, has_programs, wait_until
 from real_cluster.cluster import RealCluster, gang_labels, node_of, real_cluster, stopped
 
 RUNS: Final = 3
+FEW_NODES: Final = 10
+MANY_NODES: Final = 1_000
+PODS_PER_NODE: Final = 10
+SHORTEST_START_S: Final = 1.0
+"""A faster start of kube-scheduler counts as this."""
 _LEASE: Final = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ganger"
 
 
 def measure(nodes: int = kube.NODES, gangs: int = kube.GANGS, runs: int = RUNS) -> list[Row]:
-    """The row of this module; none if the programs of a control plane are missing."""
+    """The rows of this module; none if the programs of a control plane are missing."""
     if not has_programs():
         print(f"`schedule` is not measured. {HOW_TO_INSTALL}", file=sys.stderr)
         return []
+    return [_binding(nodes, gangs, runs), _start(runs), _takeover(min(nodes, MANY_NODES), runs)]
+
+
+def _binding(nodes: int, gangs: int, runs: int) -> Row:
     ours, theirs = [], []
     with tempfile.TemporaryDirectory() as folder, real_cluster(Path(folder)) as cluster:
         _create(cluster, kube.nodes()[:nodes])
@@ -44,7 +57,80 @@ def measure(nodes: int = kube.NODES, gangs: int = kube.GANGS, runs: int = RUNS) 
         f"{gangs * kube.SMALL} waiting Pods in gangs of {kube.SMALL} on {nodes:,} nodes, until all are bound"
     )
     ratio = statistics.median(ours) / reference
-    return [Row("P70", what, f"kube-scheduler, without gangs: {reference:.1f} s", ratio, THE_COST)]
+    return Row("P70", what, f"kube-scheduler, without gangs: {reference:.1f} s", ratio, THE_COST)
+
+
+def _start(runs: int) -> Row:
+    ours, theirs = [], []
+    with tempfile.TemporaryDirectory() as folder, real_cluster(Path(folder)) as cluster:
+        _create(cluster, kube.nodes()[:FEW_NODES])
+        for run in range(runs):
+            theirs.append(_seconds_to_start(cluster, cluster.kube_scheduler(), "default-scheduler"))
+            ours.append(_seconds_to_start(cluster, cluster.ganger(f"{folder}/{run}.db"), "ganger"))
+            print(f"kube-scheduler {theirs[-1]:.1f} s, ganger {ours[-1]:.1f} s", file=sys.stderr)
+    reference = max(statistics.median(theirs), SHORTEST_START_S)
+    what = f"from the start to the first binding, on {FEW_NODES} nodes with a new store"
+    ratio = statistics.median(ours) / reference
+    return Row("P74", what, f"kube-scheduler, at least 1 s: {reference:.1f} s", ratio, THE_COST)
+
+
+def _takeover(nodes: int, runs: int) -> Row:
+    warm, cold = [], []
+    with tempfile.TemporaryDirectory() as folder, real_cluster(Path(folder)) as cluster:
+        _create(cluster, made := kube.nodes()[:nodes])
+        names = [each["metadata"]["name"] for each in made] * PODS_PER_NODE
+        _create(cluster, [pod(f"other-{number}", nodeName=name) for number, name in enumerate(names)])
+        for run in range(runs):
+            store = f"{folder}/{run}.db"
+            cold.append(_seconds_to_start(cluster, cluster.ganger(store), "ganger"))
+            warm.append(_seconds_to_take_over(cluster, store))
+            print(f"cold start {cold[-1]:.1f} s, takeover {warm[-1]:.1f} s", file=sys.stderr)
+    reference = statistics.median(cold)
+    what = f"a standby takes over and binds, on {nodes:,} nodes with {len(names):,} Pods"
+    ratio = statistics.median(warm) / reference
+    return Row("P75", what, f"a start with a new store: {reference:.1f} s", ratio, THE_COST)
+
+
+def _seconds_to_start(
+    cluster: RealCluster, scheduler: AbstractContextManager[subprocess.Popen[bytes]], name: str
+) -> float:
+    cluster.client.delete(_LEASE)  # if there is one, a new store has to wait for it
+    cluster.create(pod("first", schedulerName=name))
+    start = time.perf_counter()
+    with scheduler as process:
+        seconds = _bound_at(cluster, "first") - start
+        process.terminate()
+        process.wait()
+    return seconds
+
+
+def _seconds_to_take_over(cluster: RealCluster, store: str) -> float:
+    with cluster.ganger(store) as leader:
+        cluster.create(pod("first", schedulerName="ganger"))
+        _bound_at(cluster, "first")
+        standbys = cluster.notes().count("this replica waits")
+        with cluster.ganger(store) as standby:
+            wait_until(lambda: cluster.notes().count("this replica waits") > standbys, "a replica waits")
+            with stopped(standby):
+                leader.terminate()
+                leader.wait()
+                cluster.create(pod("second", schedulerName="ganger"))
+            start = time.perf_counter()
+            return _bound_at(cluster, "second") - start
+
+
+def _bound_at(cluster: RealCluster, name: str) -> float:
+    """When a watch has shown the binding of this Pod. It is deleted then."""
+    bound = {
+        "watch": "true",
+        "resourceVersion": "0",
+        "fieldSelector": f"spec.nodeName!=,metadata.name={name}",
+    }
+    with cluster.client.stream("GET", "/api/v1/namespaces/default/pods", params=bound) as watch:
+        assert node_of(json.loads(next(watch.iter_lines()))["object"])
+    at = time.perf_counter()
+    cluster.delete("Pod", name, gracePeriodSeconds=0)
+    return at
 
 
 def _seconds_to_bind(cluster: RealCluster, process: subprocess.Popen[bytes], name: str, gangs: int) -> float:
