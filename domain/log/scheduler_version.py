@@ -6,8 +6,11 @@ Two programs with the same rules decide the same, whatever their versions (decis
 import re
 
 VERSION = "0.2.0"
-RULES = 1
-"""Raise it with each change after which a log of the last release would be decided differently."""
+RULES = 2
+"""Raise it with each change after which a log of the last release would be decided differently.
+
+2: a preemption takes no Pod for a victim only because another program has given it a DisruptionTarget.
+"""
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"
 
@@ -25,8 +28,12 @@ def rules_of(scheduler: str) -> int | None:
 
 
 def is_decided_again(scheduler: str) -> bool:
-    """Whether the attempts of `scheduler` are repeated by default: its rules are these, or may be."""
-    return rules_of(scheduler) in (0, RULES)
+    """Whether the attempts of `scheduler` are repeated by default: its rules are these, or earlier ones.
+
+    Few decisions differ between two revisions, and `replay` says of each that earlier rules made it.
+    """
+    rules = rules_of(scheduler)
+    return rules is not None and rules <= RULES
 
 
 def has_earlier_rules(scheduler: str) -> bool:

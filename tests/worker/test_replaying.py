@@ -313,6 +313,7 @@ def test_attempts_of_another_version_can_be_decided_again_for_comparison() -> No
     ("scheduler", "repeated", "earlier"),
     [
         pytest.param(f"ganger 9.9.9, rules {RULES}", True, False, id="another version with these rules"),
+        pytest.param(f"ganger 0.2.0, rules {RULES - 1}", True, True, id="earlier rules"),
         pytest.param(f"ganger 0.2.0, rules {RULES + 1}", False, False, id="later rules"),
         pytest.param("ganger 0.1.0", True, True, id="before rules had a revision"),
     ],
