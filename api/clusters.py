@@ -18,7 +18,7 @@ from ganger.api.log_stream import Tail
 from ganger.api.metrics import Metrics
 from ganger.api.tenants.names import NameIndex
 from ganger.domain.errors import NotFound
-from ganger.queries.trials.kept_help import KeptHelp
+from ganger.queries.why.kept_help import KeptHelp
 from ganger.replay.comparing.tried_help import HelpTrials
 from ganger.store.engine import Store
 from ganger.store.errors import StoreUnavailable

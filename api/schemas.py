@@ -16,7 +16,6 @@ from pydantic.alias_generators import to_camel
 
 from ganger.api.replies import JSON
 from ganger.domain.explaining.difference import StateDifference
-from ganger.domain.explaining.explanation import Brief, Explanation
 from ganger.domain.explaining.node_map.parts import NodeMap
 from ganger.domain.explaining.queue_listing import QueueListing
 from ganger.domain.log.envelope import Envelope
@@ -25,6 +24,7 @@ from ganger.queries.overview_items import UnstartedJobs
 from ganger.queries.past.timeline import Timeline
 from ganger.queries.quota.listing import QuotaListing
 from ganger.queries.story.items import StoryPage
+from ganger.queries.why.answer.explanation import Brief, Explanation
 from ganger.replay.comparing.tried_help import TriedHelp
 from ganger.replay.comparing.whatif import WhatIf
 from ganger.replay.replay import ReplayResult

@@ -25,7 +25,7 @@ from ganger.domain.state.snapshots.codec import FORMAT
 from ganger.queries.past.history import history
 from ganger.queries.past.timeline import DAY, timeline
 from ganger.queries.times.moments import Moment
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots

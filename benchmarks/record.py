@@ -25,7 +25,7 @@ from benchmarks.busy_api_server import RATE, BusyApiServer
 from benchmarks.harness import THE_COST, Row
 from benchmarks.listed_pods import JOB, LIFE, name_of
 from ganger.domain.kube.kinds import POD
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.worker.clocks import SystemClock

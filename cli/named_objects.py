@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from ganger.cli.console import note
 from ganger.cli.targets import NamedObject, NameParts, split_name
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import POD, POD_GROUP, WORKLOAD, Kind, known_kind
 from ganger.domain.kube.wording import so_many
 
@@ -86,7 +86,7 @@ def _note_lost_pods(cluster: "Cluster", state: "State", job: str, namespace: str
     from ganger.queries.observed_preemptions import lost_pods
 
     if (lost := lost_pods(cluster, state, job, namespace)) is not None:
-        note(f"of its deleted Pods, {lost.text}")
+        note(f"of its deleted Pods, {Audience().text(lost.phrase)}")
 
 
 def find_gang(

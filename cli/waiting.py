@@ -14,8 +14,9 @@ from ganger.cli.settings import Settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import AskedName
 from ganger.domain.errors import GangerError
-from ganger.domain.explaining.explanation import Explanation, VerdictKind
+from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.findings.finding import Outlook
+from ganger.queries.why.answer.explanation import Explanation
 
 PAUSE_S: Final = 1.0
 SETTLED_S: Final = 10.0

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from itertools import chain, takewhile
 from typing import Final, NamedTuple
 
-from ganger.domain.explaining.explanation import title
+from ganger.domain.findings.phrase import Listed, Phrase
 from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import named, number_of
@@ -35,13 +35,13 @@ class ObservedPreemption(NamedTuple):
     reason: str
 
     @property
-    def text(self) -> str:
+    def phrase(self) -> Phrase:
         """`batch-0, batch-1 were preempted at 2026-12-17T07:27:14Z by PodGroup urgent`."""
-        by = "" if self.by is None else f" by {title(self.by)}"
+        by: Phrase = () if self.by is None else (" by ", Listed.of(self.by))
         pods = f"{named(self.pods)} {number_of(len(self.pods), 'was', 'were')}" if self.pods else "it was"
         if self.reason not in PREEMPTION_REASONS:
-            return f"{pods} evicted at {rfc3339(self.at)} ({self.reason})"
-        return f"{pods} preempted at {rfc3339(self.at)}{by}"
+            return (f"{pods} evicted at {rfc3339(self.at)} ({self.reason})",)
+        return (f"{pods} preempted at {rfc3339(self.at)}", *by)
 
 
 def preemption_of_group(cluster: Cluster, state: State, group: Group) -> ObservedPreemption | None:

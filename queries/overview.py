@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 
 from msgspec import UNSET
 
-from ganger.domain.explaining.explanation import LogMoment, ObjectRef
+from ganger.domain.explaining.figures import LogMoment, ObjectRef
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Ref, sees_all
 from ganger.domain.findings.shown import shown_finding
@@ -17,10 +17,10 @@ from ganger.live.read_kinds.objects import is_kind_read
 from ganger.queries.lookup.jobs import all_jobs
 from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
 from ganger.queries.past.gaps import not_watched_at
-from ganger.queries.stages.case import Case
-from ganger.queries.stages.many_jobs import ManyJobs
-from ganger.queries.stages.started import counts_of, has_started, plainly_runs
 from ganger.queries.times.moments import Moment
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.started import counts_of, has_started, plainly_runs
+from ganger.queries.why.many_jobs import ManyJobs
 from ganger.worker.cluster import Cluster
 
 

@@ -3,7 +3,6 @@
 import msgspec
 
 from ganger.domain.explaining.explain import attempt_at, explain
-from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.explaining.question import Binding
 from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.findings.phrase import Audience
@@ -13,6 +12,8 @@ from ganger.domain.log.envelope import canonical
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.queries.why.answer.conclusions import Conclusions, explanation_of
+from ganger.queries.why.answer.explanation import Explanation
 from ganger.testing.manifests import Manifest, key_of
 from ganger.worker.clocks import START
 
@@ -75,8 +76,9 @@ class MemoryLog:
         if binding is not None:
             position = max(at for at in self._attempts() if at < binding.position)
         attempt = None if position is None else self._recorded(position)
-        return explain(self.state, kind, key, now=self.now, attempt=attempt, binding=binding).shown(
-            Audience()
+        return explanation_of(
+            Conclusions.of(explain(self.state, kind, key, now=self.now, attempt=attempt, binding=binding)),
+            Audience(),
         )
 
     def _attempts(self) -> list[int]:

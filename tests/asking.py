@@ -9,10 +9,10 @@ from tempfile import TemporaryDirectory
 
 from build import Manifest
 from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.findings.phrase import Ref
-from ganger.queries.stages.case import Case
-from ganger.queries.why import why_job
+from ganger.queries.why.answer.explanation import Explanation
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.question import why_job
 from observed import added, observed
 
 REPORTS = Path(__file__).parent / "stages" / "reports"

@@ -2,8 +2,8 @@
 
 from ganger.domain.counterfactuals.changes import TriedChange
 from ganger.domain.counterfactuals.goal import goal_for
-from ganger.queries.trials.editing import make
-from ganger.queries.trials.trial import LONGEST
+from ganger.queries.why.trial.editing import make
+from ganger.queries.why.trial.trial import LONGEST
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

@@ -3,11 +3,11 @@
 from itertools import count
 
 from build import START, Manifest
-from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.queries.past.history import Entry, history
-from ganger.queries.why import why
+from ganger.queries.why.answer.explanation import Explanation
+from ganger.queries.why.question import why
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

@@ -9,7 +9,7 @@ from ganger.api.pages.bars import BarChart, BarRow, Period
 from ganger.api.pages.links import Links
 from ganger.api.pages.time_axis import percent_of, ticks
 from ganger.api.pages.words import length_of_time
-from ganger.domain.explaining.explanation import title
+from ganger.domain.explaining.figures import title
 from ganger.domain.kube.readable_amounts import readable
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import named, so_many

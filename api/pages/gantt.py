@@ -6,13 +6,13 @@ from typing import Final
 from ganger.api.pages.bars import BarChart, BarRow, Period
 from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.words import amount_with_unit, name_of
-from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.queries.past.holding import SCHEDULED, NodesHeld, next_start
 from ganger.queries.past.timeline import LEAST_POINTS, timeline
 from ganger.queries.times.moments import Moment
+from ganger.queries.why.answer.explanation import Explanation
 from ganger.worker.cluster import Cluster
 
 ROWS: Final = 12

@@ -5,14 +5,8 @@ from collections.abc import Iterator, Sequence
 from typing import Final, Literal, NamedTuple
 
 from ganger.api.pages.words import amount_with_unit, length_of_time, name_of, unit, with_gpus
-from ganger.domain.explaining.explanation import Cause, CauseKind, Explanation, VerdictKind
+from ganger.domain.explaining.figures import Cause, CauseKind, VerdictKind
 from ganger.domain.explaining.topology_domains import kind_of_domain
-from ganger.domain.explaining.waiting.answer import (
-    findings_to_tell,
-    pod_counts,
-    reason_without_findings,
-    state_of_job,
-)
 from ganger.domain.findings.finding import Effect, Stage
 from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.quantities import parse_quantity
@@ -22,6 +16,13 @@ from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.totals import Totals
 from ganger.queries.past.job_progress import JobProgress
+from ganger.queries.why.answer.explanation import Explanation
+from ganger.queries.why.answer.headline import (
+    findings_to_tell,
+    pod_counts,
+    reason_without_findings,
+    state_of_job,
+)
 
 Tone = Literal["good", "bad", "held", "plain"]
 

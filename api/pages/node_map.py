@@ -5,10 +5,10 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from ganger.api.pages.frame import PageFrame
-from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.explaining.node_map.mapping import node_map
 from ganger.domain.explaining.node_map.parts import MappedDomain, MappedNode, NodeFit, NodeMap
 from ganger.domain.explaining.topology_domains import kind_of_domain
+from ganger.queries.why.answer.explanation import Explanation
 from ganger.worker.cluster import Cluster
 
 FEW_NODES: Final = 16

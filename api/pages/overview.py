@@ -12,7 +12,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
 from ganger.queries.past.history import Entry, entries
 from ganger.queries.past.job_progress import longest_waits
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.worker.cluster import Cluster
 
 JOBS: Final = 8

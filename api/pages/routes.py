@@ -37,7 +37,7 @@ from ganger.api.routers.overview import seen_overview
 from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
 from ganger.domain.errors import NotFound
-from ganger.domain.explaining.explanation import LEVELS, Explanation, VerdictKind, title
+from ganger.domain.explaining.figures import VerdictKind, title
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube import wording
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, known_kind, not_found
@@ -48,9 +48,10 @@ from ganger.queries.past.history import Entry, decision_of, entries, events_of
 from ganger.queries.past.job_progress import JobProgress, last_phases, progress_of
 from ganger.queries.quota.listing import FEW_JOBS, with_depths
 from ganger.queries.quota.tree import part_of, quota_of
-from ganger.queries.trials.kept_help import HelpQuestion, served_budget
 from ganger.queries.waiting.queue import queue_of
-from ganger.queries.why import decided_now, why, why_job
+from ganger.queries.why.answer.explanation import LEVELS, Explanation
+from ganger.queries.why.kept_help import HelpQuestion, served_budget
+from ganger.queries.why.question import why, why_job
 from ganger.store.log import stream_names
 from ganger.worker.cluster import Cluster
 
@@ -253,9 +254,6 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
         progress = progress_of(state, subject)
     sees, position = sight_of(request), None if at is None else page.position
     explanation = why(cluster, kind, key, position=position, now=now, level=level, sees=sees)
-    current = explanation
-    if explanation.entity is not None:  # the headline and the map tell of the same moment
-        current = decided_now(cluster, cluster.state_at(page.position), now, explanation, sees)
     stored = list(events_of(cluster.log, kind, key, after=after, until=page.position, limit=ROWS + 1))
     if not stored and after == 0:
         raise not_found(kind, key.rpartition("/")[2])
@@ -267,17 +265,17 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
         waits=waits,
         is_gang=is_gang,
         subject=subject,
-        answer=current,
+        answer=explanation,
         attempted=explanation,
         level=level,
         after=after,
         members=members,
         history=runs_of(entries(stored[:ROWS], subject, cluster.event)),
         more=stored[ROWS - 1].position if len(stored) > ROWS else None,
-        **_top(cluster, current, progress),
+        **_top(cluster, explanation, progress),
     )
     chart = [partial(chart_part, cluster, page, (kind, key))] if is_gang else []
-    chart += [partial(map_part, cluster, page, current)] if is_gang or waits else []
+    chart += [partial(map_part, cluster, page, explanation)] if is_gang or waits else []
     chart += [partial(gantt_part, cluster, page, explanation)] if is_gang or waits else []
     question = HelpQuestion(kind, key, None if at is None else page.moment)
     tips = [partial(help_part, request, served, page, question)] if waits else []

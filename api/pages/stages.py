@@ -3,9 +3,9 @@
 from typing import Final, NamedTuple
 
 from ganger.api.pages.headline import Tone, tone_of
-from ganger.domain.explaining.explanation import Explanation
-from ganger.domain.explaining.waiting.answer import findings_to_tell
 from ganger.domain.findings.finding import Effect, Stage
+from ganger.queries.why.answer.explanation import Explanation
+from ganger.queries.why.answer.headline import findings_to_tell
 
 _STATES: Final = {
     Effect.BLOCKS: "blocks",

@@ -11,13 +11,13 @@ from markupsafe import Markup
 
 from ganger.api.pages import words
 from ganger.api.pages.stages import stages_of
-from ganger.domain.explaining.explanation import title
-from ganger.domain.explaining.waiting import answer
-from ganger.domain.explaining.waiting.sentences import tried_when, waiting_line
+from ganger.domain.explaining.figures import title
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN
 from ganger.queries.past.history import Entry
 from ganger.queries.tables.unsafe_characters import visible
+from ganger.queries.why.answer import headline as answer
+from ganger.queries.why.answer.wait_lines import tried_when, waiting_line
 
 STATIC: Final = Path(__file__).with_name("static")
 SCRIPTS: Final = sorted(path.name for path in STATIC.glob("*.js"))

@@ -14,8 +14,8 @@ from ganger.api.pages.templating import LATER, with_later_parts
 from ganger.api.queries import state_in
 from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
-from ganger.queries.trials.kept_help import HelpQuestion, change_names
-from ganger.queries.why import why
+from ganger.queries.why.kept_help import HelpQuestion, change_names
+from ganger.queries.why.question import why
 
 router = page_router()
 

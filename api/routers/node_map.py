@@ -11,7 +11,7 @@ from ganger.api.schemas import answers
 from ganger.api.subjects import kind_in_path
 from ganger.domain.explaining.node_map.mapping import node_map
 from ganger.domain.explaining.node_map.parts import NodeMap
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 

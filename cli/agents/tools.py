@@ -16,7 +16,7 @@ from ganger.cli.errors import CannotDo
 from ganger.cli.files import PastedText, read_manifests
 from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
 from ganger.cli.targets import AskedName, AskedPeriod, parse_named
-from ganger.queries.trials.read_edits import declared_for
+from ganger.queries.why.trial.read_edits import declared_for
 from ganger.replay.comparing.deleted_jobs import kind_to_delete
 
 MOST_KB: Final = 8

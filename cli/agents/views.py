@@ -8,8 +8,13 @@ from msgspec.structs import asdict, replace
 from ganger.cli.agents.results import Said
 from ganger.cli.console import out_of_date
 from ganger.cli.text.whatif import admission_lines, summary_of, warnings_of
-from ganger.domain.explaining.explanation import Explanation
-from ganger.domain.explaining.waiting.answer import (
+from ganger.domain.kube.wording import so_many
+from ganger.domain.log import events as ev
+from ganger.queries.overview_items import UnstartedJob
+from ganger.queries.quota.listing import QuotaQueue
+from ganger.queries.story.items import StoryItem
+from ganger.queries.why.answer.explanation import Explanation
+from ganger.queries.why.answer.headline import (
     findings_to_tell,
     is_in_doubt,
     pod_counts,
@@ -17,11 +22,6 @@ from ganger.domain.explaining.waiting.answer import (
     whether_it_runs,
     why_no_help,
 )
-from ganger.domain.kube.wording import so_many
-from ganger.domain.log import events as ev
-from ganger.queries.overview_items import UnstartedJob
-from ganger.queries.quota.listing import QuotaQueue
-from ganger.queries.story.items import StoryItem
 from ganger.replay.comparing.affected_jobs import JobDifference
 from ganger.replay.comparing.whatif import WhatIf
 

@@ -12,7 +12,7 @@ from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
 from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import NamedObject, parse_named
 from ganger.queries.times.moments import span_of
-from ganger.queries.trials.read_edits import declared_for
+from ganger.queries.why.trial.read_edits import declared_for
 from ganger.replay.comparing.deleted_jobs import kind_to_delete
 from ganger.replay.comparing.whatif import DEADLINE_S
 

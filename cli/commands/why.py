@@ -11,7 +11,7 @@ from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.source.kubectl_flags import RequestTimeout
 from ganger.cli.targets import AskedName
-from ganger.domain.explaining.explanation import LEVELS, Explanation, at_level
+from ganger.queries.why.answer.explanation import LEVELS, Explanation, at_level
 
 
 def _check_level(context: click.Context, parameter: click.Parameter, level: int) -> int:

@@ -19,7 +19,6 @@ from ganger.cli.open_cluster import check_cluster_name
 from ganger.cli.settings import DEFAULT_CLUSTER
 from ganger.cli.source.server_credentials import CA_FILE, TOKEN, token_headers, trusted_authority
 from ganger.domain.explaining.difference import StateDifference
-from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.explaining.queue_listing import QueueListing
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.locations import shown
@@ -35,6 +34,7 @@ from ganger.queries.past.history import Entry, entries
 from ganger.queries.past.timeline import Timeline
 from ganger.queries.quota.listing import QuotaListing
 from ganger.queries.story.items import StoryItem, StoryPage
+from ganger.queries.why.answer.explanation import Explanation
 from ganger.replay.comparing.whatif import WhatIf
 from ganger.store.chain import StoredEvent
 

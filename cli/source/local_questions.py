@@ -12,12 +12,12 @@ from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
     from ganger.cli.source.changes import Simulation
-    from ganger.domain.explaining.explanation import Explanation
     from ganger.queries.overview_items import UnstartedJobs
     from ganger.queries.past.history import Entry
     from ganger.queries.quota.listing import QuotaListing
     from ganger.queries.story.excerpt import Excerpt
     from ganger.queries.story.items import StoryPage
+    from ganger.queries.why.answer.explanation import Explanation
     from ganger.replay.comparing.whatif import WhatIf
 
 
@@ -32,7 +32,7 @@ class LocalQuestions:
     ) -> "tuple[Explanation, bool]":
         """The answer, and whether it is about a job."""
         from ganger.queries.past.gaps import naming_gaps
-        from ganger.queries.why import until, why, why_job
+        from ganger.queries.why.question import until, why, why_job
 
         cluster = self.cluster
         position, now = moment_of(cluster, at) or (None, None)

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 from ganger.cli.named_objects import job_in
 from ganger.cli.source.client import Client
 from ganger.cli.targets import AskedName, AskedPeriod, parse_target
-from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.kube.kinds import Kind
 from ganger.queries.past.history import Entry
 from ganger.queries.story.items import StoryPage
+from ganger.queries.why.answer.explanation import Explanation
 from ganger.replay.comparing.whatif import WhatIf
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from ganger.cli.console import align
-from ganger.domain.explaining.explanation import title
+from ganger.domain.explaining.figures import title
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.queries.quota.listing import FEW_JOBS, QuotaJob, QuotaListing, QuotaQueue, with_depths
 from ganger.queries.tables.unsafe_characters import visible

@@ -11,8 +11,12 @@ from typing import Final, NamedTuple
 
 from ganger.cli.console import STYLES
 from ganger.cli.text.lines import LABEL, LABEL_WIDTH, TextLines
-from ganger.domain.explaining.explanation import Brief, Explanation, VerdictKind
-from ganger.domain.explaining.waiting.answer import (
+from ganger.domain.explaining.figures import VerdictKind
+from ganger.domain.findings.finding import Effect, Stage
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.shown import ShownFinding
+from ganger.queries.why.answer.explanation import Brief, Explanation
+from ganger.queries.why.answer.headline import (
     HOLDING,
     LABELS,
     findings_to_tell,
@@ -25,9 +29,6 @@ from ganger.domain.explaining.waiting.answer import (
     whether_it_runs,
     why_no_help,
 )
-from ganger.domain.findings.finding import Effect, Stage
-from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.shown import ShownFinding
 
 MOST_LINES: Final = 12
 WIDTH: Final = 100

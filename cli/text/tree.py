@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, plain
-from ganger.domain.explaining.explanation import TreeNode
+from ganger.domain.explaining.figures import TreeNode
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import POD_GROUP
 

@@ -10,7 +10,7 @@ from rich.text import Text
 
 from ganger.cli.console import STYLES
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, listed
-from ganger.domain.explaining.explanation import VerdictKind
+from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.findings.finding import Effect
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.kinds import kind_named

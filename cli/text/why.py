@@ -7,26 +7,24 @@ from ganger.cli.text.lines import FAINT, LABEL, SHORT, Cell, TextLines, listed
 from ganger.cli.text.short_answer import add_short_answer
 from ganger.cli.text.tree import add_tree
 from ganger.cli.text.why_levels import add_look, add_placements, add_preemption
-from ganger.domain.explaining.explanation import (
+from ganger.domain.explaining.figures import (
     Attempt,
-    Brief,
     Eviction,
-    Explanation,
     Figures,
     QueuePlace,
     Quorum,
     Reason,
     Shape,
     VerdictKind,
-    at_level,
     title,
 )
-from ganger.domain.explaining.waiting.answer import is_in_doubt, quotes_of
-from ganger.domain.explaining.waiting.sentences import holder_lines, overtakers_line, tried_when, waiting_line
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import without_zeros
 from ganger.domain.kube.wording import number_of
+from ganger.queries.why.answer.explanation import Brief, Explanation, at_level
+from ganger.queries.why.answer.headline import is_in_doubt, quotes_of
+from ganger.queries.why.answer.wait_lines import holder_lines, overtakers_line, tried_when, waiting_line
 
 _MOST_NODES = 10
 

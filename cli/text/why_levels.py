@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, listed
-from ganger.domain.explaining.explanation import (
+from ganger.domain.explaining.figures import (
     AlikeNodes,
     EvictedUnit,
     FreeRange,

@@ -9,7 +9,7 @@ import msgspec
 from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
-from ganger.domain.explaining.explanation import title
+from ganger.domain.explaining.figures import title
 from ganger.domain.findings.edits import DeleteObject, Edit
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.resources import PODS

@@ -10,7 +10,7 @@ from ganger.domain.counterfactuals.deletions import delete_owners
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.errors import PluginError
-from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.explaining.misfits.nearly_suitable import NearNode, Suitability
 
 _MOST_NODES = 16

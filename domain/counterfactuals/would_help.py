@@ -26,7 +26,7 @@ from ganger.domain.counterfactuals.search_budget import CutOff
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.smaller_requests import lower_requests
 from ganger.domain.counterfactuals.trials import Prover, TrialFork
-from ganger.domain.explaining.explanation import title
+from ganger.domain.explaining.figures import title
 from ganger.domain.kube.wording import named, so_many
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity

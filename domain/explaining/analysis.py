@@ -8,13 +8,12 @@ from typing import NamedTuple
 
 import msgspec
 
-from ganger.domain.explaining.explanation import (
+from ganger.domain.explaining.figures import (
     Attempt,
     Capacity,
     Cause,
     CauseKind,
     Eviction,
-    Explanation,
     Gate,
     LogMoment,
     NodeOverview,
@@ -128,16 +127,3 @@ class Analysis(msgspec.Struct, frozen=True, kw_only=True):
     since: str | None = None
     phase: str | None = None
     capacity: tuple[Capacity, ...] = ()
-
-    def shown(self, audience: Audience) -> Explanation:
-        """The analysis in words for `audience`."""
-        fields = msgspec.structs.asdict(self)
-        del fields["awaited"], fields["refused"]
-        fields |= {
-            "note": "; ".join(filter(None, (audience.text(self.awaited), self.note))),
-            "shapes": tuple(each.shown(audience) for each in self.refused),
-            "cause": None if self.cause is None else self.cause.shown(audience),
-            "plugin_error": self.plugin_error or msgspec.UNSET,
-            "not_repeated": self.not_repeated or msgspec.UNSET,
-        }
-        return Explanation(**fields)

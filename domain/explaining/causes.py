@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from ganger.domain.explaining.analysis import RootCause
-from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.explaining.findings_by_group import FindingsByGroup, lacks_places_for_more
 from ganger.domain.explaining.misfits.nearly_suitable import clauses, suitability
 from ganger.domain.explaining.misfits.why_none_fits import WhyNoneFits, misfit_of, objects_of, resource_of

@@ -11,7 +11,7 @@ import msgspec
 
 from ganger.domain.admission.configuration.write import configuration_of
 from ganger.domain.explaining.changed_fields import binding_fields
-from ganger.domain.explaining.explanation import LogMoment
+from ganger.domain.explaining.figures import LogMoment
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.taints import written
 from ganger.domain.kube.times import rfc3339_micro

@@ -1,6 +1,6 @@
 """Which entity preempted an object, from the log."""
 
-from ganger.domain.explaining.explanation import Eviction
+from ganger.domain.explaining.figures import Eviction
 from ganger.domain.explaining.question import Question
 from ganger.domain.kube.times import rfc3339_micro
 

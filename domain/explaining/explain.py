@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ganger.domain.explaining.analysis import Analysis
-from ganger.domain.explaining.explanation import Explanation, LogMoment, ObjectRef, VerdictKind, title
+from ganger.domain.explaining.figures import LogMoment, ObjectRef, VerdictKind
 from ganger.domain.explaining.groups import explain_group
 from ganger.domain.explaining.other_kinds import explain_kept, explain_node
 from ganger.domain.explaining.pods import explain_pod
@@ -75,32 +75,15 @@ def explain_system_class(state: State, name: str, body: Mapping[str, Any], *, no
 
 
 def explain_deleted(
-    ref: ObjectRef,
-    *,
-    at: LogMoment,
-    position: int,
-    gone_us: int,
-    before: Explanation | None,
-    attempt: RecordedAttempt | None,
-) -> Explanation:
-    """The explanation of an object that was deleted by the event at `position`, at `gone_us` microseconds.
-
-    `before` is its last explanation, if there is one, and `attempt` the last one that concerned it.
-    """
-    return Explanation(
+    ref: ObjectRef, *, at: LogMoment, position: int, gone_us: int, attempt: RecordedAttempt | None
+) -> Analysis:
+    """An object that the event at `position` has deleted. `attempt` is the last one that concerned it."""
+    return Analysis(
         object=ref,
         at=at,
         verdict=VerdictKind.DELETED,
-        note=f"it was deleted at {rfc3339(gone_us)}, position {position}{_preempted(before)}",
+        note=f"it was deleted at {rfc3339(gone_us)}, position {position}",
         attempts=0 if attempt is None else attempt.attempt.number,
         attempt=None if attempt is None else attempt_part(attempt),
         since=rfc3339_micro(gone_us),
-        before=before,
     )
-
-
-def _preempted(before: Explanation | None) -> str:
-    """Which entity had preempted the deleted object, if any."""
-    if before is None or before.evicted is None:
-        return ""
-    return f", preempted by {title(before.evicted.by)}"

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.explaining.analysis import Analysis
 from ganger.domain.explaining.eviction import eviction_part
-from ganger.domain.explaining.explanation import OnNode
+from ganger.domain.explaining.figures import OnNode
 from ganger.domain.explaining.misfits.member_outcomes import given_up
 from ganger.domain.explaining.next_try import next_step_of
 from ganger.domain.explaining.question import (

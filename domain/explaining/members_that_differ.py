@@ -6,7 +6,7 @@ Kubernetes' texts have the two values, but no names.
 from collections.abc import Sequence
 
 from ganger.domain.explaining.analysis import RootCause
-from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.explaining.topology_domains import kind_of_domain
 from ganger.domain.kube.wording import number_of, pods_named
 from ganger.domain.scheduling.cycle import pending_in

@@ -3,7 +3,7 @@ missing."""
 
 from collections.abc import Iterable
 
-from ganger.domain.explaining.explanation import EntityAhead, QueuePlace
+from ganger.domain.explaining.figures import EntityAhead, QueuePlace
 from ganger.domain.explaining.queue_listing import what_helps
 from ganger.domain.explaining.uncounted_members import uncounted
 from ganger.domain.findings.phrase import Listed, Phrase

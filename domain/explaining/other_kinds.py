@@ -1,7 +1,7 @@
 """Explains nodes, and kinds of objects that are not scheduled."""
 
 from ganger.domain.explaining.analysis import Analysis
-from ganger.domain.explaining.explanation import Capacity, OnNode, VerdictKind
+from ganger.domain.explaining.figures import Capacity, OnNode, VerdictKind
 from ganger.domain.explaining.question import Question, ref_of
 from ganger.domain.explaining.volumes.unbound import binding_of
 from ganger.domain.kube.node_facts import NodeFacts

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from ganger.domain.explaining.analysis import Analysis
 from ganger.domain.explaining.causes import cause_of_misfit
 from ganger.domain.explaining.eviction import eviction_part
-from ganger.domain.explaining.explanation import OnNode, VerdictKind
+from ganger.domain.explaining.figures import OnNode, VerdictKind
 from ganger.domain.explaining.misfits.member_outcomes import shape_outcomes
 from ganger.domain.explaining.next_try import next_step_of
 from ganger.domain.explaining.question import Question, in_queue, quorum_part, ref_of, refused

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from ganger.domain.explaining.analysis import Analysis
 from ganger.domain.explaining.devices.unusable_claims import cause_of_claim_gate
-from ganger.domain.explaining.explanation import Gate, LogMoment, ObjectRef, Quorum, VerdictKind
+from ganger.domain.explaining.figures import Gate, LogMoment, ObjectRef, Quorum, VerdictKind
 from ganger.domain.explaining.next_try import (
     awaited_victims,
     line_of,

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from ganger.domain.explaining.analysis import RefusedShape
-from ganger.domain.explaining.explanation import Attempt, Figures, Preemption, Reason, Shape
+from ganger.domain.explaining.figures import Attempt, Figures, Preemption, Reason, Shape
 from ganger.domain.explaining.misfits.nearly_suitable import FreeAmounts, Suitability, suitability
 from ganger.domain.explaining.misfits.obstacles import obstacles
 from ganger.domain.explaining.topology_domains import domain_of

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from ganger.domain.explaining.explanation import Placement
+from ganger.domain.explaining.figures import Placement
 from ganger.domain.kube.readable_amounts import readable_pair
 from ganger.domain.kube.resources import quantity_of, shortage
 from ganger.domain.log.events import GroupFinding, PlacementFinding, ShapeFinding

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from ganger.domain.explaining.analysis import Analysis, RootCause
 from ganger.domain.explaining.causes import cause_of_failed_filter, cause_of_hold, cause_of_refusal, held
-from ganger.domain.explaining.explanation import Placement, TreeNode, VerdictKind
+from ganger.domain.explaining.figures import Placement, TreeNode, VerdictKind
 from ganger.domain.explaining.findings_by_group import REFUSED_BY, FindingsByGroup, found_in
 from ganger.domain.explaining.members_that_differ import cause_of_error
 from ganger.domain.explaining.misfits.why_none_fits import short_of

@@ -121,6 +121,20 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
         return Stage(self.code.partition(".")[0])
 
     @property
+    def sentence(self) -> Phrase:
+        """`summary` and `clauses` in one line. A clause that ends with a colon goes on in the next."""
+        words, gap = list(self.summary), ": " if self.summary else ""
+        for clause in self.clauses:
+            words += (gap, *clause)
+            gap = " " if clause and str(clause[-1]).endswith(":") else "; "
+        return tuple(words)
+
+    @property
+    def is_about_unread(self) -> bool:
+        """Whether it only says which kinds the checks of its stage lack."""
+        return self.code.endswith(".notRead")
+
+    @property
     def holds(self) -> bool:
         """Whether it keeps the job from starting now."""
         return self.status in (Effect.BLOCKS, Effect.WAITS)

@@ -70,7 +70,7 @@ def shown_finding(finding: Finding, audience: Audience) -> ShownFinding:
         stage=finding.stage,
         code=finding.code,
         status=finding.status,
-        text=sentence_of(summary, clauses),
+        text=audience.text(finding.sentence),
         summary=summary,
         clauses=clauses,
         objects=tuple(filter(audience.sees, dict.fromkeys(ref.subject for ref in refs))),

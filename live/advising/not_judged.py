@@ -6,7 +6,7 @@ Each has a name, which `why -o json` prints in `notJudged`.
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
-from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.kube.kinds import VOLUME_KINDS
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.state.objects import Group, Pod

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from ganger.domain.explaining.analysis import RootCause
-from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.explaining.figures import CauseKind
 
 _SIGNS: Final = {
     CauseKind.RESOURCES: r"insufficient|too many pods|enough resources|overused|resource fit|pipelined",

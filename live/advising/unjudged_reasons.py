@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
-from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.kube.kinds import (
     CSI_DRIVER,
     CSI_NODE,

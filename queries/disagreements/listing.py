@@ -22,8 +22,8 @@ from ganger.live.advising.unread_objects import is_list
 from ganger.queries.disagreements.plain_manifests import Manifest
 from ganger.queries.disagreements.smallest_example import smallest_example
 from ganger.queries.times.moments import Moment
-from ganger.queries.trials.second_opinion import SecondOpinion
-from ganger.queries.trials.trial import Trial
+from ganger.queries.why.trial.second_opinion import SecondOpinion
+from ganger.queries.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster, first_state
 from ganger.worker.object_views import record_of
 

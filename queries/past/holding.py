@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import asdict
 
-from ganger.domain.explaining.explanation import Holder
+from ganger.domain.explaining.figures import Holder
 from ganger.domain.explaining.waiting.contention import Occupants, holders, overtakers
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro

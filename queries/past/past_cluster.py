@@ -1,6 +1,6 @@
 """Reads from the log what an explanation of placement needs in addition to the State."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from itertools import takewhile
 
 from ganger.domain.errors import NotFound
@@ -8,10 +8,9 @@ from ganger.domain.explaining.analysis import Analysis
 from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt, tells_more
 from ganger.domain.explaining.detail.levels import as_logged, decided_again, eviction_in_detail
 from ganger.domain.explaining.explain import attempt_at, explain, explain_deleted, explain_system_class
-from ganger.domain.explaining.explanation import Explanation, LogMoment
-from ganger.domain.explaining.question import Binding, Evicted
+from ganger.domain.explaining.figures import LogMoment
+from ganger.domain.explaining.question import Binding, Evicted, ref_of
 from ganger.domain.explaining.recorded_attempt import RecordedAttempt
-from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import Kind, not_found
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import number_of, pods_named
@@ -23,7 +22,6 @@ from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import was_read
 from ganger.queries.lookup.find import found_in, namespaces_with
 from ganger.queries.past.history import BOUND, NODE_DECIDED, attempt_in, newest_of
-from ganger.queries.waiting.wait import WaitInState, wait_in, with_wait
 from ganger.store.chain import StoredEvent
 from ganger.store.tables import ATTEMPT
 from ganger.worker.cluster import Cluster
@@ -79,13 +77,6 @@ class PastCluster:
         self.state = state
         self.now = now
 
-    def why(self, kind: Kind, key: str) -> Explanation:
-        """The explanation of an object. Raises NotFound if it never existed."""
-        record = record_of(self.state, kind.name, key)
-        if record is None:
-            return self.gone(kind, key, lambda last: last.with_wait(kind, key))
-        return self.analysis(kind, record).shown(Audience())
-
     def analysis(self, kind: Kind, record: Record, *, next_step: str = "") -> Analysis:
         """Where an object of the State stands; `next_step` as for `explain`."""
         bound = self._bound(record) if isinstance(record, Pod) else None
@@ -105,10 +96,6 @@ class PastCluster:
             unread_nodes=self.unread_nodes_of(record),
         )
 
-    def with_wait(self, kind: Kind, key: str) -> Explanation:
-        """The explanation of an object, and since when it waits."""
-        return with_wait(self.cluster, self.why(kind, key), self.wait(kind, key))
-
     def unread_nodes_of(self, record: Record) -> frozenset[str]:
         """The Nodes of its Pods that were never read. They are not gone."""
         state = self.state
@@ -118,17 +105,12 @@ class PastCluster:
         missing = {pod.node for pod in pods if pod.node is not None} - state.node_records.keys()
         return frozenset(node for node in missing if not was_read(self.cluster, state, f"Node/{node}"))
 
-    def wait(self, kind: Kind, key: str) -> WaitInState | None:
-        """What the State says of the wait of an object; None if it does not wait."""
-        record = record_of(self.state, kind.name, key)
-        return wait_in(self.state, record) if isinstance(record, Pod | Group) else None
-
-    def gone(self, kind: Kind, key: str, before: Callable[["PastCluster"], Explanation]) -> Explanation:
-        """The explanation of what is not in the State. `before` explains it at its last moment."""
+    def gone(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster | None]":
+        """What is not in the State, and the cluster at its last moment. Raises NotFound."""
         system = visible_of(self.state, kind.name, key)
         if isinstance(system, SystemClass):
-            return explain_system_class(self.state, key, system.body, now=self.now).shown(Audience())
-        return self._deleted(kind, key, before)
+            return explain_system_class(self.state, key, system.body, now=self.now), None
+        return self._deleted(kind, key)
 
     def _eviction(self, record: Record) -> Evicted | None:
         """Which entity preempted a Pod, or a group as a whole, that is marked as disrupted.
@@ -200,7 +182,7 @@ class PastCluster:
         """The newest event of a type among those that concern `subject`."""
         return newest_of(self.cluster.log, event_type, subject, after=after, until=self.state.position)
 
-    def _deleted(self, kind: Kind, key: str, before: Callable[["PastCluster"], Explanation]) -> Explanation:
+    def _deleted(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster]":
         gone = self._newest(f"{kind.name}Deleted", f"{kind.name}/{key}")
         if gone is None:
             raise self._not_found(kind, key)
@@ -211,15 +193,9 @@ class PastCluster:
         carried = self.cluster.log.begins_after()
         if attempt is not None and isinstance(record, Group) and attempt.position > carried:
             last = self._before(_batch_at(self.cluster, attempt.position).stop)
-        explanation = before(last)
-        return explain_deleted(
-            explanation.object,
-            at=LogMoment(position=self.state.position, time=rfc3339_micro(self.now)),
-            position=gone.position,
-            gone_us=gone.at,
-            before=explanation,
-            attempt=attempt,
-        )
+        at = LogMoment(position=self.state.position, time=rfc3339_micro(self.now))
+        ref = ref_of(kind.name, key, record.uid)
+        return explain_deleted(ref, at=at, position=gone.position, gone_us=gone.at, attempt=attempt), last
 
     def _before(self, position: int) -> "PastCluster":
         """The State right before the event at `position`."""

@@ -11,11 +11,11 @@ from ganger.domain.kube.kinds import known_kind
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
 from ganger.live.advising.unread_objects import is_list
-from ganger.queries.stages.case import Case
-from ganger.queries.stages.runner import findings_of
 from ganger.queries.story.excerpt import Excerpt
 from ganger.queries.story.items import StoryItem, StoryPage
 from ganger.queries.story.runs import Run, runs_of
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.runner import findings_of
 from ganger.worker.object_views import record_of
 
 MOST_REJECTIONS: Final = 25

@@ -25,11 +25,11 @@ from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.events import KUBE_EVENT
 from ganger.live.read_kinds.pod_status import POD_STATUS
 from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.stages.case import SCHEDULED_KINDS, Case
-from ganger.queries.stages.many_jobs import ManyJobs
-from ganger.queries.stages.outlook import outlook_of
-from ganger.queries.stages.started import has_started, plainly_runs
 from ganger.queries.waiting.job_demand import gpus_of, waits_since
+from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
+from ganger.queries.why.checks.outlook import outlook_of
+from ganger.queries.why.checks.started import has_started, plainly_runs
+from ganger.queries.why.many_jobs import ManyJobs
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
 

@@ -15,9 +15,9 @@ from ganger.live.creation.missing_pods import creation_of
 from ganger.live.jobs.reader import is_active
 from ganger.live.read_kinds.pod_status import trouble_of
 from ganger.live.reporters.kubelet import containers_in
-from ganger.queries.stages.case import Case
-from ganger.queries.stages.started import runs
-from ganger.queries.trials.admitted_gangs import why_not_planned
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.started import runs
+from ganger.queries.why.trial.admitted_gangs import why_not_planned
 
 
 def gpus_of(case: Case) -> int:

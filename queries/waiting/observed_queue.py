@@ -23,10 +23,10 @@ from ganger.domain.state.queue import Lane, SortKey
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import is_list
 from ganger.queries.past.gaps import not_watched_at
-from ganger.queries.stages.case import Case
-from ganger.queries.stages.registry import checks_of
-from ganger.queries.trials.admitted_gangs import planned_pods
 from ganger.queries.waiting.held_gangs import HeldGang, held_gangs
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.registry import checks_of
+from ganger.queries.why.trial.admitted_gangs import planned_pods
 from ganger.worker.cluster import Cluster
 
 _LANES = (BINDING, *Lane)

@@ -8,9 +8,7 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
-from msgspec.structs import replace
-
-from ganger.domain.explaining.explanation import Explanation, Holder, Overtaker, VerdictKind
+from ganger.domain.explaining.figures import Holder, Overtaker
 from ganger.domain.explaining.waiting.contention import (
     Contention,
     Occupants,
@@ -103,29 +101,44 @@ def _with_nodes(state: State) -> frozenset[str]:
     )
 
 
-def with_wait(cluster: Cluster, explanation: Explanation, wait: WaitInState | None) -> Explanation:
-    """`explanation` with `wait`, and with those that started first and were deleted since."""
-    if wait is None:
-        return explanation
-    explanation = replace(explanation, waiting_since=rfc3339_micro(wait.since))
-    if wait.contention is None or explanation.verdict is VerdictKind.WAITING_ON_BINDING:
-        return explanation
+class Wait(NamedTuple):
+    """The wait as an answer has it. `siblings` says what other Pods of the same job use."""
+
+    since: str | None = None
+    holders: tuple[Holder, ...] = ()
+    more_holders: int = 0
+    overtaken_by: tuple[Overtaker, ...] = ()
+    more_overtakers: int = 0
+    overtakers_cut_off: bool = False
+    siblings: str = ""
+
+
+def wait_of(cluster: Cluster, state: State, record: Pod | Group, *, has_nodes: bool = False) -> Wait:
+    """The wait of `record`, also with those that started first and were deleted since.
+
+    Nothing is in its way any more if it `has_nodes` that are chosen.
+    """
+    if (wait := wait_in(state, record)) is None:
+        return Wait()
+    if wait.contention is None or has_nodes:
+        return Wait(rfc3339_micro(wait.since))
     gone, cut_off = deleted_since(cluster, wait, wait.contention)
     workload = None if wait.manifest is None else owner_of(cluster.manifest_at(wait.manifest)["metadata"])
     resource = wait.contention.resource
-    owned = []
+    owned, siblings = [], ""
     for each in _by_workload(cluster, wait.holders):
         if workload is None or each.workload != workload:
             owned.append(each)
         else:
-            explanation = replace(explanation, note=_with_siblings(explanation.note, each, resource))
+            siblings = _used_by(each, resource)
     first = [
         each
         for each in _by_workload(cluster, sorted([*wait.overtakers, *gone], key=_latest_first))
         if each.workload is None or not (each.workload == workload or each.workload.startswith(_DAEMON_SET))
     ]
-    return replace(
-        explanation,
+    return Wait(
+        since=rfc3339_micro(wait.since),
+        siblings=siblings,
         holders=tuple(holder_of(each.workload, each.pods, resource) for each in owned[:MOST_LISTED]),
         more_holders=max(len(owned) - MOST_LISTED, 0),
         overtaken_by=tuple(map(_overtaker, first[:MOST_LISTED])),
@@ -187,13 +200,12 @@ def holder_of(workload: str | None, pods: Occupants, resource: str) -> Holder:
     )
 
 
-def _with_siblings(note: str, siblings: _Owned, resource: str) -> str:
-    """`note` with what other Pods of the same workload use: they compete with nothing."""
+def _used_by(siblings: _Owned, resource: str) -> str:
+    """What other Pods of the same workload use: they compete with nothing."""
     kind, _, name = (siblings.workload or "").split("/")
     pods = siblings.pods
     others = f"{so_many(pods.pods, 'other Pod')} of {kind} {name} {number_of(pods.pods, 'runs', 'run')}"
-    used = f"{others} and {number_of(pods.pods, 'uses', 'use')} {readable(resource, pods.amount)} {resource}"
-    return "; ".join(filter(None, (used, note)))
+    return f"{others} and {number_of(pods.pods, 'uses', 'use')} {readable(resource, pods.amount)} {resource}"
 
 
 def _overtaker(owned: _Owned) -> Overtaker:

@@ -11,9 +11,9 @@ from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.queries.lookup.jobs import all_jobs
 from ganger.queries.lookup.made_by import is_workload
 from ganger.queries.lookup.named_jobs import JobFinder
-from ganger.queries.stages.case import Case
-from ganger.queries.stages.queue.kueue.stored import stored_workload
-from ganger.queries.trials.read_edits import deletion_of
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.stored import stored_workload
+from ganger.queries.why.trial.read_edits import deletion_of
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import USER, Cluster
 

@@ -4,9 +4,9 @@ from collections.abc import Container, Iterator
 from itertools import islice
 from typing import Final
 
-from ganger.queries.trials.second_opinion import SecondOpinion
-from ganger.queries.trials.unknown_room import why_unknown
 from ganger.queries.waiting.held_gangs import held_gangs
+from ganger.queries.why.trial.second_opinion import SecondOpinion
+from ganger.queries.why.trial.unknown_room import why_unknown
 from ganger.replay.forking.forks import Fork
 from ganger.replay.forking.outcomes import WhatIfPart
 

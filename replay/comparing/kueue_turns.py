@@ -13,8 +13,8 @@ from ganger.live.jobs.registry import READER_OF
 from ganger.live.queues.kueue.job_workloads import workload_of
 from ganger.live.queues.kueue.reading import QUEUE_LABEL, kueue_reading
 from ganger.live.queues.kueue.topology import TopologyRoom
-from ganger.queries.stages.case import Case
-from ganger.queries.trials.queue_placing import ALL_ROLES, QueuePlacing
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.trial.queue_placing import ALL_ROLES, QueuePlacing
 from ganger.replay.forking.forks import Fork
 
 

@@ -12,7 +12,7 @@ from ganger.domain.findings.edits import ChangeObject
 from ganger.domain.kube.kinds import NODE, not_found
 from ganger.domain.kube.taints import NO_SCHEDULE
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
-from ganger.queries.trials.editing import make
+from ganger.queries.why.trial.editing import make
 from ganger.replay.comparing.drain import belongs_to_node, made_again, pods_on
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import USER, Cluster, random_uid

@@ -6,12 +6,12 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.explaining.explain import explain
-from ganger.domain.explaining.explanation import VerdictKind
+from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.findings.shown import sentence_of
 from ganger.domain.state.objects import POD_GROUP, Pod
-from ganger.queries.stages.runner import findings_of
+from ganger.queries.why.checks.runner import findings_of
 from ganger.replay.comparing.kueue_turns import case_in
 from ganger.replay.forking.forks import Fork
 from ganger.replay.forking.outcomes import WhatIfPart

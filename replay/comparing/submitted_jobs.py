@@ -18,12 +18,12 @@ from ganger.live.jobs.reader import PodRole
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.queues.kueue.job_workloads import queue_named_by
 from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.stages.remedies import doubts_placement
-from ganger.queries.stages.runner import findings_of
-from ganger.queries.trials.planned_pods import created_pods
-from ganger.queries.trials.queue_placing import QueuePlacing
-from ganger.queries.trials.read_edits import declared_for, read_edit, ref_of
-from ganger.queries.trials.trial import Trial
+from ganger.queries.why.case.planned_pods import created_pods
+from ganger.queries.why.checks.runner import findings_of
+from ganger.queries.why.remedies.proving import doubts_placement
+from ganger.queries.why.trial.queue_placing import QueuePlacing
+from ganger.queries.why.trial.read_edits import declared_for, read_edit, ref_of
+from ganger.queries.why.trial.trial import Trial
 from ganger.replay.comparing.kueue_turns import case_in
 from ganger.replay.forking.forks import Fork
 from ganger.replay.forking.outcomes import WhatIfPart

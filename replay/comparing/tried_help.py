@@ -10,7 +10,7 @@ import msgspec
 from ganger.domain.counterfactuals.goal import goal_for
 from ganger.domain.counterfactuals.would_help import waiting_entity
 from ganger.domain.errors import NotFound
-from ganger.domain.explaining.explanation import HelpfulChange, LogMoment, title
+from ganger.domain.explaining.figures import LogMoment, title
 from ganger.domain.findings.edits import Configure, DeleteObject, Edit, PutObject
 from ganger.domain.findings.phrase import Audience, sees_all
 from ganger.domain.kube.kinds import POD
@@ -20,10 +20,11 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
 from ganger.queries.past.timeline import ResourceInTime
-from ganger.queries.stages.remedies import helpful_changes
 from ganger.queries.times.moments import Moment
-from ganger.queries.trials.kept_help import HelpQuestion, KeptAnswers, KeptHelp, change_names
-from ganger.queries.trials.trial import Trial
+from ganger.queries.why.answer.explanation import HelpfulChange
+from ganger.queries.why.answer.shown_remedies import helpful_changes
+from ganger.queries.why.kept_help import HelpQuestion, KeptAnswers, KeptHelp, change_names
+from ganger.queries.why.trial.trial import Trial
 from ganger.replay.comparing.whatif import as_wanted
 from ganger.replay.exporting.log_window import end_of_batch
 from ganger.replay.forking.courses import CourseRecorder, JobCourse, StartInFork

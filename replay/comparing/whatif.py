@@ -7,7 +7,7 @@ from typing import Any, Final
 from msgspec import UNSET, UnsetType
 
 from ganger.domain.errors import BadRequest, Expired
-from ganger.domain.explaining.explanation import LogMoment
+from ganger.domain.explaining.figures import LogMoment
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.queue import Lane

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 import msgspec
 
 from ganger.domain.explaining.explain import explain
-from ganger.domain.explaining.explanation import VerdictKind
+from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.explaining.waiting.advice import advice_on
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import (

@@ -19,7 +19,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind, kind_
 from ganger.domain.state.objects import POD_SCHEDULED, Pod
 from ganger.domain.state.queue import Lane
 from ganger.queries.times.moments import span_of
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.replay.simulating.expected_claims import (
     ExpectedAllocation,
     check_claims,

@@ -19,7 +19,7 @@ from ganger.api.errors import TooManyRequests
 from ganger.api.pages import frame
 from ganger.api.pages.routes import ROWS
 from ganger.api.pages.words import short_time, with_gpus, with_times
-from ganger.domain.explaining.explanation import title
+from ganger.domain.explaining.figures import title
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured

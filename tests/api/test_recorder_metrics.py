@@ -19,7 +19,7 @@ from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.live.recording.progress import KindFigures, RecorderProgress
 from ganger.live.scheduling.figures import SchedulerFigures
-from ganger.queries.stages.outlook import Outlook
+from ganger.queries.why.checks.outlook import Outlook
 
 REPO = Path(__file__).parents[2]
 DASHBOARD = json.loads((REPO / "examples/monitoring/dashboard.json").read_text())

@@ -13,7 +13,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.live.files import Tally, opened_source
 from ganger.live.following import follow
 from ganger.queries.trials import help_search
-from ganger.queries.trials.kept_help import MOST_KEPT, KeptAnswers
+from ganger.queries.why.kept_help import MOST_KEPT, KeptAnswers
 from ganger.replay.comparing import tried_help
 from ganger.worker.loop import Worker
 from html_pages import Page

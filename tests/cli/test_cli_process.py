@@ -256,7 +256,7 @@ DECIDING = {
     "ganger.domain.scheduling.preemption",
 }
 PLUGINS = {"ganger.domain.nodes.plugins.registry", "ganger.domain.devices.cel"}
-EXPLAINING = {"ganger.domain.explaining.explanation"}
+EXPLAINING = {"ganger.domain.explaining.figures"}
 
 
 @pytest.mark.sampled(every=7)

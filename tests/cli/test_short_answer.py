@@ -6,17 +6,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.cli.text.why import render_why
-from ganger.domain.explaining.explanation import (
-    Explanation,
-    HelpfulChange,
-    LogMoment,
-    ObjectRef,
-    SchedulerVerdict,
-    VerdictKind,
-)
+from ganger.domain.explaining.figures import LogMoment, ObjectRef, VerdictKind
 from ganger.domain.findings.finding import Effect, Finding, Quoted
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.findings.shown import JobCounts, shown_finding
+from ganger.queries.why.answer.explanation import Explanation, HelpfulChange, SchedulerVerdict
 
 JOB = JobCounts(kind="Job", namespace="team", name="train", wanted=4, created=2, bound=2, running=2)
 SAID = Quoted(by="job-controller", reason="FailedCreate", message="exceeded quota: cap", since=0, last=0)

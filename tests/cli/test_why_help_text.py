@@ -8,7 +8,7 @@ from build import group, node, pod
 from ganger.cli.text.why import render_why
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import kind_named
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.store.engine import Store, open_store
 from live_cluster import Live
 

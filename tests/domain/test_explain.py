@@ -7,12 +7,13 @@ import msgspec
 import pytest
 
 from build import GPU, START, MemoryLog, composite, group, node, pod
-from ganger.domain.explaining.explanation import EntityAhead, Figures, OnNode, Reason, VerdictKind, at_level
+from ganger.domain.explaining.figures import EntityAhead, Figures, OnNode, Reason, VerdictKind
 from ganger.domain.kube.messages import GATED_MESSAGE, NO_VICTIMS
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.snapshots.codec import encode_state
+from ganger.queries.why.answer.explanation import at_level
 
 GROUP = "PodGroup/default/trainer"
 

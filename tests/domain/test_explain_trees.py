@@ -6,9 +6,10 @@ import msgspec
 import pytest
 
 from build import Manifest, MemoryLog, composite, fact, group, node, pod
-from ganger.domain.explaining.explanation import Explanation, TreeNode, VerdictKind
+from ganger.domain.explaining.figures import TreeNode, VerdictKind
 from ganger.domain.kube.messages import NO_VICTIMS
 from ganger.domain.log import events as ev
+from ganger.queries.why.answer.explanation import Explanation
 from trees import NO_VICTIMS as UNHELPED
 from trees import WRAP, inner, leaf, rack, within
 

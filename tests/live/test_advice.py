@@ -17,7 +17,7 @@ from ganger.live.advising import adviser, second_scheduler
 from ganger.live.advising.adviser import INCOMPLETE_AFTER_US, TURN_US, Adviser
 from ganger.live.observer import Observation
 from ganger.queries.past.history import history
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
 

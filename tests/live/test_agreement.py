@@ -9,7 +9,7 @@ from build import group, node, pod
 from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.log.events import VerdictObserved
 from ganger.live.advising.same_cause import causes_in
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.store.engine import Store
 from ganger.worker.cluster import Cluster
 from observed import FOREIGN, NATIVE, RECORDINGS, first_refusals, observed, read_changes

@@ -30,7 +30,7 @@ from ganger.live.following import follow
 from ganger.live.observer import Observation, Observer
 from ganger.queries.past.history import history
 from ganger.queries.times.moments import moment_of
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

@@ -12,7 +12,7 @@ from ganger.domain.kube.times import rfc3339
 from ganger.queries.lookup.made_by import made_by
 from ganger.queries.lookup.named_like import named_like
 from ganger.queries.times.moments import Moment
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.replay.comparing.whatif import whatif
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store

@@ -17,7 +17,7 @@ from ganger.domain.state.state import State
 from ganger.live.kept_objects import COUNTED_ANNOTATIONS
 from ganger.live.needed_kinds import is_read
 from ganger.live.observer import Observation, Observer
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from observed import FOREIGN, Change, added, as_listed, observed, read_changes
 
 POD_GROUP = kind_named("podgroup")
@@ -210,7 +210,7 @@ def test_what_kueue_admits_starts_one_by_one(tmp_path: Path) -> None:
     objects = added(node("n1", 1), workload("w", "job", admitted=True), pod("a", 2, **owned_by("job")))
     with observed(tmp_path, objects) as cluster:
         told = why(cluster, POD_GROUP, "default/w")
-    assert told.finding.startswith("admitted, but it does not fit: ")
+    assert told.finding.endswith("; Kueue has admitted it")
     assert told.finding.endswith(
         "a does not fit: it requests 2 nvidia.com/gpu, the largest node has only 1 in total"
     )

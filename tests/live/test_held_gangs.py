@@ -5,11 +5,11 @@ from pathlib import Path
 import pytest
 
 from build import node
-from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.kube.kinds import NODE, POD_GROUP
 from ganger.live.foreign.missing_quota import missing_quota
 from ganger.queries.waiting.queue import queue_of
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.replay.comparing.whatif import whatif
 from observed import RECORDINGS, observed, read_changes, recorded
 

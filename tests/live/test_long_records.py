@@ -17,7 +17,7 @@ from ganger.domain.log.events import NotWatched
 from ganger.live.advising.logged_advice import ADVISED
 from ganger.live.recording.logged_gaps import gaps_by_kind
 from ganger.queries.times.moments import Moment
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.replay.comparing.whatif import whatif
 from ganger.replay.exporting.retention import prune
 from ganger.replay.replay import StoredLog, replay

@@ -7,7 +7,7 @@ import pytest
 from advising import Advising, bound, refused
 from build import Manifest, node, pod
 from ganger.domain.kube.kinds import POD
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
 

@@ -12,12 +12,12 @@ from claim_users import GPU_NODE, delayed_class, disk_claim, disk_user, gpu_user
 from devices import Manifest, claim, holding
 from ganger.cli.text.whatif import render_whatif
 from ganger.domain.admission.documents import read_documents
-from ganger.domain.explaining.explanation import VerdictKind
+from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.volumes.choice import with_selected_node
 from ganger.queries.disagreements.listing import disagreements
 from ganger.queries.waiting.queue import queue_of
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.replay.comparing.whatif import whatif
 from ganger.store.files.compression import open_archive
 from ganger.testing.manifests import pod
@@ -229,7 +229,7 @@ def test_an_attachment_ends_with_its_pod_but_an_unused_one_stays(tmp_path: Path)
     assert found.still_waiting == found.not_judged == ()
     assert told.agrees
     assert "has 2, it needs 1 more; no Pod on a1 uses 1 of its VolumeAttachments" in told.finding
-    assert "not in use: VolumeAttachment csi-unused" in told.findings[0].clauses
+    assert "no Pod on a1 uses 1 of its VolumeAttachments: csi-unused" in told.findings[0].clauses
 
 
 def test_a_limit_which_in_tree_disks_reach_is_not_judged(tmp_path: Path) -> None:

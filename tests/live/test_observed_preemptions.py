@@ -8,9 +8,9 @@ from advising import Advising
 from build import Manifest, group, node, pod
 from ganger.cli.named_objects import find_object
 from ganger.domain.explaining.event_summaries import summary_of
-from ganger.domain.explaining.explanation import VerdictKind
+from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.kube.kinds import POD, POD_GROUP
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.store.engine import Store
 from observed import observed, recorded
 

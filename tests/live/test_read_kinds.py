@@ -18,7 +18,7 @@ from ganger.live.read_kinds.checking import check_read_object
 from ganger.live.read_kinds.events import SLOTS, events_about
 from ganger.live.read_kinds.pod_status import trouble_of
 from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.why import why_job
+from ganger.queries.why.question import why_job
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.exporting.retention import prune
 from ganger.store.files.importing import import_log

@@ -38,7 +38,7 @@ from ganger.live.recording.resources import RESOURCES
 from ganger.live.recording.writer import RecordWriter
 from ganger.queries.past.gaps import gaps_between
 from ganger.queries.past.history import history
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.replay.comparing.whatif import whatif
 from ganger.store.engine import Store
 from ganger.store.errors import ConnectionLost, StoreFull

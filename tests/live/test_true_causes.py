@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 
 from build import group, node, pod
-from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.kube.kinds import kind_named
 from ganger.live.advising.unjudged_reasons import kind_of_reason, unjudged_reasons
-from ganger.queries.why import until, why
+from ganger.queries.why.question import until, why
 from observed import added, observed, refused
 
 UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}

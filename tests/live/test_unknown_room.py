@@ -19,9 +19,9 @@ from build import Manifest, node, pod
 from empty_store import open_new_store
 from ganger.cli.text.whatif import render_whatif
 from ganger.domain.kube.kinds import POD_GROUP
-from ganger.queries.trials.unknown_room import shortage_in_all
 from ganger.queries.waiting.queue import queue_of
-from ganger.queries.why import why
+from ganger.queries.why.question import why
+from ganger.queries.why.trial.unknown_room import shortage_in_all
 from ganger.replay.comparing.whatif import whatif
 from ganger.store.engine import Store
 from ganger.testing.manifests import priority_class

@@ -7,9 +7,9 @@ import pytest
 
 from build import node, pod
 from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
-from ganger.queries.why import why
+from ganger.queries.why.answer.explanation import Explanation
+from ganger.queries.why.question import why
 from observed import RECORDINGS, Change, added, observed, read_changes
 
 LACKS_GPUS = read_changes(RECORDINGS / "gang-lacks-gpus.jsonl")

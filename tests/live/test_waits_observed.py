@@ -7,11 +7,11 @@ import pytest
 
 from build import group, node, pod
 from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.explaining.queue_listing import list_queue
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.queries.past.timeline import timeline
-from ganger.queries.why import why
+from ganger.queries.why.answer.explanation import Explanation
+from ganger.queries.why.question import why
 from observed import Change, added, observed
 
 

@@ -10,7 +10,7 @@ from ganger.cli.text.whatif import render_whatif
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.queries.times.moments import Moment
-from ganger.queries.trials.kept_help import HelpQuestion, KeptHelp
+from ganger.queries.why.kept_help import HelpQuestion, KeptHelp
 from ganger.replay.comparing.tried_help import HelpTrials
 from ganger.replay.comparing.whatif import Change, whatif
 from ganger.replay.forking.forks import advance_together, forks_of

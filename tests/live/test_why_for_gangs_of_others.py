@@ -5,9 +5,9 @@ from typing import NamedTuple
 
 import pytest
 
-from ganger.domain.explaining.explanation import VerdictKind
+from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.kube.kinds import kind_named
-from ganger.queries.why import until, why
+from ganger.queries.why.question import until, why
 from observed import observed, recorded
 
 

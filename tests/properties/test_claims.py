@@ -15,7 +15,7 @@ from ganger.domain.scheduling.cycle import Decision, decide
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.replay.exporting.retention import prune
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store

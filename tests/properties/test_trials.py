@@ -16,9 +16,9 @@ from ganger.domain.findings.edits import DeleteObject, PutObject
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
-from ganger.queries.trials.deadlines import interrupted_by
-from ganger.queries.trials.hopeless import HopelessEntities
-from ganger.queries.trials.trial import Trial
+from ganger.queries.why.trial.deadlines import interrupted_by
+from ganger.queries.why.trial.hopeless import HopelessEntities
+from ganger.queries.why.trial.trial import Trial
 from ganger.store.engine import open_store
 from live_cluster import Live
 from rounds import rounds

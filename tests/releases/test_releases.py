@@ -47,6 +47,8 @@ _WHY_HELD = "--cluster observed why podgroup {} -n default --deadline 0 --at 28 
 CORRECTED: dict[tuple[str, str], set[str]] = {
     # Kueue lacks quota and ganger finds no room: these are two causes. More quota is needed all the same.
     ("a118f3c", _WHY_HELD.format("job-train-ca753")): {".agrees", ".notJudged", ".wouldHelp"},
+    # Kueue's quota is computed, so it is judged. The cause has its one sentence as a clause, too.
+    ("73a9ef0b", _WHY_HELD.format("job-train-ca753").replace("28", "38")): {".notJudged", ".cause.clauses"},
     # Volcano has named no cause yet, so there is none to agree with.
     ("a118f3c", _WHY_HELD.format("train-79315bb2-7ddb-41e8-bfcd-605a395afd7d")): {".agrees", ".notJudged"},
 }

@@ -8,8 +8,8 @@ import devices
 import volumes
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.queries.because import because
-from ganger.queries.why import why_job
+from ganger.queries.why.because import because
+from ganger.queries.why.question import why_job
 from ganger.testing.manifests import group, node, pod, priority_class, within
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

@@ -22,7 +22,7 @@ from ganger.domain.state.state import State
 from ganger.live.observer import Observation, Observer
 from ganger.queries.lookup.named_like import named_like
 from ganger.queries.times.moments import Moment
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.replay.comparing.whatif import whatif
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay

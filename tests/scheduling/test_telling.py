@@ -19,7 +19,7 @@ from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.live.scheduling.kube_events import BURST, EventWriter
 from ganger.live.scheduling.requests import ServerAnswer, no_answer
 from ganger.live.scheduling.telling import REMIND_EVERY_US, Teller, with_cause
-from ganger.queries.because import because
+from ganger.queries.why.because import because
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from record_writing import NODE, NOW, listed_pod

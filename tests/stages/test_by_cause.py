@@ -10,11 +10,11 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import ClusterObserved
 from ganger.live.observer import Observer
 from ganger.queries.overview import overview_at
-from ganger.queries.stages.equal_jobs import EqualJobs
 from ganger.queries.story.excerpt import Edge, Excerpt
 from ganger.queries.story.story import story_of
 from ganger.queries.waiting.by_cause import JobsByCause
-from ganger.queries.why import why
+from ganger.queries.why.equal_jobs import EqualJobs
+from ganger.queries.why.question import why
 from job_objects import NODE, TEMPLATE, batch_job, condition, made
 from job_objects import pod as pod_of
 from live_cluster import Live

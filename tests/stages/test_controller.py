@@ -14,7 +14,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.live.files import Tally, opened_source
 from ganger.live.following import follow
 from ganger.queries.lookup.named_jobs import JobFinder
-from ganger.queries.why import why_job
+from ganger.queries.why.question import why_job
 from job_objects import NODE, TEMPLATE, batch_job, condition, made, owned, pod, replicated, subject
 from observed import added, observed
 from serving import serving

@@ -6,8 +6,8 @@ from build import group, node, pod
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.state import State
 from ganger.queries.overview import unstarted_jobs
-from ganger.queries.stages import equal_jobs
-from ganger.queries.why import why_job
+from ganger.queries.why.checks import equal_jobs
+from ganger.queries.why.question import why_job
 from observed import added, observed, refused
 
 NO_GPU = "0/2 nodes are available: 2 Insufficient nvidia.com/gpu."

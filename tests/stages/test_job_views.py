@@ -6,7 +6,7 @@ from asking import case_of
 from creating import CREATED, thing
 from ganger.domain.findings.phrase import Ref
 from ganger.queries.lookup.jobs import all_jobs, job_of
-from ganger.queries.stages.case import Case
+from ganger.queries.why.case.case import Case
 from job_objects import NODE, TEMPLATE, batch_job, condition, made, owned, pod, replicated, subject
 
 

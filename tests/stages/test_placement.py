@@ -8,10 +8,10 @@ import pytest
 
 from asking import answer, codes, report
 from build import node, pod
-from ganger.domain.explaining.explanation import VerdictKind
-from ganger.domain.explaining.waiting.answer import other_findings, state_of_job
+from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.findings.phrase import Ref
-from ganger.queries.why import why_job
+from ganger.queries.why.answer.headline import other_findings, state_of_job
+from ganger.queries.why.question import why_job
 from observed import added, observed, refused
 
 EXAMPLES = Path(__file__).parents[2] / "examples" / "clusters"

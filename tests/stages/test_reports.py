@@ -10,7 +10,7 @@ import pytest
 from asking import REPORTS
 from cli_world import Ganger
 from ganger.domain.findings.finding import Stage
-from ganger.queries.stages.registry import checks_of
+from ganger.queries.why.checks.registry import checks_of
 
 HEADLINES = {
     "taint": "scheduling.resources",

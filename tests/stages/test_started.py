@@ -10,7 +10,7 @@ from asking import answer, case_of, codes
 from cli_world import Ganger
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.queries.waiting.by_cause import JobsByCause
-from ganger.queries.why import why_job
+from ganger.queries.why.question import why_job
 from job_objects import NODE, batch_job, pod, subject
 from observed import added, observed
 

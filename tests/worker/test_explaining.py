@@ -7,7 +7,7 @@ import pytest
 
 from build import START, group, node, pod
 from ganger.domain.errors import Expired, NotFound
-from ganger.domain.explaining.explanation import VerdictKind
+from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.kube.times import SECOND
 from ganger.store.engine import Store
 from live_cluster import Live

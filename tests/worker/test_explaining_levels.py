@@ -7,7 +7,8 @@ from msgspec.structs import replace
 
 import ganger.queries.past.past_cluster
 from build import Manifest, composite, group, node, pod
-from ganger.domain.explaining.explanation import Explanation, VerdictKind
+from ganger.domain.explaining.figures import VerdictKind
+from ganger.queries.why.answer.explanation import Explanation
 from ganger.store.engine import Store
 from live_cluster import Live
 from trees import leaf, rack

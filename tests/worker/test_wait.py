@@ -8,12 +8,12 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from build import START, Manifest, group, node, pod
-from ganger.domain.explaining.explanation import Explanation
 from ganger.domain.explaining.waiting import queue_contention
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log.events import PodAdded, PodBound
 from ganger.queries.waiting import wait
 from ganger.queries.waiting.queue import queue_of
+from ganger.queries.why.answer.explanation import Explanation
 from ganger.store.engine import Store
 from live_cluster import Live
 from rounds import rounds

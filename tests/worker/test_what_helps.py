@@ -12,8 +12,8 @@ from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.counterfactuals.would_help import HelpfulChanges
 from ganger.domain.kube.kinds import kind_named
 from ganger.queries.times.moments import Moment
-from ganger.queries.trials.help_search import help_for
-from ganger.queries.trials.kept_help import HelpQuestion, KeptHelp, change_names
+from ganger.queries.why.kept_help import HelpQuestion, KeptHelp, change_names
+from ganger.queries.why.remedies.help_search import help_for
 from ganger.replay.comparing.tried_help import HelpTrials
 from ganger.store.engine import Store, open_store
 from helping import starts

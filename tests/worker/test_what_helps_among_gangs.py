@@ -13,8 +13,8 @@ from ganger.domain.counterfactuals.goal import goal_for
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.counterfactuals.trials import Prover, TrialResult
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, PutObject
-from ganger.queries.trials.help_search import help_on
-from ganger.queries.trials.trial import Trial
+from ganger.queries.why.remedies.help_search import help_on
+from ganger.queries.why.trial.trial import Trial
 from ganger.store.engine import open_store
 from live_cluster import Live
 from rounds import rounds

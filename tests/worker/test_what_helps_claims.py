@@ -10,7 +10,7 @@ from claiming import CLASSES, OWN_GPU, SLOW_DEVICE, using
 from devices import DRIVER, claim, device, gpus, model_is, pool, request, resource
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import KINDS, PRIORITY_CLASS, RESOURCE_CLAIM_TEMPLATE
-from ganger.queries.trials.help_search import help_for
+from ganger.queries.why.remedies.help_search import help_for
 from ganger.store.engine import Store, open_store
 from ganger.testing.manifests import Manifest, group, node, pod
 from helping import starts

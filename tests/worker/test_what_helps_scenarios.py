@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.queries.trials.help_search import help_for
+from ganger.queries.why.remedies.help_search import help_for
 from ganger.replay.simulating.scenarios import Scenario, read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.worker.clocks import VirtualClock

@@ -13,7 +13,7 @@ from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log.events import PodBound
 from ganger.queries.past.history import history
 from ganger.queries.times.moments import Moment, moment_of
-from ganger.queries.why import why
+from ganger.queries.why.question import why
 from ganger.replay.comparing.whatif import WhatIf, whatif
 from ganger.replay.forking.outcomes import EntityOutcome, Victim
 from ganger.replay.replay import StoredLog, replay

@@ -48,7 +48,7 @@ def command(
     def begin(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "Replica":
         from ganger.live.recording.handover import SchedulerRole
         from ganger.live.scheduling.scheduler import Replica
-        from ganger.queries.because import because
+        from ganger.queries.why.because import because
 
         return Replica(cluster, client, SchedulerRole(name, preempt_others), keep=keep, because=because)
 

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from ganger.domain.explaining.analysis import Analysis
 from ganger.domain.explaining.detail.turns import TriedPod, turns_placed, turns_refused
-from ganger.domain.explaining.explanation import TreeNode, VerdictKind
+from ganger.domain.explaining.figures import TreeNode, VerdictKind
 from ganger.domain.explaining.proofs.demand import branch_for, members_of
 from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.log.events import GroupAttempted, Payload, ShapeFinding

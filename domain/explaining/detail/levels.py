@@ -18,7 +18,7 @@ from ganger.domain.explaining.detail.attempt_again import (
 from ganger.domain.explaining.detail.node_verdicts import look
 from ganger.domain.explaining.detail.preemption_candidates import in_detail
 from ganger.domain.explaining.detail.turns import TriedPod
-from ganger.domain.explaining.explanation import NodeOverview, Preemption, VerdictKind
+from ganger.domain.explaining.figures import NodeOverview, Preemption, VerdictKind
 from ganger.domain.explaining.findings_by_group import found_in
 from ganger.domain.explaining.recorded_attempt import preemption_part, refused_shapes
 from ganger.domain.kube.pod_shape import PodShape

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 import numpy as np
 
 from ganger.domain.explaining.detail.turns import TriedPod
-from ganger.domain.explaining.explanation import (
+from ganger.domain.explaining.figures import (
     AlikeNodes,
     FreeRange,
     NodeOverview,

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt
-from ganger.domain.explaining.explanation import EvictedUnit, Preemption, PreemptionCandidate
+from ganger.domain.explaining.figures import EvictedUnit, Preemption, PreemptionCandidate
 from ganger.domain.explaining.recorded_attempt import names
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.log.preemption_answers import PreemptionAnswer

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from ganger.domain.explaining.analysis import RootCause
-from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
 from ganger.domain.findings.phrase import phrase
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources

@@ -11,7 +11,7 @@ from typing import NamedTuple
 import numpy as np
 
 from ganger.domain.errors import PluginError
-from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.findings.phrase import Listed, Phrase
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_names import compressed

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from ganger.domain.explaining.devices.obstacles import device_obstacles
-from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.explaining.misfits.nearly_suitable import (
     NearNode,
     Suitability,

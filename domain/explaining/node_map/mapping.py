@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from ganger.domain.explaining.explanation import Explanation
+from ganger.domain.explaining.figures import Explained
 from ganger.domain.explaining.node_map.needed_pods import needed_pods, waiting_below
 from ganger.domain.explaining.node_map.parts import MappedDomain, MappedNode, NodeFit, NodeMap
 from ganger.domain.explaining.node_map.room import RoomOnNode, room_on_nodes
@@ -20,7 +20,7 @@ _KINDS_OF_DOMAINS: Final = ("rack", "zone")
 _RANKS: Final = {finding: rank for rank, finding in enumerate(NodeFit)}
 
 
-def node_map(state: State, explanation: Explanation) -> NodeMap:
+def node_map(state: State, explanation: Explained) -> NodeMap:
     """What the object of `explanation` finds on each node of `state`, without preemption.
 
     Raises PluginError if a plugin of another package is enabled and cannot be used.
@@ -65,7 +65,7 @@ def _own_pods(state: State, subject: str) -> list[Pod]:
     return []
 
 
-def _where_it_runs(state: State, explanation: Explanation, own: Sequence[Pod]) -> NodeMap:
+def _where_it_runs(state: State, explanation: Explained, own: Sequence[Pod]) -> NodeMap:
     resource = _deciding_resource(own, ())
     chain = () if own[0].group is None else state.root_of(own[0].group).groups
     label = next((each.topology_key for each in chain if each.topology_key), None) or _usual_label(state)

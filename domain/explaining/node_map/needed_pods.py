@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ganger.domain.explaining.explanation import Explanation
+from ganger.domain.explaining.figures import Explained
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 
@@ -22,7 +22,7 @@ class NeededPods(NamedTuple):
     others: int = 0
 
 
-def needed_pods(state: State, explanation: Explanation, waiting: Sequence[Pod]) -> NeededPods:
+def needed_pods(state: State, explanation: Explained, waiting: Sequence[Pod]) -> NeededPods:
     """What needs room for the cause in `explanation` to go away. `waiting` are the Pods of its object."""
     pod = _deciding(state, explanation, waiting)
     chain = () if pod.group is None else state.root_of(pod.group).groups
@@ -41,7 +41,7 @@ def waiting_below(state: State, group: Group) -> list[Pod]:
     return [state.pods[key] for leaf in leaves for key in state.members_of(leaf).pending]
 
 
-def _deciding(state: State, explanation: Explanation, waiting: Sequence[Pod]) -> Pod:
+def _deciding(state: State, explanation: Explained, waiting: Sequence[Pod]) -> Pod:
     """The first Pod that the cause names, or else the last one of the group that it names."""
     cause = explanation.cause
     if cause is None:

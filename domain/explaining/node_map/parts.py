@@ -2,7 +2,7 @@
 
 import enum
 
-from ganger.domain.explaining.explanation import ExplanationPart, LogMoment, ObjectRef
+from ganger.domain.explaining.figures import ExplanationPart, LogMoment, ObjectRef
 
 
 class NodeFit(enum.StrEnum):

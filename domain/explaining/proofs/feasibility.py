@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from ganger.domain.errors import PluginError
-from ganger.domain.explaining.explanation import PodPlacement
+from ganger.domain.explaining.figures import PodPlacement
 from ganger.domain.explaining.proofs.exhaustive_search import missed, search
 from ganger.domain.explaining.proofs.infeasibility import infeasible
 from ganger.domain.state.queue import Entity

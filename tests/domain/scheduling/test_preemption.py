@@ -6,7 +6,7 @@ import pytest
 
 from books import MemoryCluster
 from build import Manifest, composite, group, node, pod
-from ganger.domain.explaining.explanation import VerdictKind
+from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.commit_check import still_holds
 from ganger.domain.scheduling.cycle import Decision, decide

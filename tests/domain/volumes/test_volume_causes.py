@@ -3,7 +3,7 @@
 import pytest
 
 from books import MemoryCluster
-from ganger.domain.explaining.explanation import CauseKind
+from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.volumes.facts import SELECTED_NODE
 from ganger.domain.volumes.topology import ZONE
 from ganger.testing.manifests import Manifest, group, pod, priority_class, within

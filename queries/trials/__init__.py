@@ -1,1 +1,0 @@
-"""Copies of a cluster in memory, on which changes and decisions are tried."""

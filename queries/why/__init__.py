@@ -1,0 +1,1 @@
+"""`why`, in layers: a question goes down to a Case, and its answer comes up (CONTRIBUTING.md)."""

@@ -1,0 +1,1 @@
+"""The Explanation: what is concluded from the findings, and the words that all views share."""

@@ -1,0 +1,54 @@
+"""Remedies as a reader gets them."""
+
+from collections.abc import Iterable
+
+from ganger.domain.findings.edits import DeleteObject
+from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.harm import Harm, harm_of
+from ganger.domain.findings.phrase import Audience, Ref, refs_in
+from ganger.domain.kube.ages import duration
+from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import so_many
+from ganger.queries.why.answer.explanation import HelpfulChange
+
+
+def helpful_changes(remedies: Iterable[Remedy], audience: Audience) -> tuple[HelpfulChange, ...]:
+    """`remedies` as `wouldHelp` has them, without what `audience` may not see."""
+    return tuple(_shown(remedy, audience) for remedy in remedies)
+
+
+def _shown(remedy: Remedy, audience: Audience) -> HelpfulChange:
+    named = (*remedy.subjects, *(ref.subject for ref in refs_in([remedy.phrase])))
+    is_safe = remedy.proved or not any(isinstance(each, DeleteObject) for each in remedy.edits)
+    return HelpfulChange(
+        change=audience.text(remedy.phrase),
+        proved=remedy.proved,
+        kind=remedy.kind,
+        subjects=tuple(filter(audience.sees, remedy.subjects)),
+        before=remedy.before,
+        after=remedy.after,
+        evicts=tuple(key for key in remedy.evicts if audience.sees(f"Pod/{key}")),
+        commands=remedy.commands if is_safe and all(map(audience.sees, named)) else (),
+        remains=audience.text(remedy.remains),
+        loses=tuple(each for each in remedy.loses if audience.sees(each.subject)),
+        gains=tuple(filter(audience.sees, remedy.gains)),
+        others=_in_few_words(remedy, audience),
+    )
+
+
+def _in_few_words(remedy: Remedy, audience: Audience) -> str:
+    """`stops 2 Pods with 12 GPUs after 3h; may help Job eval`. Of hidden jobs, only lost Pods are counted."""
+    words = []
+    if loses := remedy.loses:
+        pods, gpus = sum(each.pods for each in loses), sum(each.gpus for each in loses)
+        words.append(f"stops {so_many(pods, 'Pod')}")
+        if all(audience.sees(each.subject) for each in loses):
+            seconds = sum(each.run_seconds for each in loses) // pods
+            words[0] += f" with {so_many(gpus, 'GPU')}" if gpus else ""
+            words[0] += f" after {duration(seconds * SECOND)}" if seconds >= 60 else ""
+    if gains := list(filter(audience.sees, remedy.gains)):
+        whom = f"{len(gains)} other jobs" if len(gains) > 1 else audience.text((Ref.of(gains[0]),))
+        words.append(f"may help {whom}")
+    if harm_of(remedy) is Harm.LIFTS_POLICY:
+        words.append("affects other jobs too")
+    return "; ".join(words)

@@ -1,0 +1,1 @@
+"""What checks read: a job at one moment, what others report of it, and what ganger decides."""

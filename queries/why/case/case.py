@@ -1,0 +1,157 @@
+"""A Case: one job at one moment, as every check sees it."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from itertools import chain
+from typing import Any, Final, TypeVar, cast
+
+from ganger.domain.errors import Refused
+from ganger.domain.explaining.analysis import Analysis
+from ganger.domain.findings.edits import Edit
+from ganger.domain.findings.finding import Quoted
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.reducer import given_back
+from ganger.domain.state.state import State
+from ganger.live.advising.scheduler_verdicts import Refusal
+from ganger.live.jobs.makers import Makers
+from ganger.live.jobs.view import JobView
+from ganger.live.jobs.viewing import view_of
+from ganger.live.read_kinds.declaration import ReadKind
+from ganger.live.read_kinds.events import events_about
+from ganger.live.read_kinds.objects import is_kind_read, object_of, objects_of_kind
+from ganger.queries.why.case.scheduling_unit import SchedulingUnit
+from ganger.queries.why.trial.second_opinion import SharedCopy
+from ganger.queries.why.trial.trial import Trial
+from ganger.worker.cluster import Cluster
+
+SCHEDULED_KINDS: Final = (POD.name, POD_GROUP.name, COMPOSITE_POD_GROUP.name)
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class Case:
+    """`ref` in `state`, at `now` in microseconds. Checks only read it. It computes each thing once.
+
+    On a copy of the cluster, `state` has gone on from the position `forked_at` of the log, and `made` has the
+    manifests since. What others said is then about the cluster without the change, which `original` has.
+    """
+
+    cluster: Cluster
+    state: State
+    now: int
+    ref: Ref
+    level: int = 1
+    forked_at: int | None = None
+    made: Mapping[int, Mapping[str, Any]] | None = None
+    original: "Case | None" = None
+    shared: SharedCopy | None = None
+    """Set where all jobs are asked about. Then no check may need a State of its own."""
+
+    @cached_property
+    def job(self) -> JobView:
+        makers = Makers.of(self.cluster, self.manifests_at, self.forked_at)
+        return view_of(self.state, self.manifests_at, self.ref, makers)
+
+    @cached_property
+    def record(self) -> Pod | Group | None:
+        """The Pod or group that the answer is about: `ref`, else the first of the job that waits."""
+        state, job = self.state, self.job
+        if self.ref.kind in SCHEDULED_KINDS:
+            return state.pods[self.ref.key] if self.ref.kind == POD.name else state.group_of(self.ref.subject)
+        waiting = (group for group in job.groups if state.entity_with(group.kind, group.key) is not None)
+        refused_first = sorted(job.pending, key=lambda pod: (pod.deletion is not None, pod.condition is None))
+        records: Iterator[Pod | Group] = chain(waiting, refused_first, job.groups, job.bound, job.pods)
+        return next(records, None)
+
+    @cached_property
+    def unit(self) -> SchedulingUnit | None:
+        """`record` on its way to nodes."""
+        if self.record is None:
+            return None
+        return SchedulingUnit(
+            self.trial(), self.record, self.now, self.forked_at is not None, self.level, self.shared
+        )
+
+    @property
+    def refusal(self) -> Refusal | None:
+        """Why another scheduler or a queue refuses `record`; None if none says so."""
+        return None if self.unit is None else self.unit.reported.refusal
+
+    @property
+    def placement(self) -> Analysis | None:
+        """The placement analysis of `record`, with its cause and tables; None if it does not wait."""
+        return None if self.unit is None or self.unit.entity is None else self.unit.analysis
+
+    @property
+    def waits_for_other_schedulers(self) -> bool:
+        """Whether ganger schedules the cluster, but only others have Pods of this job to place."""
+        if not self.state.schedules:
+            return False
+        waiting = {pod.spec.scheduler for pod in self.job.pods if pod.bound_to is None and not pod.terminal}
+        return bool(waiting) and waiting.isdisjoint(self.state.schedules)
+
+    def for_its_scheduler(self) -> "Case":
+        """The Case that can judge the job: the queue of `ganger schedule` lacks the Pods of others."""
+        return replace(self, state=given_back(self.state)) if self.waits_for_other_schedulers else self
+
+    def once(self, compute: Callable[["Case"], T]) -> T:
+        """`compute(self)`, for what several checks need. It is computed at the first call."""
+        if compute not in self._computed:
+            self._computed[compute] = compute(self)
+        return cast(T, self._computed[compute])
+
+    @cached_property
+    def _computed(self) -> dict[object, object]:
+        return {}
+
+    def trial(self) -> Trial:
+        """A new Trial that begins at `state`."""
+        return Trial(self.cluster, self.state, self.now, self.made)
+
+    def on(self, trial: Trial) -> "Case":
+        """The same question about `trial`, which began at `state`."""
+        forked_at = self.state.position if self.forked_at is None else self.forked_at
+        return Case(
+            self.cluster,
+            trial.state,
+            trial.now,
+            self.ref,
+            self.level,
+            forked_at,
+            trial.made,
+            self.original or self,
+        )
+
+    def after(self, edits: Sequence[Edit]) -> "Case | None":
+        """The same question after `edits`, when what they delete has gone; None if one is refused."""
+        trial = self.trial()
+        try:
+            trial.edit(edits, at_once=True)
+        except Refused:
+            return None
+        return self.on(trial)
+
+    def manifests_at(self, positions: Sequence[int]) -> Mapping[int, Mapping[str, Any]]:
+        """The manifests of records of `state`, by their field `manifest`."""
+        made = self.made or {}
+        logged = self.cluster.manifests_at({each for each in positions if each not in made})
+        return {**logged, **{each: made[each] for each in positions if each in made}}
+
+    def get(self, kind: ReadKind, name: str) -> dict[str, Any] | None:
+        """An object in the namespace of the job, or a cluster-wide one; None if the State lacks it."""
+        return object_of(self.state, kind, kind.kind.key_of(self.ref.namespace, name))
+
+    def objects(self, kind: ReadKind) -> Iterator[dict[str, Any]]:
+        """The objects in the namespace of the job, or the cluster-wide ones, by name."""
+        return objects_of_kind(self.state, kind, self.ref.namespace if kind.kind.namespaced else "")
+
+    def has_read(self, kind: ReadKind) -> bool:
+        return is_kind_read(self.state, kind, self.ref.namespace)
+
+    def said(self, uid: str) -> Sequence[Quoted]:
+        """The kept Kubernetes Events about the object of this namespace with `uid`, the newest first."""
+        return events_about(self.state, self.ref.namespace, uid)

@@ -1,0 +1,142 @@
+"""The remedies that let a job start with fewer Pods.
+
+A minimum must be lowered where it is decided. A group of another system without an owner is its user's, and
+stays as it is when the job gets smaller. One with an owner is written by a controller, which undoes a change:
+Kubeflow's operators, KAI's pod-grouper and Volcano's controllers do. They take the minimum from the size of
+the job, but for Kubernetes' own kinds from an annotation.
+"""
+
+import dataclasses
+from functools import partial, reduce
+from operator import getitem
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.commands import kubectl_set
+from ganger.domain.findings.edits import ChangeObject, Manifest
+from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.state.objects import POD_GROUP, Group
+from ganger.live.advising.scheduler_verdicts import system_of
+from ganger.live.jobs.reader import FieldPath
+from ganger.live.jobs.registry import READER_OF
+from ganger.live.jobs.view import JobPart
+from ganger.queries.why.case.case import Case
+
+LOWER_MINIMUM: Final = "lowerMinimum"
+_SIZES: Final = ("parallelism", "replicas")
+"""What the number of Pods is called beside their template."""
+_OF_KUBERNETES: Final = ("apps", "batch")
+
+
+def fewer_pods(case: Case, *, by: int) -> Remedy | None:
+    """Fewer Pods in the largest role of a job; None if no field says their number, or none would be left."""
+    if (top := _top_of(case)) is None:
+        return None
+    roles = () if top.facts is None else top.facts.roles
+    role = max(roles, key=lambda each: each.number, default=None)
+    if role is None or top.declared is None or top.manifest is None or not role.path:
+        return None
+    if _fixed_minimum(case, top) > sum(each.number for each in roles) - by:
+        return None
+    size = role.number - by
+    for holder in (role.path[:length] for length in range(len(role.path) - 1, 0, -1)):
+        fields = field_at(top.manifest, holder)
+        name = next((each for each in _SIZES if isinstance(fields, dict) and each in fields), None)
+        if name is None:
+            continue
+        if size < 1 or fields[name] < role.number:
+            return None
+        whose = f"{role.name} in " if len(roles) > 1 else ""
+        return Remedy(
+            kind=LOWER_MINIMUM,
+            phrase=(
+                f"lower {name} of {whose}",
+                top.ref,
+                f" from {fields[name]} to {size}",
+                *then_delete(case, is_template=False),
+            ),
+            edits=(ChangeObject(top.declared.name, top.ref.key, partial(_set, holder, name, size)),),
+            subjects=(top.ref.subject,),
+            before=str(fields[name]),
+            after=str(size),
+            commands=(kubectl_set(top.ref, (*holder, name), size, group=top.declared.kind.group),),
+        )
+    return None
+
+
+def _fixed_minimum(case: Case, top: JobPart) -> int:
+    """How many Pods the job needs, whatever its size is."""
+    has_operator = top.declared is not None and top.declared.kind.group not in _OF_KUBERNETES
+    minimums = (
+        group.min_count
+        for group in case.job.groups
+        if group.foreign and group.kind == POD_GROUP
+        if not _is_size(case, group) and not (has_operator and _has_owner(case, group))
+    )
+    own = None if top.facts is None else top.facts.minimum
+    return max([own or 0, *minimums])
+
+
+def can_lower_group(case: Case, subject: str) -> bool:
+    """Whether the user can lower the minimum in the group `subject` itself."""
+    group = case.state.group_of(subject)
+    if group is None or group.policy != "gang":
+        return False
+    return not group.foreign or not (_is_size(case, group) or _has_owner(case, group))
+
+
+def _is_size(case: Case, group: Group) -> bool:
+    system = system_of(case.trial(), group)
+    return system is not None and system.minimum_is_size
+
+
+def _has_owner(case: Case, group: Group) -> bool:
+    return bool(case.trial().manifest_at(group.manifest)["metadata"].get("ownerReferences"))
+
+
+def lower_own_minimum(case: Case, found: Remedy) -> Remedy | None:
+    """`found`, which lowers the minimum of a group, in the field of the job that its controller copies there.
+
+    None if the job has no such field.
+    """
+    top = _top_of(case) or next(
+        iter(dataclasses.replace(case, ref=Ref.of(found.subjects[0])).job.parts), None
+    )
+    if top is None or top.declared is None or top.facts is None or not top.facts.minimum_at:
+        return None
+    path, size = top.facts.minimum_at, int(found.after or 0)
+    name = str(path[-1])
+    return replace(
+        found,
+        phrase=(f"lower {name} of ", top.ref, f" from {found.before} to {size}"),
+        edits=(
+            *found.edits,
+            ChangeObject(top.declared.name, top.ref.key, partial(_set, path[:-1], name, size)),
+        ),
+        subjects=(top.ref.subject,),
+        commands=(kubectl_set(top.ref, path, size, group=top.declared.kind.group),),
+    )
+
+
+def then_delete(case: Case, *, is_template: bool) -> Phrase:
+    """What a change of the template, or else of the size, does not reach."""
+    top = _top_of(case)
+    reader = None if top is None or top.declared is None else READER_OF[top.declared.name]
+    if reader is None or not reader.in_the_way or not case.job.pending:
+        return ()
+    return (f", then delete {reader.in_the_way}",) if is_template or not reader.rolls_out else ()
+
+
+def _top_of(case: Case) -> JobPart | None:
+    parts = case.job.parts
+    return parts[0] if parts and parts[0].ref == case.ref else None
+
+
+def field_at(manifest: Any, path: FieldPath) -> Any:
+    return reduce(getitem, path, manifest)
+
+
+def _set(holder: FieldPath, name: str, value: int, manifest: Manifest) -> None:
+    field_at(manifest, holder)[name] = value

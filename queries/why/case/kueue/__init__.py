@@ -1,0 +1,1 @@
+"""The Workload of a job, and what the model of Kueue decides about it."""

@@ -1,0 +1,47 @@
+"""The Workload that Kueue has made for a job. Nothing here loads the model, so any question may ask."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.live.read_kinds.objects import object_of
+from ganger.queries.why.case.case import Case
+
+
+def stored_workload(case: Case) -> dict[str, Any] | None:
+    return case.once(_stored)
+
+
+def _stored(case: Case) -> dict[str, Any] | None:
+    if KUEUE_WORKLOAD.name not in case.state.read_objects:
+        return None
+    from ganger.live.memberships import also_called
+
+    groups = case.job.groups or (case.unit.group if case.unit else None,)
+    keys = (each.key.removesuffix(also_called("", "Kueue")) for each in groups if each and each.foreign)
+    found = [manifest for key in keys if (manifest := object_of(case.state, KUEUE_WORKLOAD, key))]
+    return min(found, key=has_finished, default=None)
+
+
+def condition_of(workload: Mapping[str, Any], name: str) -> dict[str, Any]:
+    conditions = (workload.get("status") or {}).get("conditions") or ()
+    return next((each for each in conditions if each.get("type") == name), {})
+
+
+def has_finished(workload: Mapping[str, Any]) -> bool:
+    return condition_of(workload, "Finished").get("status") == "True"
+
+
+def worker_cluster(workload: Mapping[str, Any]) -> str:
+    """The cluster to which MultiKueue has sent it; empty if its Pods run here."""
+    return str((workload.get("status") or {}).get("clusterName") or "")
+
+
+def needs_no_room(case: Case) -> bool:
+    """Whether its Workload says that this cluster will get no more Pods of it."""
+    workload = stored_workload(case)
+    return (
+        workload is not None
+        and not case.job.pending
+        and (has_finished(workload) or bool(worker_cluster(workload)))
+    )

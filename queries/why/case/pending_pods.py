@@ -1,0 +1,51 @@
+"""A Pod or a group, and the Pods that wait for nodes with it."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+from ganger.queries.why.trial.second_opinion import entity_of, group_of
+from ganger.queries.why.trial.trial import Trial
+from ganger.worker.cluster import Cluster
+
+
+@dataclass(frozen=True)
+class PendingPods:
+    """`record` at `now`, in the State of `trial`. `is_fork` if that is a changed copy."""
+
+    trial: Trial
+    record: Pod | Group
+    now: int
+    is_fork: bool = False
+
+    @property
+    def cluster(self) -> Cluster:
+        return self.trial.cluster
+
+    @property
+    def state(self) -> State:
+        return self.trial.state
+
+    @cached_property
+    def entity(self) -> Entity | None:
+        return entity_of(self.state, self.record)
+
+    @cached_property
+    def pods(self) -> tuple[Pod, ...]:
+        """The Pods that wait with it."""
+        return () if self.entity is None else tuple(self.state.pending_of(self.entity))
+
+    @cached_property
+    def group(self) -> Group | None:
+        return group_of(self.state, self.record)
+
+    @property
+    def scheduler(self) -> str:
+        return self.pods[0].spec.scheduler
+
+    def manifest_of(self, record: Pod | Group) -> Mapping[str, Any]:
+        return self.trial.manifest_at(record.manifest)

@@ -1,0 +1,315 @@
+"""A job as it would stand before the scheduler: all Pods that it wants exist, and no queue gates them.
+
+Pods without a group are put into one gang. So one decision tells whether there is room for the whole job.
+"""
+
+from collections.abc import Container, Iterator, Mapping, Sequence
+from copy import deepcopy
+from itertools import count
+from typing import NamedTuple
+
+from msgspec import Raw
+
+from ganger.domain.findings.edits import Manifest
+from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.log.envelope import canonical
+from ganger.domain.log.events import Payload, PodAdded, PodDeleted, PodGroupAdded, PodGroupUpdated, PodUpdated
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import SYSTEM
+from ganger.live.creation.as_created import as_created
+from ganger.live.foreign.gang_members import is_ours
+from ganger.live.foreign.topologies import Constraint, Required, constraint_of, required_of_pod
+from ganger.live.jobs.pods_of_jobs import owner_reference
+from ganger.live.jobs.reader import PodRole
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.case.kueue.stored import needs_no_room
+from ganger.queries.why.trial.admitted_gangs import pod_with_defaults, priority_of, why_not_made
+from ganger.queries.why.trial.planned_claims import PlannedClaims
+from ganger.queries.why.trial.queue_placing import ALL_ROLES, QueuePlacing
+from ganger.queries.why.trial.trial import Trial
+
+
+class PlannedJob(NamedTuple):
+    """A `trial` on which the Pods that a job wants wait as `entity`. Change only a fork of it.
+
+    `entity` is None if no Pod waits, or if there is a `reason` why its Pods cannot be planned. `roles` has
+    the Pods that exist only on the Trial, by key. `gang` is the key of the PodGroup which exists only there,
+    if any. `left_out` has a clause for each volume that these Pods lack, since it cannot be judged.
+    """
+
+    trial: Trial
+    entity: Entity | None
+    reason: str = ""
+    roles: Mapping[str, PodRole] = {}
+    gang: str | None = None
+    left_out: tuple[str, ...] = ()
+
+    @property
+    def pods(self) -> list[Pod]:
+        """The Pods of `entity`."""
+        return [] if self.entity is None else list(self.trial.state.pending_of(self.entity))
+
+
+def planned(case: Case, placings: Mapping[str, QueuePlacing] | None = None) -> PlannedJob:
+    """The job of `case` with all its Pods. `placings` are by the name of a role, or for ALL_ROLES."""
+    return _Planner(case, placings).plan() if placings else case.once(_plainly_planned)
+
+
+def created_pods(
+    case: Case, roles: Sequence[PodRole], placings: Mapping[str, QueuePlacing] | None = None
+) -> tuple[list[Payload], str]:
+    """The events with which the controller of the job makes Pods of `roles`, or else why it is not known.
+
+    With `placings` a queue admits the job, and also releases the Pods that wait.
+    """
+    return _Planner(case, placings or {}).created(roles)
+
+
+def is_about_job(case: Case) -> bool:
+    """Whether a job was asked about, and not one of its Pods or groups."""
+    return bool(case.job.parts) and case.job.parts[0].ref == case.ref
+
+
+def selected_by_queue(case: Case) -> set[tuple[str, str]]:
+    """The entries that Kueue puts into the nodeSelector of the Pods of the job: the labels of its flavors."""
+    if (queued := queued_workload(case)) is None:
+        return set()
+    from ganger.queries.why.case.kueue.placing import placings_of
+
+    return {entry for each in placings_of(queued).values() for entry in each.node_selector.items()}
+
+
+def _plainly_planned(case: Case) -> PlannedJob:
+    """A job of Kueue is planned as that would admit it."""
+    if needs_no_room(case):
+        return PlannedJob(case.trial(), None)
+    if (queued := queued_workload(case)) is None or (queued.has_reservation and not case.job.missing):
+        return _Planner(case, {}).plan()
+    from ganger.queries.why.case.kueue.placing import as_admitted, placings_of
+
+    return _Planner(as_admitted(queued), placings_of(queued)).plan()
+
+
+class _Planner:
+    def __init__(self, case: Case, placings: Mapping[str, QueuePlacing]) -> None:
+        self._job, self._placings, self._trial = case.job, placings, case.trial()
+        self._state, self._namespace = case.state, case.ref.namespace
+        self._waiting = [pod for pod in case.job.pending if pod.deletion is None]
+        self._is_job = is_about_job(case)
+        keys = (key for root in case.job.groups for key in case.state.leaves_of(root.kind, root.key))
+        self._leaves = [case.state.groups[key] for key in keys if key in case.state.groups]
+        self._roles: dict[str, PodRole] = {}
+        self._left_out: dict[str, None] = {}
+
+    def plan(self) -> PlannedJob:
+        roles = [role for role in self._job.missing if role.number] or self._roles_of_gang()
+        sets, reason = self._sets_of(roles)
+        label, refusal = Constraint() if reason else self._constraint(roles)
+        if reason or refusal:
+            return PlannedJob(self._trial, None, reason or refusal)
+        number = len(self._waiting) + sum(role.number for role in roles)
+        if not number:
+            return PlannedJob(self._trial, None)
+        priorities = [pod.spec.priority for pod in self._waiting]
+        priorities += [pods["spec"]["priority"] for _, pods in sets]
+        gang = self._new_gang(number, min(priorities))
+        group = gang or (self._leaves[0].key if len(self._leaves) == 1 else None)
+        if gang is None and group is not None:
+            self._trial.assume(self._fitted(self._leaves[0], number, min(priorities)))
+        if label and group is not None:
+            self._trial.assume([self._within(self._trial.state.groups[group], label)])
+        self._trial.assume(self._released(gang))
+        self._trial.assume(self._made(sets, group, self._free_names(self._state.pods), {}))
+        for root in self._job.groups:
+            if root.foreign:
+                from ganger.queries.why.trial.own_rules import resolve_aliases
+
+                resolve_aliases(self._trial, self._trial.state.group_of(root.subject) or root)
+        state = self._trial.state
+        first = state.pods[self._waiting[0].key if self._waiting else next(iter(self._roles))]
+        entity = state.entity_of(first)
+        reason = "" if entity else f"its Pods are for the scheduler {first.spec.scheduler}"
+        return PlannedJob(self._trial, entity, reason, self._roles, gang, tuple(self._left_out))
+
+    def created(self, roles: Sequence[PodRole]) -> tuple[list[Payload], str]:
+        sets, reason = self._sets_of(roles)
+        top = self._job.parts[0] if self._job.parts else None
+        if reason:
+            return [], reason
+        group = self._leaves[0].key if len(self._leaves) == 1 else None
+        owned = {"ownerReferences": [owner_reference(top.manifest, top.uid)]} if top and top.manifest else {}
+        payloads = list(self._released(None)) if self._placings else []
+        payloads += self._made(sets, group, self._free_names(self._state.pods, ""), owned)
+        return payloads, next(iter(self._left_out), "")
+
+    def _sets_of(self, roles: Sequence[PodRole]) -> tuple[list[tuple[PodRole, Manifest]], str]:
+        """The Pods of each role as they are created, and why they cannot be planned."""
+        try:
+            sets = [(role, self._set_of(role)) for role in roles if role.template is not None]
+        except ValueError as error:
+            return [], f"it is invalid: {error}"
+        return sets, self._why_not(roles, sets)
+
+    def _constraint(self, roles: Sequence[PodRole]) -> Constraint:
+        """What the templates require of `ganger schedule`. A queue would turn that into selectors."""
+        required: list[Required] = []
+        for role in () if self._state.observed is None or self._placings else roles:
+            metadata, spec = ((role.template or {}).get(part) or {} for part in ("metadata", "spec"))
+            if is_ours(spec.get("schedulerName"), self._state.schedules):
+                annotations, labels = metadata.get("annotations") or {}, metadata.get("labels") or {}
+                required += required_of_pod(annotations, labels, spec.get("nodeSelector") or {})
+        return constraint_of(required, None)
+
+    def _within(self, group: Group, label: str) -> Payload:
+        manifest = self._trial.manifest_at(group.manifest)
+        spec = {**manifest["spec"], "schedulingConstraints": {"topology": [{"key": label}]}}
+        return PodGroupUpdated(key=group.key, object=Raw(canonical({**manifest, "spec": spec})))
+
+    def _roles_of_gang(self) -> list[PodRole]:
+        """What the only group says of its Pods, if it has none and the job does not tell them."""
+        if len(self._leaves) != 1 or self._job.pods:
+            return []
+        sets = self._trial.manifest_at(self._leaves[0].manifest)["spec"].get("podSets") or ()
+        return [
+            PodRole(
+                each.get("name", str(index)),
+                each["number"],
+                {"metadata": {"labels": each["labels"]}, "spec": each["spec"]},
+            )
+            for index, each in enumerate(sets)
+        ]
+
+    def _set_of(self, role: PodRole) -> Manifest:
+        assert role.template is not None
+        template = as_created(self._state, self._namespace, role.template)
+        spec = deepcopy(dict(template.get("spec") or {}))
+        self._release(spec, role.name)
+        of_group = self._trial.manifest_at(self._leaves[0].manifest)["spec"] if self._leaves else {}
+        spec["priority"] = priority_of(self._state, spec, of_group)
+        if (named := self._state.priority_classes.get(spec.get("priorityClassName") or "")) is not None:
+            spec.setdefault("preemptionPolicy", named.preemption_policy)
+        labels = (template.get("metadata") or {}).get("labels") or {}
+        return {"number": role.number, "labels": labels, "spec": spec}
+
+    def _why_not(self, roles: Sequence[PodRole], sets: Sequence[tuple[PodRole, Manifest]]) -> str:
+        if len(sets) < len(roles) or not (roles or self._job.pods or self._job.wanted == 0):
+            return "it does not say what each of its Pods requests"
+        if not sets:
+            return ""
+        if len(self._leaves) > 1 and self._keeps_groups():
+            return "it is not known which of its groups the missing Pods will join"
+        return why_not_made([(".".join(map(str, role.path[:-1])), pods) for role, pods in sets])
+
+    def _keeps_groups(self) -> bool:
+        """Whether its groups say more than one gang of all Pods would."""
+        if len(self._leaves) == 1:
+            return all(pod.group == self._leaves[0].key for pod in self._waiting)
+        named = {pod.group for pod in self._waiting} - {None, *(leaf.key for leaf in self._leaves)}
+        return bool(named) or any(leaf.parent or leaf.topology_key or leaf.entries for leaf in self._leaves)
+
+    def _needed(self, number: int) -> int:
+        """How many of the `number` Pods without a node must get one."""
+        spare = (self._job.wanted or 0) - (self._job.needed or self._job.wanted or 0)
+        return max(number - spare, 1)
+
+    def _new_gang(self, number: int, priority: int) -> str | None:
+        """Add a gang for all Pods and return its key, unless they are one entity without it."""
+        if not self._is_job or self._keeps_groups() or (number == 1 and not self._leaves):
+            return None
+        name = next(self._free_names(self._state.groups))
+        metadata = {"name": name, "namespace": self._namespace, "uid": self._trial.new_uid()}
+        manifest = {
+            "apiVersion": POD_GROUP.api_version,
+            "kind": POD_GROUP.name,
+            "metadata": {**metadata, "annotations": {SYSTEM: "ganger"}},  # so its Pods need not be alike
+            "spec": {"schedulingPolicy": {"gang": {"minCount": self._needed(number)}}, "priority": priority},
+        }
+        self._trial.assume([PodGroupAdded(key=f"{self._namespace}/{name}", object=Raw(canonical(manifest)))])
+        return f"{self._namespace}/{name}"
+
+    def _fitted(self, group: Group, number: int, priority: int) -> Iterator[Payload]:
+        """The only group, with the priority that it gets from its Pods, and no larger than its job."""
+        bound, minimum = len(self._state.members_of(group.key).bound), group.min_count
+        if self._is_job and group.policy == "basic":
+            minimum = bound + self._needed(number)
+        elif self._is_job and group.foreign and self._job.wanted:
+            minimum = min(minimum, self._job.wanted)
+        priority = priority if group.foreign and not self._job.pods else group.priority
+        if (minimum, priority) != (group.min_count, group.priority):
+            manifest = self._trial.manifest_at(group.manifest)
+            spec = {
+                **manifest["spec"],
+                "priority": priority,
+                "schedulingPolicy": {"gang": {"minCount": minimum}},
+            }
+            yield PodGroupUpdated(key=group.key, object=Raw(canonical({**manifest, "spec": spec})))
+
+    def _released(self, gang: str | None) -> Iterator[Payload]:
+        """The waiting Pods without the gates of queues, and in `gang`."""
+        is_foreign = self._is_job and any(leaf.foreign for leaf in self._leaves)  # no Pod names such a group
+        changes_all = gang or self._placings or is_foreign
+        pods = [
+            pod
+            for pod in self._waiting
+            if changes_all or any(_is_of_queue(self._state, gate) for gate in pod.spec.gates)
+        ]
+        manifests = self._trial.manifests_at(pod.manifest for pod in pods)
+        for pod in pods:
+            spec, group = dict(manifests[pod.manifest]["spec"]), gang or pod.group
+            self._release(spec, ALL_ROLES)
+            body = Raw(canonical({**manifests[pod.manifest], "spec": _in_group(spec, group)}))
+            if group == pod.group or self._state.observed is not None:
+                yield PodUpdated(key=pod.key, group=group, object=body)
+            else:  # a simulated Pod cannot change its group
+                yield PodDeleted(key=pod.key, uid=pod.uid, group=pod.group)
+                yield PodAdded(key=pod.key, group=group, object=body)
+
+    def _release(self, spec: Manifest, role: str) -> None:
+        """Change `spec` as a queue does that admits the Pod."""
+        if gates := [
+            each
+            for each in spec.pop("schedulingGates", None) or ()
+            if not _is_of_queue(self._state, each["name"])
+        ]:
+            spec["schedulingGates"] = gates
+        if placing := self._placings.get(role.lower()) or self._placings.get(ALL_ROLES):
+            spec["nodeSelector"] = {**(spec.get("nodeSelector") or {}), **placing.node_selector}
+            spec["tolerations"] = [*(spec.get("tolerations") or ()), *placing.tolerations]
+
+    def _made(
+        self,
+        sets: Sequence[tuple[PodRole, Manifest]],
+        group: str | None,
+        names: Iterator[str],
+        more: Manifest,
+    ) -> Iterator[Payload]:
+        """The Pods that the job lacks, with their claims. `more` is added to their metadata."""
+        for role, pods in sets:
+            spec = _in_group(pod_with_defaults(pods).asked.dump(), group)
+            claims = PlannedClaims(self._trial, self._namespace, pods["spec"])
+            for volume, why in claims.left_out.items():
+                self._left_out[f"its volume {volume} {why}"] = None
+            for _ in range(role.number):
+                name, uid = next(names), self._trial.new_uid()
+                self._roles[f"{self._namespace}/{name}"] = role
+                metadata = {"labels": pods["labels"], "name": name, "namespace": self._namespace, "uid": uid}
+                yield from claims.with_pod(metadata | more, spec, group)
+
+    def _free_names(self, taken: Container[str], mark: str = "planned-") -> Iterator[str]:
+        names = (f"{self._job.ref.name[:200]}-{mark}{number}" for number in count())
+        return (name for name in names if f"{self._namespace}/{name}" not in taken)
+
+
+def _is_of_queue(state: State, gate: str) -> bool:
+    if state.observed is None and not state.read_objects:
+        return False  # no queue runs here that would remove it
+    from ganger.live.foreign.registry import ADAPTERS
+
+    return any(system.owns_gate(gate) for system in ADAPTERS)
+
+
+def _in_group(spec: Manifest, group: str | None) -> Manifest:
+    return spec if group is None else {**spec, "schedulingGroup": {"podGroupName": group.partition("/")[2]}}

@@ -1,0 +1,127 @@
+"""What the scheduler and the queue of an observed cluster report about pending Pods."""
+
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from ganger.domain.explaining.figures import CauseKind, Gate
+from ganger.domain.findings.finding import Quoted
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.unread_claims import unread_for_devices
+from ganger.live.advising.same_cause import causes_in
+from ganger.live.advising.scheduler_verdicts import (
+    Refusal,
+    is_admitted,
+    messages_about,
+    refusal_of,
+    system_of,
+)
+from ganger.live.advising.unjudged_reasons import unjudged_reasons_for
+from ganger.queries.why.case.pending_pods import PendingPods
+
+if TYPE_CHECKING:
+    from ganger.live.foreign.adapter import Adapter
+
+
+class Reported:
+    """Read from the conditions and Events about `unit`. In a simulated cluster, nothing is reported."""
+
+    def __init__(self, unit: PendingPods) -> None:
+        self.unit, self.cluster, self.state, self.group = unit, unit.cluster, unit.state, unit.group
+
+    @cached_property
+    def last_refusal(self) -> Refusal | None:
+        """What the log has. On a copy, it is about the cluster without the change."""
+        return refusal_of(self.cluster, self.state, self.unit.record) if self.state.others_decide else None
+
+    @property
+    def refusal(self) -> Refusal | None:
+        return None if self.unit.is_fork else self.last_refusal
+
+    @property
+    def message(self) -> str:
+        return "" if self.refusal is None else self.refusal.words.message
+
+    @cached_property
+    def messages(self) -> list[str]:
+        """All that is said now of why it, or a member, does not start."""
+        return [] if self.refusal is None else messages_about(self.cluster, self.state, self.unit.record)
+
+    @property
+    def said(self) -> Quoted | None:
+        if self.refusal is None or not self.message:
+            return None
+        words = self.refusal.words
+        return Quoted(
+            by=words.scheduler,
+            reason=words.reason,
+            message=words.message,
+            since=words.since,
+            last=self.refusal.at,
+        )
+
+    @cached_property
+    def system(self) -> "Adapter | None":
+        """The adapter for the system of the group; None if that is Kubernetes, or there is no group."""
+        return system_of(self.unit.trial, self.group)
+
+    @cached_property
+    def admitted(self) -> bool | None:
+        """Whether its system has admitted the group; None if that does not say so."""
+        return is_admitted(self.cluster, self.state, self.group)
+
+    @cached_property
+    def holder(self) -> "Adapter | None":
+        """The system that does not let it have Pods yet, or does not let these be scheduled."""
+        if self.state.observed is None:
+            return None
+        from ganger.live.foreign.registry import ADAPTERS
+
+        gates = {gate for pod in self.unit.pods for gate in pod.spec.gates}
+        if gates:
+            return next((each for each in ADAPTERS if all(map(each.owns_gate, gates))), None)
+        if self.system is None or self.group is None or self.admitted is not False:
+            return None
+        if self.unit.entity is not None:
+            return None if self.system.schedules or self.state.schedules else self.system
+        leaves = set(self.state.leaves_of(self.group.kind, self.group.key))
+        return None if any(pod.group in leaves for pod in self.state.pods.values()) else self.system
+
+    @property
+    def is_held_for_room(self) -> bool:
+        """Whether a system holds it because the cluster is full, so that room alone lets it go on."""
+        if self.holder is None or self.group is None:
+            return False
+        messages = messages_about(self.cluster, self.state, self.group)
+        if self.holder.schedules:
+            return causes_in(messages) == {CauseKind.RESOURCES}
+        sign = self.holder.no_room
+        return (
+            sign is not None
+            and any(map(sign.search, messages))
+            and CauseKind.QUOTA not in causes_in(messages)
+        )
+
+    @cached_property
+    def unjudged_reasons(self) -> tuple[str, ...]:
+        """The reasons of its scheduler that ganger does not judge."""
+        return unjudged_reasons_for(self.state, self.unit.pods, self.messages)
+
+    @property
+    def has_own_gates(self) -> bool:
+        """Whether it is a Pod with scheduling gates, of which nothing else is said."""
+        return (
+            isinstance(self.unit.record, Pod) and bool(self.unit.record.spec.gates) and self.refusal is None
+        )
+
+    @cached_property
+    def claim_gate(self) -> Gate | None:
+        """Why its scheduler holds it without a message: a ResourceClaim is missing, and not only unread."""
+        for pod in (
+            self.unit.pods
+            if self.refusal is None and self.unit.entity and self.unit.entity.hold is None
+            else ()
+        ):
+            hold = self.state.claims.held.get(pod.key)
+            if hold is not None and not any(unread_for_devices(self.state, pod)):
+                return Gate(plugin=hold.plugin, text=hold.text)
+        return None

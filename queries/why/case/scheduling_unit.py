@@ -1,0 +1,109 @@
+"""What a scheduler tries in one cycle, a Pod or a tree of groups, and where that stands.
+
+These are facts. The checks of the stages `queue` and `scheduling` make findings of them. In a cluster that
+ganger runs, the decision is the logged attempt. In an observed cluster and on a copy it is a dry run.
+"""
+
+import enum
+from dataclasses import dataclass
+from functools import cached_property
+
+from msgspec.structs import replace
+
+from ganger.domain.errors import PluginError
+from ganger.domain.explaining.analysis import Analysis
+from ganger.domain.explaining.explain import explain
+from ganger.domain.explaining.figures import VerdictKind
+from ganger.domain.kube.kinds import kind_named
+from ganger.domain.state.queue import LastOutcome
+from ganger.queries.past.past_cluster import PastCluster, with_details
+from ganger.queries.why.case.dry_run import DryRun
+from ganger.queries.why.case.pending_pods import PendingPods
+from ganger.queries.why.case.reported import Reported
+from ganger.queries.why.trial.second_opinion import SharedCopy
+
+
+class Standing(enum.Enum):
+    """Where a SchedulingUnit stands."""
+
+    DONE = enum.auto()
+    """None of its Pods waits for a node."""
+    HELD = enum.auto()
+    """Kueue or Volcano does not let it go on."""
+    GATED = enum.auto()
+    """It is not tried: it has scheduling gates, or lacks members, its group or a claim."""
+    UNTRIED = enum.auto()
+    """It waits for its turn in ganger's own queue."""
+    UNKNOWN = enum.auto()
+    """What decides was not read."""
+    FITS = enum.auto()
+    REFUSED = enum.auto()
+
+
+@dataclass(frozen=True)
+class SchedulingUnit(PendingPods):
+    """Its analyses have the details of `level`. `shared` is set where all jobs are asked about."""
+
+    level: int = 1
+    shared: SharedCopy | None = None
+
+    @cached_property
+    def reported(self) -> Reported:
+        return Reported(self)
+
+    @cached_property
+    def dry_run(self) -> DryRun:
+        return DryRun(self, self.reported, self.level, self.shared)
+
+    @property
+    def is_logged(self) -> bool:
+        """Whether ganger has decided about it itself, so that the log has the attempt."""
+        if self.state.schedules and self.reported.holder is not None:
+            return False
+        return not (self.state.others_decide or self.is_fork)
+
+    @cached_property
+    def standing(self) -> Standing:
+        if self.reported.holder is not None:
+            return Standing.HELD
+        if self.entity is None:
+            return Standing.DONE
+        if self.is_logged:
+            if self.entity.hold is not None:
+                return Standing.GATED
+            is_new = self.entity.verdict is LastOutcome.UNTRIED or self.logged.verdict is VerdictKind.PENDING
+            return Standing.UNTRIED if is_new else Standing.REFUSED
+        if self.reported.has_own_gates or self.reported.claim_gate is not None:
+            return Standing.GATED
+        if self.dry_run.opinion is not None and not self.dry_run.opinion.refuses:
+            return Standing.FITS
+        if self.dry_run.unread is not None:
+            return Standing.UNKNOWN
+        return Standing.GATED if self.dry_run.opinion is None else Standing.REFUSED
+
+    @cached_property
+    def logged(self) -> Analysis:
+        """What the State and the log say of it, without a fresh decision."""
+        kind, key = self.record.subject.split("/", 1)
+        if self.is_fork:
+            return explain(self.state, kind, key, now=self.now)
+        past = PastCluster(self.cluster, self.state, self.now)
+        if not self.is_logged:
+            is_left = self.standing in (Standing.FITS, Standing.UNKNOWN)
+            is_left |= self.standing is Standing.GATED and self.reported.claim_gate is not None
+            then = f"{self.scheduler} decides when it is tried again" if is_left else ""
+            return past.analysis(kind_named(kind), self.record, next_step=then)
+        told = past.analysis(kind_named(kind), self.record)
+        try:
+            return with_details(self.cluster, told, self.level)
+        except PluginError as error:
+            if self.level > 1:
+                raise
+            return replace(told, plugin_error=str(error))
+
+    @property
+    def analysis(self) -> Analysis:
+        """Its explanation with the cause and the tables of a refusal, if there is one."""
+        return (
+            self.dry_run.decided if self.standing is Standing.REFUSED and not self.is_logged else self.logged
+        )

@@ -1,0 +1,81 @@
+"""A Pod has its node, and waits for its volumes or devices before it is bound."""
+
+from collections.abc import Iterable
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.commands import kubectl
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.pre_bind import not_ready
+from ganger.domain.volumes.facts import VolumeClaimFacts
+from ganger.live.reporters.binder import provisioning_failure
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
+
+
+class ClaimsNotReady(Check):
+    codes = ("binding.provisioningFailed", "binding.waitsForClaims")
+
+    def run(self, case: Case) -> Iterable[Finding]:
+        pods = unbound_pods(case)
+        # Pods with a claim each would get a finding each if it were named.
+        named = len({claim.uid for pod in pods for claim in _unbound_claims(case, pod)}) == 1
+        faults = ((pod, self._failed(case, pod) or self._waits(case, pod, named=named)) for pod in pods)
+        return findings_for(case, ((pod, fault) for pod, fault in faults if fault is not None))
+
+    def _failed(self, case: Case, pod: Pod) -> PodFault | None:
+        for claim in _unbound_claims(case, pod):
+            if said := provisioning_failure(case.said(claim.uid)):
+                describe = kubectl("describe", "pvc", claim.name, namespace=pod.namespace)
+                return PodFault(
+                    self.codes[0],
+                    "cannot get a volume",
+                    ((f"{_maker(case, claim)} failed to make a volume",),),
+                    advice(
+                        "fixVolume",
+                        "check the StorageClass, its provisioner and the storage's quota",
+                        describe,
+                    ),
+                    said,
+                )
+        return None
+
+    def _waits(self, case: Case, pod: Pod, *, named: bool) -> PodFault | None:
+        """Of another scheduler, only a claim's selected node or the Pod's nominated node shows its choice."""
+        is_refused = (
+            pod.assumed is None and pod.condition is not None and pod.condition.reason == "Unschedulable"
+        )
+        chosen = next((claim for claim in _unbound_claims(case, pod) if claim.selected_node), None)
+        if chosen is not None and chosen.volume is None and not is_refused:
+            which = f" for PersistentVolumeClaim {chosen.name}" if named else ""
+            awaited = f"{_maker(case, chosen)} has yet to make a volume{which}"
+        elif (node := pod.node or pod.nominated) and not is_refused:
+            found = not_ready(case.state, replace(pod, node=node))
+            if found is None or found.waits_for is None:
+                return None
+            awaited = f"the binding waits for {found.waits_for}"
+        else:
+            return None
+        return PodFault(
+            self.codes[1],
+            "cannot be bound before volumes or devices are ready",
+            ((awaited,),),
+            advice("wait", "wait; if it takes minutes, check that the provisioner or the driver runs"),
+            status=Effect.WAITS,
+        )
+
+
+def _unbound_claims(case: Case, pod: Pod) -> list[VolumeClaimFacts]:
+    keys = () if pod.spec.volumes is None else pod.spec.volumes.claim_keys(pod.key)
+    claims = map(case.state.volumes.claims.get, keys)
+    return [claim for claim in claims if claim is not None and not claim.is_bound]
+
+
+def _maker(case: Case, claim: VolumeClaimFacts) -> str:
+    found = case.state.volumes.class_of(claim)
+    return "the provisioner" if found is None else f"{found.provisioner} (StorageClass {found.name})"
+
+
+CHECK = ClaimsNotReady()

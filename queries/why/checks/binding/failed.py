@@ -1,0 +1,65 @@
+"""The scheduler chose a node for a Pod, and then failed to bind it."""
+
+from collections.abc import Iterable
+from typing import Final
+
+from ganger.domain.findings.finding import Effect, Finding, Quoted
+from ganger.domain.state.conditions import was_refused
+from ganger.domain.state.objects import Pod
+from ganger.live.reporters.binder import bind_failure
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
+
+_PLUGINS: Final = {
+    "VolumeBinding": ("its volumes did not become ready", "check the claims and their provisioner"),
+    "DynamicResources": ("its devices did not become ready", "check the ResourceClaims and their driver"),
+}
+_OTHER: Final = (
+    "the binding failed",
+    "wait for the next attempt; if it fails again, read the scheduler's log",
+)
+
+
+class FailedBinding(Check):
+    codes = ("binding.failed",)
+
+    def run(self, case: Case) -> Iterable[Finding]:
+        faults = ((pod, self._fault(pod)) for pod in unbound_pods(case) if pod.node is None)
+        return findings_for(case, ((pod, fault) for pod, fault in faults if fault is not None))
+
+    def _fault(self, pod: Pod) -> PodFault | None:
+        """The condition is that of the last attempt, so a later refusal ends this fault."""
+        last = pod.condition
+        if last is None or (failure := bind_failure(last.message, is_known=was_refused(pod))) is None:
+            return None
+        why, remedy = _PLUGINS.get(failure.plugin, _OTHER)
+        if failure.webhook:
+            why, remedy = (
+                f"webhook {failure.webhook} did not allow the binding",
+                "check that webhook and its rules",
+            )
+        elif failure.policy:
+            why, remedy = (
+                f"ValidatingAdmissionPolicy {failure.policy} did not allow the binding",
+                "check that policy and its rules",
+            )
+        elif failure.is_denied:
+            why, remedy = "the API server denied the binding", "allow the scheduler to create pods/binding"
+        return PodFault(
+            self.codes[0],
+            "could not be bound",
+            ((f"a node was chosen, but {why}",),),
+            advice("fixBinding", remedy),
+            Quoted(
+                by=pod.spec.scheduler,
+                reason=last.reason,
+                message=last.message,
+                since=last.since,
+                last=last.since,
+            ),
+            Effect.BLOCKS if failure.is_denied else Effect.WAITS,
+        )
+
+
+CHECK = FailedBinding()

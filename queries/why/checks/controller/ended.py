@@ -1,0 +1,89 @@
+"""A job has succeeded or failed, a part of it has failed, or its deadline is over."""
+
+from collections.abc import Iterator
+
+from ganger.domain.findings.commands import kubectl
+from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
+from ganger.domain.findings.phrase import Phrase
+from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.wording import so_many
+from ganger.live.jobs.reader import JobFacts, JobPart
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.controller.parts import going_parts, top_facts
+
+
+class EndedCheck(Check):
+    codes = (
+        "controller.finished",
+        "controller.failed",
+        "controller.childFailed",
+        "controller.deadlineExceeded",
+    )
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        job, top = case.job, top_facts(case)
+        if top is not None and top.succeeded is not None:
+            yield Finding(
+                code="controller.finished",
+                status=Effect.CLEARED,
+                summary=("it has succeeded",),
+                clauses=(
+                    (job.parts[0].ref, f" has succeeded{_when(top.succeeded)}, and wants no more Pods"),
+                ),
+            )
+            return
+        for part in job.parts:
+            if part.facts is not None and (said := part.facts.failed) is not None:
+                is_late = said.reason == "DeadlineExceeded"
+                yield _past_deadline(part, part.facts, said) if is_late else _failed(case, part, said)
+                return
+        if len(job.bound) < (job.needed or 0):
+            for part, facts in going_parts(case):
+                if facts.deadline is not None and facts.deadline <= case.now:
+                    yield _past_deadline(part, facts, None)
+                    return
+
+
+def _failed(case: Case, part: JobPart, said: Quoted) -> Finding:
+    is_top = part is case.job.parts[0]
+    failed = [pod for pod in case.job.pods if pod.phase == "Failed"]
+    last = max(failed, key=lambda pod: (pod.created_us, pod.key), default=None)
+    clauses: list[Phrase] = [(part.ref, f" has failed{_when(said)}, and makes no more Pods")]
+    if said.reason == "BackoffLimitExceeded":
+        clauses.append(("its Pods have failed more often than its backoffLimit allows",))
+    if last is not None:
+        clauses.append((f"{so_many(len(failed), 'Pod')} failed; the newest is {last.name}",))
+    logs = () if last is None else (kubectl("logs", last.name, "--all-containers", namespace=last.namespace),)
+    phrase = ("remove the cause of the failure, and submit ", case.job.parts[0].ref, " again")
+    return Finding(
+        code="controller.failed" if is_top else "controller.childFailed",
+        status=Effect.BLOCKS,
+        summary=("it has failed",) if is_top else ("its ", part.ref, " has failed"),
+        clauses=tuple(clauses),
+        said=said,
+        remedies=(Remedy(kind="resubmit", phrase=phrase, commands=logs),),
+        results_from=("startup.rejected", "startup.evicted", "startup.crashed", "startup.initFailed"),
+    )
+
+
+def _past_deadline(part: JobPart, facts: JobFacts, said: Quoted | None) -> Finding:
+    when = "" if facts.deadline is None else f" at {rfc3339(facts.deadline)}"
+    return Finding(
+        code="controller.deadlineExceeded",
+        status=Effect.BLOCKS,
+        summary=("it has failed, since its deadline is over" if said else "its deadline is over",),
+        clauses=(
+            ("activeDeadlineSeconds of ", part.ref, f" ran out{when}"),
+            ("the time for which its Pods wait counts, too",),
+        ),
+        said=said,
+        remedies=(Remedy(kind="resubmit", phrase=("submit it again with a larger activeDeadlineSeconds",)),),
+    )
+
+
+def _when(said: Quoted) -> str:
+    return f" at {rfc3339(said.since)}" if said.since else ""
+
+
+CHECK = EndedCheck()

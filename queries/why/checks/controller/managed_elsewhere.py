@@ -1,0 +1,37 @@
+"""A job names another controller than the usual one, which has made no Pod in this cluster."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.stored import needs_no_room
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.controller.parts import going_parts
+
+_MULTI_KUEUE: Final = "kueue.x-k8s.io/multikueue"
+
+
+class ManagedElsewhereCheck(Check):
+    codes = ("controller.managedElsewhere",)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        managed = next(((part, facts.manager) for part, facts in going_parts(case) if facts.manager), None)
+        if managed is None or case.job.pods or needs_no_room(case):
+            return
+        part, manager = managed
+        yield Finding(
+            code="controller.managedElsewhere",
+            status=Effect.UNKNOWN,
+            summary=("another controller manages it",),
+            clauses=(
+                ("managedBy of ", part.ref, f" is {manager}"),
+                ("MultiKueue runs its Pods in a worker cluster: ask there",)
+                if manager == _MULTI_KUEUE
+                else ("only that controller makes its Pods, and this cluster has none of them",),
+            ),
+            not_judged=("managedBy",),
+        )
+
+
+CHECK = ManagedElsewhereCheck()

@@ -1,0 +1,46 @@
+"""A CronJob has no Job."""
+
+from collections.abc import Iterator
+
+from ganger.domain.findings.commands import kubectl
+from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.phrase import Phrase
+from ganger.live.jobs.readers.batch import BatchJobReader, CronJobReader
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.controller.parts import top_facts
+
+
+class NoJobYetCheck(Check):
+    codes = ("controller.noJobYet",)
+
+    def applies(self, case: Case) -> bool:
+        parts = case.job.parts
+        return len(parts) == 1 and parts[0].declared is CronJobReader.declared and case.forked_at is None
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        top, facts = case.job.parts[0], top_facts(case)
+        if top.manifest is None or facts is None or facts.suspended or not case.job.missing:
+            return
+        last = (top.manifest.get("status") or {}).get("lastScheduleTime")
+        clauses: list[Phrase] = [
+            (f"it makes one by the schedule {top.manifest['spec'].get('schedule', '')!r}",)
+        ]
+        if last is not None:
+            fate = "is gone" if case.has_read(BatchJobReader.declared) else "was not read"
+            clauses.append((f"its Job of {last} {fate}, and has not succeeded",))
+        name, namespace = top.ref.name, top.ref.namespace
+        command = kubectl("create", "job", f"{name}-now", f"--from=cronjob/{name}", namespace=namespace)
+        yield Finding(
+            code="controller.noJobYet",
+            status=Effect.WAITS,
+            summary=("it has made no Job yet" if last is None else "it has no Job",),
+            clauses=tuple(clauses),
+            said=next(iter(case.said(top.uid)), None),
+            remedies=(
+                Remedy(kind="runNow", phrase=("make a Job from ", top.ref, " now"), commands=(command,)),
+            ),
+        )
+
+
+CHECK = NoJobYetCheck()

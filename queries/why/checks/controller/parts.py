@@ -1,0 +1,70 @@
+"""What the checks of this stage share: the parts of a job, and the change of one of their fields."""
+
+from collections.abc import Iterator
+from functools import reduce
+from operator import getitem
+from typing import Any, Final
+
+from ganger.domain.findings.commands import kubectl_set
+from ganger.domain.findings.edits import ChangeObject, Manifest
+from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.state.stored_manifests import SYSTEM
+from ganger.live.jobs.reader import FieldPath, JobFacts, JobPart
+from ganger.live.jobs.registry import READER_OF
+from ganger.queries.why.case.case import Case
+
+_QUEUE_NAME: Final = "kueue.x-k8s.io/queue-name"
+
+
+def top_facts(case: Case) -> JobFacts | None:
+    """What the object that the user edits says; None if that is not known."""
+    return case.job.parts[0].facts if case.job.parts else None
+
+
+def going_parts(case: Case) -> Iterator[tuple[JobPart, JobFacts]]:
+    """The parts that were understood and have not ended; none if the job has ended."""
+    top = top_facts(case)
+    for part in () if top is not None and top.has_ended else case.job.parts:
+        if part.facts is not None and not part.facts.has_ended:
+            yield part, part.facts
+
+
+def metadata_of(part: JobPart) -> dict[str, Any]:
+    return dict((part.manifest or {}).get("metadata") or {})
+
+
+def queue_named(*parts: JobPart) -> str:
+    """The LocalQueue of Kueue that the first of `parts` with such a label names; empty if none does."""
+    names = ((metadata_of(part).get("labels") or {}).get(_QUEUE_NAME) for part in parts)
+    return next(filter(None, names), "")
+
+
+def is_suspended_by_queue(case: Case, part: JobPart) -> bool:
+    """Whether the suspension of `part` is Kueue's, which ends it when it admits the job."""
+    if part.declared is None or not READER_OF[part.declared.name].can_be_queued:
+        return False
+    if queue_named(part, case.job.parts[0]):
+        return True
+    manifests = case.manifests_at([group.manifest for group in case.job.groups if group.foreign]).values()
+    return any(each["metadata"]["annotations"][SYSTEM] == "Kueue" for each in manifests)
+
+
+def setting(kind: str, phrase: Phrase, part: JobPart, path: FieldPath, *, old: object, new: object) -> Remedy:
+    """The remedy which sets the field at `path` of a part that was read."""
+    assert part.declared is not None
+
+    def rewrite(manifest: Manifest) -> None:
+        parent: Any = reduce(getitem, path[:-1], manifest)  # type: ignore[arg-type]
+        parent[path[-1]] = new
+
+    named = Ref(part.declared.kind.name, part.ref.namespace, part.ref.name)
+    return Remedy(
+        kind=kind,
+        phrase=phrase,
+        edits=(ChangeObject(part.declared.name, part.ref.key, rewrite),),
+        subjects=(part.ref.subject,),
+        before=str(old).lower(),
+        after=str(new).lower(),
+        commands=(kubectl_set(named, path, new, group=part.declared.kind.group),),
+    )

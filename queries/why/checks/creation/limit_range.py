@@ -1,0 +1,90 @@
+"""A Pod is outside the bounds of a LimitRange."""
+
+from collections.abc import Iterator
+
+from ganger.domain.creation.limit_ranges import BrokenBound, broken_bounds
+from ganger.domain.findings.commands import kubectl_set
+from ganger.domain.findings.edits import ChangeObject, Manifest
+from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.resources import quantity_of
+from ganger.live.creation.missing_pods import MissingPods
+from ganger.live.creation.refusals import CreationRefusal
+from ganger.live.read_kinds.policies import (
+    LIMIT_RANGE,
+)
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.creation.template_check import (
+    Objection,
+    TemplateCheck,
+    knows_templates,
+    resubmit,
+)
+
+
+class OutsideLimitRange(TemplateCheck):
+    codes = ("creation.limitRange",)
+    reads = (LIMIT_RANGE,)
+
+    def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
+        for limit_range in case.objects(LIMIT_RANGE):
+            ref = Ref(LIMIT_RANGE.name, case.ref.namespace, limit_range["metadata"]["name"])
+            for broken in broken_bounds(pods.spec, limit_range):
+                lift = _lift(ref, broken)
+                yield Objection(_clauses(ref, broken), (lift, resubmit(case, "within these bounds")))
+
+    def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+        if case.has_read(LIMIT_RANGE) and (knows_templates(case) or not any(case.objects(LIMIT_RANGE))):
+            return None
+        what = refusal.words.get("what", "resources")
+        return Objection(
+            ((f"a LimitRange does not allow the {what} of a Pod",),), (resubmit(case, "within its bounds"),)
+        )
+
+
+def _clauses(ref: Ref, broken: BrokenBound) -> tuple[Phrase, Phrase]:
+    scope = "Pod" if broken.container is None else "container"
+    who = "the Pod" if broken.container is None else f"container {broken.container}"
+    rule = {
+        "min": f"at least {broken.bound} {broken.resource}",
+        "max": f"at most {broken.bound} {broken.resource}",
+    }.get(broken.rule, f"a {broken.resource} limit of at most {broken.bound} times the request")
+    if broken.amount is None:
+        has = f"no {broken.side}.{broken.resource}"
+    elif broken.rule in ("min", "max"):
+        has = f"{broken.side}.{broken.resource} {_value(broken)}"
+    else:
+        has = f"a ratio of {_value(broken)}"
+    return (ref, f" allows each {scope} {rule}"), (f"{who} has {has}",)
+
+
+def _value(broken: BrokenBound) -> str | None:
+    if broken.amount is None:
+        return None
+    if broken.rule in ("min", "max"):
+        return quantity_of(broken.resource, broken.amount)
+    return f"{broken.amount // 1000}.{broken.amount % 1000:03}".rstrip("0").rstrip(".")
+
+
+def _lift(ref: Ref, broken: BrokenBound) -> Remedy:
+    """Move the bound as far as needed. No value helps a Pod that states nothing."""
+    value = _value(broken)
+
+    def rewrite(manifest: Manifest) -> None:
+        bounds = manifest["spec"]["limits"][broken.item][broken.rule]
+        del bounds[broken.resource]
+        bounds.update({broken.resource: value} if value else {})
+
+    field = f"{broken.rule}.{broken.resource} of "
+    return Remedy(
+        kind="changeLimitRange",
+        phrase=(f"set {field}", ref, f" to {value}") if value else (f"remove {field}", ref),
+        edits=(ChangeObject(ref.kind, ref.key, rewrite),),
+        subjects=(ref.subject,),
+        before=broken.bound,
+        after=value,
+        commands=(kubectl_set(ref, ("spec", "limits", broken.item, broken.rule, broken.resource), value),),
+    )
+
+
+CHECK = OutsideLimitRange()

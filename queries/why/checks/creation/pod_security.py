@@ -1,0 +1,84 @@
+"""Pod Security admission forbids a Pod at the level of its namespace."""
+
+from collections.abc import Iterator
+from typing import Any, Final
+
+from ganger.domain.creation.pod_security import ENFORCE, violations
+from ganger.domain.findings.commands import kubectl_on
+from ganger.domain.findings.edits import ChangeObject, Manifest
+from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.kinds import NAMESPACE
+from ganger.domain.kube.wording import named
+from ganger.live.creation.missing_pods import MissingPods
+from ganger.live.creation.refusals import CreationRefusal
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.creation.template_check import (
+    Objection,
+    TemplateCheck,
+    resubmit,
+    to_create,
+)
+from ganger.worker.object_views import record_of
+
+_SWITCHES: Final = ("hostNetwork", "hostPID", "hostIPC")
+
+
+class PodSecurity(TemplateCheck):
+    codes = ("creation.podSecurity",)
+
+    def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
+        refusal = self.refusal(case)
+        # Without a label, the API server has a default level, which only its message shows.
+        level = _level(case) or (refusal.name if refusal else "privileged")
+        if found := violations(pods.spec, level):
+
+            def change(spec: dict[str, Any]) -> None:
+                spec.update(dict.fromkeys(found, False))
+
+            remedy = resubmit(case, f"so that it meets the level {level}")
+            if set(found) <= set(_SWITCHES):
+                remedy = resubmit(case, f"without {named(found)}", change)
+            clauses = (_enforces(case, level), (f"it forbids {named(found)}",))
+            yield Objection(clauses, (remedy, _relabel(case, violations(pods.spec, "baseline"))), level)
+
+    def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+        if _level(case) not in (None, refusal.name):
+            return None
+        if case.original is not None and any(
+            violations(pods.spec, refusal.name) for pods in to_create(case.original).pods
+        ):
+            return None  # the template was the cause, and the copy has another one
+        remedy = resubmit(case, f"so that it meets the level {refusal.name}")
+        return Objection((_enforces(case, refusal.name), ("a Pod does not meet it",)), (remedy,))
+
+
+def _level(case: Case) -> str | None:
+    if (record := record_of(case.state, NAMESPACE.name, case.ref.namespace)) is None:
+        return None
+    labels = case.manifests_at([record.manifest])[record.manifest]["metadata"].get("labels") or {}
+    level: str | None = labels.get(ENFORCE)
+    return level
+
+
+def _enforces(case: Case, level: str) -> Phrase:
+    return Ref(NAMESPACE.name, "", case.ref.namespace), f" enforces the Pod Security level {level}"
+
+
+def _relabel(case: Case, of_baseline: list[str]) -> Remedy:
+    ref, level = Ref(NAMESPACE.name, "", case.ref.namespace), "privileged" if of_baseline else "baseline"
+
+    def rewrite(manifest: Manifest) -> None:
+        manifest["metadata"].setdefault("labels", {})[ENFORCE] = level
+
+    return Remedy(
+        kind="changePodSecurity",
+        phrase=("lower the level of ", ref, f" to {level}, for all of its Pods"),
+        edits=(ChangeObject(ref.kind, ref.key, rewrite),) if record_of(case.state, ref.kind, ref.key) else (),
+        subjects=(ref.subject,),
+        after=level,
+        commands=(kubectl_on("label", ref, "--overwrite", f"{ENFORCE}={level}"),),
+    )
+
+
+CHECK = PodSecurity()

@@ -1,0 +1,274 @@
+"""A ResourceQuota has too little left for the missing Pods."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import accumulate
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.creation.containers import Json
+from ganger.domain.creation.quotas import (
+    POD_OBJECTS,
+    Demand,
+    hard_of,
+    is_in_scope,
+    needed_of,
+    passing,
+    quota_amounts,
+    resource_of,
+    usage_of,
+)
+from ganger.domain.findings.commands import kubectl_patch
+from ganger.domain.findings.edits import ChangeObject, DeleteObject
+from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.phrase import Phrase, Ref, few_of, joined
+from ganger.domain.kube.readable_amounts import scarce_first
+from ganger.domain.kube.resources import quantity_of
+from ganger.live.creation.missing_pods import spare_of
+from ganger.live.creation.refusals import CreationRefusal
+from ganger.live.creation.wrong_amounts import wrong_amount
+from ganger.live.jobs.makers import Makers
+from ganger.live.jobs.ownership import ownership_in
+from ganger.live.read_kinds.policies import RESOURCE_QUOTA
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.creation.quota_usage import QuotaUse, uses_of
+from ganger.queries.why.checks.creation.template_check import (
+    CreationCheck,
+    Objection,
+    refused,
+    retried,
+    to_create,
+)
+
+_CODE: Final = "creation.quotaExceeded"
+_ENDLESS: Final = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "LeaderWorkerSet", "RayCluster")
+
+
+class _QuotaGap(NamedTuple):
+    """`quota` allows `hard` of `name`. Of that `used` is in use, and the missing Pods take `needed`."""
+
+    quota: Ref
+    name: str
+    hard: int
+    used: int
+    needed: int
+
+    def text(self, amount: int) -> str:
+        return quantity_of(resource_of(self.name), amount)
+
+    @property
+    def clause(self) -> Phrase:
+        allows = f" allows {self.text(self.hard)} {self.name.removeprefix('requests.')}"
+        if not self.used:
+            return self.quota, f"{allows}, and the Pods need {self.text(self.needed)}"
+        if self.used >= self.hard:
+            return (
+                self.quota,
+                f"{allows}, and {'all' if self.used == self.hard else self.text(self.used)} are in use",
+            )
+        return (
+            self.quota,
+            f"{allows}; {self.text(self.used)} are in use, {self.text(self.needed)} more needed",
+        )
+
+
+class QuotaExceeded(CreationCheck):
+    codes = (_CODE,)
+    reads = (RESOURCE_QUOTA,)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        readable = (each for each in case.objects(RESOURCE_QUOTA) if not wrong_amount(RESOURCE_QUOTA, each))
+        quotas = {each["metadata"]["name"]: each for each in readable}
+        refusal = self.refusal(case)
+        demands = [
+            Demand(
+                pods.role.number,
+                {n: usage_of(pods.spec) for n, q in quotas.items() if is_in_scope(pods.spec, q)},
+            )
+            for pods in to_create(case).pods
+        ]
+        if refusal is None and all(
+            _has_room(quota, needed_of(demands, name)) for name, quota in quotas.items()
+        ):
+            return  # without a look at the Pods of the namespace
+        uses = uses_of(case, list(quotas.values())) if quotas else {}
+        if (count := _refused(demands, quotas, uses)) > spare_of(case.job):
+            yield _finding(case, count, demands, quotas, uses, refusal)
+        elif refusal is not None and refusal.name in quotas:
+            # The template is not known, or a webhook adds to it. The Event says what one Pod takes.
+            each = {refusal.name: quota_amounts(refusal.quantities("requested"))}
+            is_larger = all(
+                any(
+                    amount > demand.each.get(refusal.name, {}).get(name, 0)
+                    for name, amount in each[refusal.name].items()
+                )
+                for demand in demands
+            )
+            demands = [Demand(sum(role.number for role in case.job.missing) or 1, each)]
+            if (is_larger or to_create(case).unreadable) and _refused(demands, quotas, uses):
+                yield _finding(case, None, demands, quotas, uses, refusal)
+            else:
+                yield from retried(case, refusal)
+        elif (
+            refusal is not None
+            and case.has_read(RESOURCE_QUOTA)
+            and not case.get(RESOURCE_QUOTA, refusal.name)
+        ):
+            yield from retried(case, refusal)
+        elif refusal is not None:
+            yield _reported(case, refusal)
+
+
+def _has_room(quota: Json, needed: Counter[str]) -> bool:
+    """Whether the status of `quota` shows that `needed` is left."""
+    used = quota_amounts((quota.get("status") or {}).get("used"))
+    return all(needed[name] <= max(hard - used.get(name, hard), 0) for name, hard in hard_of(quota).items())
+
+
+def _refused(
+    demands: Sequence[Demand],
+    quotas: Mapping[str, Json],
+    uses: Mapping[str, QuotaUse],
+    *,
+    staying: bool = False,
+) -> int:
+    used = {name: use.total(staying=staying) for name, use in uses.items()}
+    free = {q: {name: hard - used[q][name] for name, hard in hard_of(quotas[q]).items()} for q in quotas}
+    return sum(each.number for each in demands) - sum(passing(demands, free))
+
+
+def _finding(
+    case: Case,
+    count: int | None,
+    demands: Sequence[Demand],
+    quotas: Mapping[str, Json],
+    uses: Mapping[str, QuotaUse],
+    refusal: CreationRefusal | None,
+) -> Finding:
+    gaps = []
+    for quota, manifest in quotas.items():
+        used, needed = uses[quota].total(), needed_of(demands, quota)
+        gaps += [
+            _QuotaGap(_ref(case, quota), name, hard, used[name], needed[name])
+            for name, hard in hard_of(manifest).items()
+            if needed[name] and used[name] + needed[name] > hard
+        ]
+    gaps.sort(key=lambda gap: scarce_first(resource_of(gap.name)))
+    users = _users(case, uses)
+    first, *others = gaps
+    clauses = [first.clause, *(gap.clause for gap in others)]
+    if first.used:
+        clauses[:1] = [(*first.clause, ":"), _used_by(case, first, uses[first.quota.name], users)]
+    agrees = None
+    if refusal is not None and count is not None:
+        agrees = any(
+            gap.quota.name == refusal.name and gap.name in refusal.quantities("limited") for gap in gaps
+        )
+    waits = tuple(_wait(case, gaps, uses, users))
+    objection = Objection(tuple(clauses), (_raise(gaps), *waits))
+    finding = refused(case, _CODE, count, [objection], refusal, agrees=agrees)
+    finding = replace(finding, held_by_others=any(each.kind == "waitForJobs" for each in waits))
+    if _refused(demands, quotas, uses, staying=True) > spare_of(case.job):
+        return finding
+    leaving = ("Pods that are being deleted will free enough",)
+    return replace(finding, status=Effect.WAITS, clauses=(*finding.clauses, leaving), remedies=())
+
+
+def _reported(case: Case, refusal: CreationRefusal) -> Finding:
+    hard, used, asked = (quota_amounts(refusal.quantities(word)) for word in ("limited", "used", "requested"))
+    quota = _ref(case, refusal.name)
+    clauses = tuple(
+        _QuotaGap(quota, name, hard[name], used.get(name, 0), asked.get(name, 0)).clause for name in hard
+    )
+    remedy = Remedy(
+        kind="raiseQuota", phrase=(f"raise {', '.join(hard)} of ", quota), subjects=(quota.subject,)
+    )
+    finding = refused(case, _CODE, None, [Objection(clauses, (remedy,))], refusal)
+    return replace(finding, held_by_others=all(asked.get(name, 0) <= hard[name] for name in hard))
+
+
+def _ref(case: Case, name: str) -> Ref:
+    return Ref(RESOURCE_QUOTA.name, case.ref.namespace, name)
+
+
+def _users(case: Case, uses: Mapping[str, QuotaUse]) -> dict[str, Ref]:
+    """The job of each Pod that a quota counts, by key. A Pod without an owner stands for itself."""
+    makers = Makers.of(case.cluster, case.manifests_at, case.forked_at)
+    node_of = ownership_in(case.state, makers, case.ref.namespace).node_of
+    users = {
+        pod.key: node.line[-1].ref if (node := node_of.get(pod.subject)) else Ref.of(pod.subject)
+        for use in uses.values()
+        for pod, _ in use.pods
+    }
+    return users | {pod.key: case.ref for pod in case.job.pods}
+
+
+def _shares(gap: _QuotaGap, use: QuotaUse, users: Mapping[str, Ref]) -> Counter[Ref]:
+    shares: Counter[Ref] = Counter()
+    for pod, usage in use.pods:
+        shares[users[pod.key]] += usage.get(gap.name, 0)
+    return +shares
+
+
+def _used_by(case: Case, gap: _QuotaGap, use: QuotaUse, users: Mapping[str, Ref]) -> Phrase:
+    shares = _shares(gap, use, users)
+    order = sorted(shares, key=lambda job: (job != case.ref, -shares[job], job))
+    parts: list[Phrase] = [
+        (f"{gap.text(shares[job])} by ", "this job" if job == case.ref else job) for job in order
+    ]
+    if unseen := use.unseen[gap.name]:
+        parts.append((f"{gap.text(unseen)} by Pods that were not read",))
+    return few_of(parts)
+
+
+def _raise(gaps: Sequence[_QuotaGap]) -> Remedy:
+    """All quotas must let a Pod pass, so they are raised together, each to the least that is enough."""
+    raised: dict[Ref, dict[str, str]] = {}
+    for gap in gaps:
+        raised.setdefault(gap.quota, {})[gap.name] = gap.text(gap.used + gap.needed)
+
+    def edit(quota: Ref) -> ChangeObject:
+        return ChangeObject(
+            quota.kind, quota.key, lambda manifest: manifest["spec"]["hard"].update(raised[quota])
+        )
+
+    steps = [(f"{gap.name} of ", gap.quota, f" to {raised[gap.quota][gap.name]}") for gap in gaps]
+    only = gaps[0] if len(gaps) == 1 else None
+    return Remedy(
+        kind="raiseQuota",
+        phrase=("raise ", *joined(steps, " and ")),
+        edits=tuple(map(edit, raised)),
+        subjects=tuple(quota.subject for quota in raised),
+        before=only.text(only.hard) if only else None,
+        after=only.text(only.used + only.needed) if only else None,
+        commands=tuple(kubectl_patch(quota, {"spec": {"hard": hard}}) for quota, hard in raised.items()),
+    )
+
+
+def _wait(
+    case: Case, gaps: Sequence[_QuotaGap], uses: Mapping[str, QuotaUse], users: Mapping[str, Ref]
+) -> Iterator[Remedy]:
+    """The end of other jobs, the largest users first, if that frees enough."""
+    jobs: list[Ref] = []
+    for gap in gaps:
+        shares = _shares(gap, uses[gap.quota.name], users)
+        order = sorted(shares.keys() - {case.ref}, key=lambda job: (job not in jobs, -shares[job], job))
+        freed = accumulate(shares[job] for job in order)
+        last = next((n for n, amount in enumerate(freed) if gap.used - amount + gap.needed <= gap.hard), None)
+        if last is None:
+            return
+        jobs += [job for job in order[: last + 1] if job not in jobs]
+    named = few_of((job,) for job in jobs)
+    phrase = ("wait until ", *named, f" {'has' if len(jobs) == 1 else 'have'} ended")
+    if any(gap.name == POD_OBJECTS for gap in gaps) or any(job.kind in _ENDLESS for job in jobs):
+        phrase = ("remove the Pods of ", *named)
+    yield Remedy(
+        kind="waitForJobs",
+        phrase=phrase,
+        edits=tuple(DeleteObject("Pod", key) for key, job in users.items() if job in jobs),
+        subjects=tuple(job.subject for job in jobs),
+    )
+
+
+CHECK = QuotaExceeded()

@@ -1,0 +1,159 @@
+"""What the checks of this stage share: from the faults of templates, and from Events, to one finding."""
+
+from abc import abstractmethod
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import reduce
+from operator import getitem
+from typing import Any, Final, NamedTuple
+
+from ganger.domain.findings.edits import ChangeObject, DeleteObject, Manifest
+from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.live.creation.missing_pods import Creation, MissingPods, creation_of, spare_of
+from ganger.live.creation.refusals import CreationRefusal
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.check import Check
+
+_MOST_CLAUSES: Final = 4
+
+
+class Objection(NamedTuple):
+    """Why Pods of a template are refused. `name` is what the API server would name in its message."""
+
+    clauses: tuple[Phrase, ...]
+    remedies: tuple[Remedy, ...] = ()
+    name: str = ""
+
+
+class CreationCheck(Check):
+    """A check for jobs that lack Pods."""
+
+    def applies(self, case: Case) -> bool:
+        return any(to_create(case))
+
+    def refusal(self, case: Case) -> CreationRefusal | None:
+        """What a controller of the job was told about this cause."""
+        return next((each for each in to_create(case).refusals if each.code in self.codes), None)
+
+
+class TemplateCheck(CreationCheck):
+    """A cause that refuses all Pods of a template. The objects decide; without them, the Event does."""
+
+    @abstractmethod
+    def objections(self, case: Case, pods: MissingPods) -> Iterable[Objection]:
+        """What the objects that were read say against `pods`."""
+
+    def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+        """The cause by the Event, where no template shows it. None if the objects show that it is over."""
+        return None
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        refusal, code = self.refusal(case), self.codes[0]
+        found = [(pods, list(self.objections(case, pods))) for pods in to_create(case).pods]
+        count = sum(pods.role.number for pods, objections in found if objections)
+        if count > spare_of(case.job):
+            every = [each for _, objections in found for each in objections]
+            agrees = refusal and refusal.name in ("", *(each.name for each in every))
+            yield refused(case, code, count, every, refusal, agrees=agrees)
+        elif refusal is not None and not count:
+            if reported := self.reported(case, refusal):
+                yield refused(case, code, None, [reported], refusal)
+            else:
+                yield from retried(case, refusal)
+
+
+def to_create(case: Case) -> Creation:
+    return case.once(_creation)
+
+
+def _creation(case: Case) -> Creation:
+    return creation_of(case.state, case.job)
+
+
+def refused(
+    case: Case,
+    code: str,
+    count: int | None,
+    objections: Sequence[Objection],
+    refusal: CreationRefusal | None,
+    *,
+    agrees: bool | None = None,
+) -> Finding:
+    """The finding that `count` Pods cannot be created; None if only an Event says so."""
+    clauses = list(dict.fromkeys(clause for each in objections for clause in each.clauses))
+    if len(clauses) > _MOST_CLAUSES:
+        clauses[_MOST_CLAUSES - 1 :] = [(f"and {len(clauses) - _MOST_CLAUSES + 1} more reasons",)]
+    remedies = {remedy.phrase: remedy for each in objections for remedy in each.remedies}
+    return Finding(
+        code=code,
+        status=Effect.WOULD_BLOCK if _is_held_before(case, refusal) else Effect.BLOCKS,
+        summary=(f"{_its_pods(case, count)} cannot be created",),
+        clauses=tuple(clauses),
+        said=None if refusal is None else refusal.said,
+        agrees=agrees,
+        remedies=tuple(remedies.values()),
+    )
+
+
+def retried(case: Case, refusal: CreationRefusal) -> Iterator[Finding]:
+    """The finding that the cause of `refusal` is gone, while the Pods are still missing."""
+    if case.forked_at is None and case.job.missing and not _is_held_before(case, refusal):
+        yield Finding(
+            code=refusal.code,
+            status=Effect.WAITS,
+            summary=("its controller has to try again to create its Pods",),
+            clauses=(
+                ("a Pod was refused, but the objects do not show that cause now",),
+                ("if it is refused again, look for a webhook that changes the Pods",),
+            ),
+            said=refusal.said,
+        )
+
+
+def knows_templates(case: Case) -> bool:
+    return bool(to_create(case).pods) and not to_create(case).unreadable
+
+
+def resubmit(case: Case, how: str, change: Callable[[dict[str, Any]], object] | None = None) -> Remedy:
+    """Submit the job again, since few kinds let a template be changed. `change` edits each spec in place."""
+    part, paths = case.job.parts[0], [pods.role.path for pods in to_create(case).pods]
+
+    def rewrite(manifest: Manifest) -> None:
+        assert change is not None
+        for path in paths:
+            template: Any = reduce(getitem, path, manifest)  # type: ignore[arg-type]
+            change(template["spec"])
+
+    can_test = change is not None and paths and all(paths)
+    edits = (ChangeObject(part.declared.name, part.ref.key, rewrite),) if can_test and part.declared else ()
+    phrase = ("submit ", part.ref, f" {how}")
+    return Remedy(kind="changeTemplate", phrase=phrase, edits=edits, subjects=(part.ref.subject,))
+
+
+def deletion(ref: Ref) -> Remedy:
+    """Delete a policy of the namespace. It has no command: nothing would bring the policy back."""
+    return Remedy(
+        kind="deletePolicy",
+        phrase=("delete ", ref),
+        edits=(DeleteObject(ref.kind, ref.key),),
+        subjects=(ref.subject,),
+    )
+
+
+def _is_held_before(case: Case, refusal: CreationRefusal | None) -> bool:
+    """Whether no controller tries now: the job is suspended, queued, or exists only on a copy."""
+    facts = [part.facts for part in case.job.parts if part.facts is not None]
+    if case.forked_at is not None or (facts and facts[0].suspended):
+        return True
+    if refusal is not None or case.job.pods:
+        return False
+    return any(each.suspended for each in facts) or case.refusal is not None
+
+
+def _its_pods(case: Case, count: int | None) -> str:
+    wanted = case.job.wanted
+    if count is None or wanted is None:
+        return "some of its Pods" if case.job.pods else "its Pods"
+    if count < wanted:
+        return f"{count} of its {wanted} Pods"
+    return "its Pod" if wanted == 1 else f"its {wanted} Pods"

@@ -1,0 +1,73 @@
+"""A webhook or an admission policy refuses a Pod. Only an Event can show that."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.live.creation.refusals import CreationRefusal
+from ganger.live.read_kinds.policies import (
+    WEBHOOK_CONFIGURATIONS,
+)
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.creation.template_check import (
+    CreationCheck,
+    Objection,
+    refused,
+    resubmit,
+    retried,
+)
+
+
+class RefusedByWebhook(CreationCheck):
+    codes = ("creation.webhookFailed", "creation.webhookDenied", "creation.policyDenied")
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if (refusal := self.refusal(case)) is None:
+            return
+        if refusal.code == "creation.policyDenied":
+            policy = Ref("ValidatingAdmissionPolicy", "", refusal.name)
+            objection = Objection(((policy, " denies them"),), (resubmit(case, "as the policy demands"),))
+            yield refused(case, refusal.code, None, [objection], refusal)
+            return
+        found = next(_configurations(case, refusal.name), None)
+        if found is None and all(map(case.has_read, WEBHOOK_CONFIGURATIONS)):
+            yield from retried(case, refusal)
+        else:
+            yield refused(
+                case, refusal.code, None, [_objection(case, refusal, *found or (None, {}))], refusal
+            )
+
+
+def _configurations(case: Case, name: str) -> Iterator[tuple[Ref, dict[str, Any]]]:
+    for kind in WEBHOOK_CONFIGURATIONS:
+        for each in case.objects(kind):
+            ref = Ref(kind.kind.name, "", each["metadata"]["name"])
+            yield from (
+                (ref, webhook) for webhook in each.get("webhooks") or () if webhook.get("name") == name
+            )
+
+
+def _objection(
+    case: Case, refusal: CreationRefusal, configuration: Ref | None, webhook: dict[str, Any]
+) -> Objection:
+    where: tuple[Phrase, ...] = (("it belongs to ", configuration),) if configuration else ()
+    if refusal.code == "creation.webhookDenied":
+        clause = (f"the webhook {refusal.name} denies them",)
+        return Objection((clause, *where), (resubmit(case, "as the webhook demands"),))
+    repair: Phrase = (f"repair the server of the webhook {refusal.name}",)
+    if service := (webhook.get("clientConfig") or {}).get("service"):
+        repair = (
+            "repair the server behind ",
+            Ref("Service", service.get("namespace", ""), service.get("name", "")),
+        )
+    remedies = [Remedy(kind="repairWebhook", phrase=repair)]
+    if configuration is not None:
+        phrase = ("delete ", configuration, ", if it is left over")
+        # No command: its server may only be down, and other namespaces rely on it.
+        remedies.append(Remedy(kind="deletePolicy", phrase=phrase))
+    clause = (f"the API server could not call the webhook {refusal.name}",)
+    return Objection((clause, *where), tuple(remedies))
+
+
+CHECK = RefusedByWebhook()

@@ -1,0 +1,39 @@
+"""Whether a job that has not started needs somebody to act."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.started import enough_are_bound
+
+_NOT_WAITING: Final = frozenset(
+    (
+        *(
+            f"controller.{cause}"
+            for cause in "childFailed deadlineExceeded deleted failed noJobYet scaledToZero suspended".split()
+        ),
+        "queue.deactivated",
+        "queue.finished",
+    )
+)
+
+
+def outlook_of(case: Case, findings: Sequence[Finding]) -> Outlook:
+    """By the headline. What would stop the job later counts when it has come there."""
+    job, headline = case.job, findings[0]
+    if headline.stage in (Stage.CREATION, Stage.SCHEDULING) and enough_are_bound(case):
+        headline = next((each for each in findings if each.stage is Stage.STARTUP), headline)
+    has_ended = job.pods and not job.missing and all(pod.terminal for pod in job.pods)
+    if has_ended or any(each.holds and each.code in _NOT_WAITING for each in findings):
+        return Outlook.IDLE
+    if headline.status is Effect.WAITS or headline.held_by_others or _makes_room_itself(case, headline):
+        return Outlook.WAITING
+    return Outlook.STUCK if headline.needs_change and headline.held_by_others is False else Outlook.UNKNOWN
+
+
+def _makes_room_itself(case: Case, headline: Finding) -> bool:
+    """A Pod that has succeeded shows that those which run will end, and leave their quota to the next."""
+    job = case.job
+    lacks_quota = headline.code == "creation.quotaExceeded" and bool(job.bound)
+    return lacks_quota and any(pod.phase == "Succeeded" for pod in job.pods)

@@ -1,0 +1,85 @@
+"""Checks that look at one Pod at a time. Equal faults of many Pods are one finding."""
+
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.wording import named, number_of
+from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.live.jobs.view import JobView
+from ganger.queries.why.case.case import Case
+
+
+class PodFault(NamedTuple):
+    """What is wrong with one Pod. Faults with the same `code` and `clauses` are equal.
+
+    `happens` follows "2 of its Pods", and is the same for one Pod. `names_nodes` adds their nodes.
+    `since` is when this state began, in microseconds; the finding names the earliest.
+    """
+
+    code: str
+    happens: str
+    clauses: tuple[Phrase, ...]
+    remedies: tuple[Remedy, ...] = ()
+    said: Quoted | None = None
+    status: Effect = Effect.BLOCKS
+    names_nodes: bool = False
+    since: int = 0
+
+
+def findings_for(case: Case, faults: Iterable[tuple[Pod, PodFault]]) -> Iterator[Finding]:
+    """One finding for each fault, the most frequent first. Its first Pod gives quote and remedies."""
+    equal: dict[object, tuple[PodFault, list[Pod]]] = {}
+    times: dict[object, list[int]] = {}
+    for pod, fault in faults:
+        times.setdefault((fault.code, fault.clauses), []).append(fault.since)
+        equal.setdefault((fault.code, fault.clauses), (fault, []))[1].append(pod)
+    for fault, pods in sorted(equal.values(), key=lambda each: -len(each[1])):
+        nodes = sorted({pod.node for pod in pods if pod.node}) if fault.names_nodes else []
+        since = min(filter(None, times[fault.code, fault.clauses]), default=0)
+        place = f" on {number_of(len(nodes), 'node', 'nodes')} {named(nodes)}" if nodes else ""
+        whence = f"this has been so{place} since {rfc3339(since)}" if since else f"this is{place}"
+        where = [(whence,)] if nodes or since else []
+        yield Finding(
+            code=fault.code,
+            status=fault.status,
+            summary=(f"{of_its_pods(case, len(pods))} {fault.happens}",),
+            clauses=(*fault.clauses, *where),
+            objects=tuple(Ref.of(pod.subject) for pod in pods[:3]),
+            said=fault.said,
+            remedies=fault.remedies,
+        )
+
+
+def of_its_pods(case: Case, count: int) -> str:
+    """`2 of its 4 Pods`, `its 4 Pods`, `its Pod`."""
+    total = max(case.job.wanted or len(case.job.pods), count)
+    if count < total:
+        return f"{count} of its {total} Pods"
+    if case.ref.kind == "Pod":
+        return "it"
+    return "its Pod" if count == 1 else f"its {count} Pods"
+
+
+def advice(kind: str, text: str, *commands: str) -> tuple[Remedy, ...]:
+    """A remedy that cannot be tested on a copy of the cluster."""
+    return (Remedy(kind=kind, phrase=(text,), commands=commands),)
+
+
+def pods_needed(job: JobView) -> int | None:
+    """How many Pods are enough. Where the object of the job does not tell, its only gang does."""
+    if job.needed is None and len(job.groups) == 1:
+        gang = job.groups[0]
+        if gang.kind == POD_GROUP and gang.min_count > 1 and all(pod.group for pod in job.pods):
+            return gang.min_count
+    return job.needed
+
+
+def unbound_pods(case: Case) -> list[Pod]:
+    """The Pods that are still to be bound, also assumed ones. Empty if the job has enough bound Pods."""
+    job = case.job
+    if job.needed and len(job.bound) >= job.needed:
+        return []
+    return [pod for pod in job.pods if pod.bound_to is None and not pod.terminal and pod.deletion is None]

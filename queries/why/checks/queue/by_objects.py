@@ -1,0 +1,11 @@
+"""Whether the objects show that a Queue of Volcano or KAI holds a job. Guesses at that are left out then."""
+
+from ganger.queries.why.case.case import Case
+
+
+def is_held_by_gang_queue(case: Case) -> bool:
+    if not case.state.read_objects:
+        return False
+    from ganger.queries.why.checks.queue import kai, volcano
+
+    return volcano.CHECK.holds(case) or kai.CHECK.holds(case)

@@ -1,0 +1,161 @@
+"""A gang that a Queue of Volcano or KAI holds, judged by the objects.
+
+The configuration of their schedulers is not in the objects. So a finding says what it assumes, and its
+remedies have no edits: they are never called tested.
+"""
+
+from abc import abstractmethod
+from collections.abc import Iterator, Sequence
+from typing import ClassVar, Final
+
+from msgspec.structs import replace
+
+from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.findings.commands import kubectl_set
+from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.phrase import Phrase, Ref, few_of
+from ganger.domain.kube.readable_amounts import readable, scarce_first
+from ganger.domain.kube.resources import CPU
+from ganger.domain.kube.times import rfc3339
+from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
+from ganger.domain.quota.kai import GPU
+from ganger.live.advising.same_cause import causes_in
+from ganger.live.queues.gang_queues import GangQueueReader
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.check import Check
+
+OVER_LIMIT: Final = "queue.overLimit"
+UNUSABLE: Final = "queue.unusable"
+UNREADABLE: Final = "queue.unreadable"
+
+
+class GangQueueCheck(Check):
+    """What the checks of both systems share."""
+
+    codes = (OVER_LIMIT, UNUSABLE, UNREADABLE)
+    reader: ClassVar[GangQueueReader]
+
+    def applies(self, case: Case) -> bool:
+        unit = case.unit
+        if unit is None or unit.reported.system is None or unit.reported.system.system != self.reader.system:
+            return False
+        return unit.reported.holder is not None or unit.entity is not None
+
+    def run(self, case: Case) -> list[Finding]:
+        return case.once(self._findings)
+
+    def holds(self, case: Case) -> bool:
+        """Whether the objects show why its queue holds the job."""
+        return self.applies(case) and any(each.holds for each in self.run(case))
+
+    @abstractmethod
+    def judge(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
+        """The findings for a gang whose queue exists."""
+
+    def _findings(self, case: Case) -> list[Finding]:
+        unit = case.unit
+        if unit is None or unit.group is None or not case.has_read(self.reader.queue_kind):
+            return []
+        tree = self.reader.read(case.state, case.manifests_at)
+        if (gang := tree.gangs.get(unit.group.uid)) is None:
+            return []
+        found = list(self._broken_chain(tree, gang)) or list(self.judge(case, tree, gang))
+        agrees = CauseKind.QUOTA in causes_in(unit.reported.messages) or None
+        return [
+            replace(each, said=unit.reported.said, agrees=agrees if each.holds else None) for each in found
+        ]
+
+    def _broken_chain(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
+        chain = tree.chain(gang.queue)
+        name = chain[-1].parent if chain else gang.queue
+        if name is None:
+            return
+        if name in tree.problems or name in tree.queues:
+            yield Finding(
+                code=UNREADABLE,
+                status=Effect.UNKNOWN,
+                summary=("ganger cannot judge its queue",),
+                clauses=((queue_ref(name), f": {tree.problems.get(name, 'it is its own ancestor')}"),),
+                not_judged=("Queue",),
+            )
+        elif not name:
+            yield self.unusable(("its PodGroup names no queue",), ("name a queue",))
+        elif not chain:
+            others = few_of((each,) for each in sorted(tree.queues) if not tree.children(each))
+            remedy = ("create ", queue_ref(name), *((", or use one of: ", *others) if others else ()))
+            yield self.unusable((queue_ref(name), " does not exist"), remedy)
+        else:
+            why = (queue_ref(name), f", the parent of {chain[-1].name}, does not exist")
+            yield self.unusable(why, ("create ", queue_ref(name)))
+
+    def unusable(self, why: Phrase, remedy: Phrase, *commands: str) -> Finding:
+        return Finding(
+            code=UNUSABLE,
+            status=Effect.BLOCKS,
+            summary=(f"{self.reader.system} holds it",),
+            clauses=(why,),
+            remedies=(Remedy(kind="changeQueue", phrase=remedy, commands=commands),),
+        )
+
+    def not_a_leaf(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
+        if children := tree.children(gang.queue):
+            why = (queue_ref(gang.queue), " has queues below it, and only a queue without any takes jobs")
+            yield self.unusable(why, ("use a queue below it: ", *few_of((each,) for each in children)))
+
+    def over_limit(
+        self, tree: GangQueues, gang: QueuedGang, overruns: Sequence[Overrun]
+    ) -> Iterator[Finding]:
+        """One finding for each limit, that of the scarcest resource first."""
+        for over in sorted(overruns, key=lambda each: scarce_first(each.resource)):
+            used, asked = (amount_text(over.resource, each) for each in (over.used, over.asked))
+            above = "" if over.queue == gang.queue else f", above its queue {gang.queue},"
+            clauses: list[Phrase] = [
+                (queue_ref(over.queue), f"{above} ", *self.limit_text(tree, gang, over)),
+                (f"{used} in use, it needs {asked} more" if over.used else f"it needs {asked}",),
+            ]
+            remedies = list(self.remedies(tree, gang, over))
+            if others := [(each, amount) for each, amount in over.holders if each.uid != gang.uid]:
+                held = (
+                    (Ref.of(each.job), f" ({amount_text(over.resource, amount)} since {rfc3339(each.since)})")
+                    for each, amount in sorted(others, key=lambda pair: -pair[1])
+                )
+                clauses.append(("held by ", *few_of(held)))
+                if (lacking := over.used + over.asked - over.limit) <= sum(each for _, each in others):
+                    wait = f"wait until other jobs free {amount_text(over.resource, lacking)} {over.resource}"
+                    remedies.insert(0, Remedy(kind="wait", phrase=(wait,)))
+            yield Finding(
+                code=OVER_LIMIT,
+                status=Effect.BLOCKS,
+                summary=(f"{self.reader.system} holds it",),
+                clauses=(*clauses, (f"assumed: {self.reader.assumed(tree)}",)),
+                remedies=tuple(remedies),
+                held_by_others=any(each.kind == "wait" for each in remedies),
+            )
+
+    @abstractmethod
+    def limit_text(self, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Phrase:
+        """What follows the name of the queue: `may use 4 gpu (spec.resources.gpu.limit)`."""
+
+    @abstractmethod
+    def remedies(self, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Iterator[Remedy]:
+        """The changes that lift one limit."""
+
+    def raised(self, over: Overrun, path: Sequence[str], before: object, after: object) -> Remedy:
+        queue = queue_ref(over.queue)
+        return Remedy(
+            kind="raiseQuota",
+            phrase=(f"raise {'.'.join(path)} of ", queue, f" from {before} to {after}"),
+            subjects=(queue.subject,),
+            before=str(before),
+            after=str(after),
+            commands=(kubectl_set(queue, path, after, group=self.reader.queue_kind.kind.group),),
+        )
+
+
+def queue_ref(name: str) -> Ref:
+    return Ref("Queue", "", name)
+
+
+def amount_text(resource: str, amount: int) -> str:
+    """KAI's GPUs are in thousandths, as cpu is."""
+    return readable(CPU if resource == GPU else resource, amount)

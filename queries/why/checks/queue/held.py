@@ -1,0 +1,90 @@
+"""A gang that Kueue, Volcano or KAI holds, as far as their messages tell."""
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.live.advising.same_cause import causes_in
+from ganger.live.foreign.adapter import Adapter
+from ganger.live.foreign.missing_quota import missing_quota, quota_clauses, quota_remedies
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.case.scheduling_unit import SchedulingUnit
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.queue.by_objects import is_held_by_gang_queue
+
+
+class HeldByQueue(Check):
+    codes = ("queue.quotaExceeded", "queue.deactivated", "queue.notAdmitted", "queue.notReleased")
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        unit = case.unit
+        if unit is None or unit.is_logged or is_held_by_gang_queue(case):
+            return
+        if (queued := queued_workload(case)) is not None and queued.explains_hold:
+            return
+        if unit.reported.holder is not None:
+            yield _held(unit, unit.reported.holder)
+        elif unit.entity is not None and unit.reported.system is not None and _blames_quota(unit):
+            yield _over_quota(unit, unit.reported.system)
+
+
+def _held(unit: SchedulingUnit, system: Adapter) -> Finding:
+    name, group, refusal = system.system, unit.group, unit.reported.last_refusal
+    if unit.reported.admitted:
+        released = f"it is admitted, but {name} has not released its Pods yet"
+        return _finding(unit, system, "notReleased", released, Effect.WAITS)
+    if (
+        group is not None
+        and refusal is not None
+        and (to_do := system.given_up(group.name, refusal.words.reason))
+    ):
+        return _finding(unit, system, "deactivated", to_do)
+    if _blames_quota(unit):
+        return _over_quota(unit, system)
+    if unit.reported.is_held_for_room:
+        return _finding(unit, system, "notAdmitted", f"{name} found no room in the cluster", Effect.WAITS)
+    why = f"it goes on when {system.lets_go}" if _message(unit) else f"{name} has not said why"
+    if (quorum := unit.logged.quorum) is not None and 0 < quorum.created < quorum.min_count:
+        why = f"{quorum.created} of {quorum.min_count} Pods exist, and {name} waits for all of them"
+        return replace(_finding(unit, system, "notAdmitted", why), summary=("it has too few Pods",))
+    return replace(_finding(unit, system, "notAdmitted", why), held_by_others=None)
+
+
+def _message(unit: SchedulingUnit) -> str:
+    """No change on a copy of the cluster lifts it, since the queues are not read."""
+    return "" if unit.reported.last_refusal is None else unit.reported.last_refusal.words.message
+
+
+def _blames_quota(unit: SchedulingUnit) -> bool:
+    return CauseKind.QUOTA in causes_in([_message(unit)])
+
+
+def _over_quota(unit: SchedulingUnit, system: Adapter) -> Finding:
+    found = _finding(unit, system, "quotaExceeded", f"{system.system} says that its queue lacks quota")
+    if not (lacking := missing_quota(_message(unit))):
+        return replace(found, held_by_others=True)
+    return replace(
+        found,
+        held_by_others=any(each.quota is None for each in lacking),
+        summary=("its queue lacks quota",),
+        clauses=tuple((clause,) for clause in quota_clauses(lacking)),
+        remedies=tuple(Remedy(kind="raiseQuota", phrase=(each,)) for each in quota_remedies(lacking)),
+    )
+
+
+def _finding(
+    unit: SchedulingUnit, system: Adapter, cause: str, why: str, status: Effect = Effect.BLOCKS
+) -> Finding:
+    return Finding(
+        code=f"queue.{cause}",
+        status=status,
+        summary=(f"{system.system} holds it",),
+        clauses=((why,),),
+        said=unit.reported.said,
+    )
+
+
+CHECK = HeldByQueue()

@@ -1,0 +1,149 @@
+"""Remedies that edit the objects of Kueue, or the job, each with its kubectl command."""
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from typing import Any, Final
+
+from ganger.domain.findings.commands import kubectl_patch, kubectl_set
+from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
+from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.phrase import Phrase, Ref, few_of, joined
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.readable_amounts import readable
+from ganger.domain.kube.resources import quantity_of
+from ganger.domain.quota.objects import KueueWorkload, Pair, QuotaNode
+from ganger.live.jobs.reader import FieldPath
+from ganger.live.queues.kueue.job_workloads import PRIORITY_LABEL
+from ganger.live.queues.kueue.reading import QUEUE_LABEL
+from ganger.live.read_kinds.declaration import ReadKind
+from ganger.live.read_kinds.kueue import CLUSTER_QUEUE, COHORT, KUEUE_GROUP, KUEUE_WORKLOAD
+from ganger.live.read_kinds.objects import object_of
+from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
+
+_MOST_ALTERNATIVES: Final = 2
+
+
+def setting(kind: str, phrase: Phrase, of: ReadKind, key: str, *fields: tuple[FieldPath, object]) -> Remedy:
+    """Set `fields` of an object. None removes one."""
+    ref = Ref.of(f"{of.kind.name}/{key}")
+    return Remedy(
+        kind=kind,
+        phrase=phrase,
+        edits=tuple(ChangeObject(of.name, key, partial(_put, path, value)) for path, value in fields),
+        subjects=(ref.subject,),
+        commands=tuple(kubectl_set(ref, path, value, group=of.kind.group) for path, value in fields),
+    )
+
+
+def _put(path: FieldPath, value: object, manifest: Manifest) -> None:
+    parent: Any = manifest
+    for step in path[:-1]:
+        parent = parent[step] if isinstance(step, int) else parent.setdefault(step, {})
+    if value is None:
+        parent.pop(path[-1], None)
+    else:
+        parent[path[-1]] = value
+
+
+def policy(queue: str, field: str, value: str) -> Remedy:
+    """Set a field of a ClusterQueue, such as `preemption.withinClusterQueue`."""
+    path = ("spec", *field.split("."))
+    name = ".".join(path[-2:]) if path[-1] == "policy" else path[-1]
+    phrase = (f"set {name} of ClusterQueue {queue} to {value}",)
+    return setting("changeQueuePolicy", phrase, CLUSTER_QUEUE, queue, (path, value))
+
+
+def resource_groups(queued: QueuedWorkload, node: QuotaNode) -> list[Manifest]:
+    """`spec.resourceGroups` of a queue or cohort, to be changed by the caller."""
+    manifest = object_of(queued.case.state, _kind_of(node), node.name) or {}
+    return list((manifest.get("spec") or {}).get("resourceGroups") or ())
+
+
+def regrouped(kind: str, phrase: Phrase, node: QuotaNode, groups: list[Manifest]) -> Remedy:
+    return setting(kind, phrase, _kind_of(node), node.name, (("spec", "resourceGroups"), groups))
+
+
+def _kind_of(node: QuotaNode) -> ReadKind:
+    return COHORT if node.kind == COHORT.kind.name else CLUSTER_QUEUE
+
+
+def raising(queued: QueuedWorkload, node: QuotaNode, field: str, more: dict[Pair, int]) -> Remedy:
+    """Raise `field`, which is nominalQuota or borrowingLimit, by so much for each pair of one flavor."""
+    paths = {
+        Pair(flavor["name"], resource["name"]): ("resourceGroups", g, "flavors", f, "resources", r)
+        for g, group in enumerate(resource_groups(queued, node))
+        for f, flavor in enumerate(group.get("flavors") or ())
+        for r, resource in enumerate(flavor.get("resources") or ())
+    }
+    fields: list[tuple[FieldPath, object]] = []
+    steps: list[Phrase] = []
+    for pair, amount in more.items():
+        quota, resource = queued.tree.quota(node, pair), pair.resource
+        old = quota.nominal if field == "nominalQuota" else quota.borrowing_limit or 0
+        fields.append((("spec", *paths[pair], field), quantity_of(resource, old + amount)))
+        steps.append((f"from {readable(resource, old)} to {readable(resource, old + amount)} {resource}",))
+    lead = f"raise {field} of {node.kind} {node.name} in {next(iter(more)).flavor} "
+    return setting("raiseQuota", (lead, *joined(steps, " and ")), _kind_of(node), node.name, *fields)
+
+
+def waiting_for(queued: QueuedWorkload, workloads: Sequence[KueueWorkload]) -> Remedy:
+    """Wait until `workloads` have ended. On the copy, they and their Pods are gone."""
+    edits: list[Edit] = []
+    for each in workloads:
+        edits += (DeleteObject(POD.name, pod.key) for pod in queued.pods_of(each.key))
+        edits.append(DeleteObject(KUEUE_WORKLOAD.name, each.key))
+    jobs = [queued.job_of(each.key) for each in workloads]
+    return Remedy(
+        kind="waitForJobs",
+        phrase=("wait for the end of ", *few_of((job,) for job in jobs)),
+        edits=tuple(edits),
+        subjects=tuple(job.subject for job in jobs),
+    )
+
+
+def other_queues(queued: QueuedWorkload) -> Iterator[Remedy]:
+    """The LocalQueues of its namespace that lead to another ClusterQueue."""
+    own = queued.workload
+    others = (
+        each
+        for _, each in sorted(queued.objects.local_queues.items())
+        if each.namespace == own.namespace and each.name != own.queue
+    )
+    offered = 0
+    for local in others:
+        if offered < _MOST_ALTERNATIVES and queued.would_pass(queue=local.name):
+            offered += 1
+            phrase = (f"submit it to LocalQueue {local.name}",)
+            yield _resubmitted(queued, "useQueue", phrase, {QUEUE_LABEL: local.name}, queueName=local.name)
+
+
+def with_priority_class(queued: QueuedWorkload, name: str, value: int) -> Remedy:
+    phrase = (f"submit it with WorkloadPriorityClass {name}",)
+    return _resubmitted(queued, "usePriorityClass", phrase, {PRIORITY_LABEL: name}, priority=value)
+
+
+def _resubmitted(
+    queued: QueuedWorkload, kind: str, phrase: Phrase, labels: dict[str, str], **spec: object
+) -> Remedy:
+    """Change the `labels` of the job. Kueue then gives its Workload `spec`."""
+    key, top = queued.workload.key, queued.top
+    edits: list[Edit] = []
+    if queued.manifest is not None:
+        edits += (
+            ChangeObject(KUEUE_WORKLOAD.name, key, partial(_put, ("spec", f), v)) for f, v in spec.items()
+        )
+    if top is None or top.declared is None:
+        own = Ref.of(f"{KUEUE_WORKLOAD.kind.name}/{key}")
+        is_bare = queued.job_of(key) == own  # else its controller would undo the patch
+        commands = (kubectl_patch(own, {"spec": spec}, group=KUEUE_GROUP),) if is_bare else ()
+        return Remedy(
+            kind=kind, phrase=phrase, edits=tuple(edits), subjects=(own.subject,), commands=commands
+        )
+    for label, value in labels.items():
+        edits.append(
+            ChangeObject(top.declared.name, top.ref.key, partial(_put, ("metadata", "labels", label), value))
+        )
+    command = kubectl_patch(top.ref, {"metadata": {"labels": labels}}, group=top.declared.kind.group)
+    return Remedy(
+        kind=kind, phrase=phrase, edits=tuple(edits), subjects=(top.ref.subject,), commands=(command,)
+    )

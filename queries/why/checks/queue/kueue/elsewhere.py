@@ -1,0 +1,43 @@
+"""A Workload wants no Pods in this cluster: it has finished, or MultiKueue has sent it to another one."""
+
+from collections.abc import Iterator
+
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.stored import (
+    condition_of,
+    has_finished,
+    stored_workload,
+    worker_cluster,
+)
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.controller.parts import top_facts
+
+
+class WorkloadElsewhereCheck(Check):
+    codes = ("queue.finished", "queue.sentElsewhere")
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        workload, top = stored_workload(case), top_facts(case)
+        if workload is None or case.job.pending or (top is not None and top.has_ended):
+            return
+        if has_finished(workload):
+            end = condition_of(workload, "Finished")
+            when = f" at {end['lastTransitionTime']}" if "lastTransitionTime" in end else ""
+            yield Finding(
+                code="queue.finished",
+                status=Effect.CLEARED if end.get("reason") == "Succeeded" else Effect.BLOCKS,
+                summary=("it has ended",),
+                clauses=((f"its Workload finished{when} ({end.get('reason') or 'no reason is given'})",),),
+            )
+        elif cluster := worker_cluster(workload):
+            yield Finding(
+                code="queue.sentElsewhere",
+                status=Effect.UNKNOWN,
+                summary=(f"MultiKueue has sent it to {cluster}: ask there",),
+                clauses=((f"its Pods are made in the cluster {cluster}, not in this one",),),
+                not_judged=("clusterName",),
+            )
+
+
+CHECK = WorkloadElsewhereCheck()

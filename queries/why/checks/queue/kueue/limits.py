@@ -1,0 +1,191 @@
+"""No flavor of its queue has the quota: which limit binds, who holds the quota, and why they keep it."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.phrase import Phrase, few_of
+from ganger.domain.kube.readable_amounts import readable, scarce_first
+from ganger.domain.kube.times import rfc3339
+from ganger.domain.quota.answers import FlavorGrade, Grade, Protected, ResourceGrade
+from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
+from ganger.queries.why.checks.queue.kueue.more_quota import quota_remedies, shortages
+
+_NAMED_HOLDERS: Final = 3
+_OUT: Final = {
+    "nodeSelector": "its nodeLabels contradict the nodeSelector of the Pods",
+    "nodeAffinity": "its nodeLabels contradict the node affinity of the Pods",
+    "topology": "its topologyName does not suit the topology that the Pods ask for",
+}
+
+
+class QueueLimitsCheck(Check):
+    codes = ("queue.quotaExceeded", "queue.noFlavor")
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if (queued := queued_workload(case)) is None or (queue := queued.queue) is None:
+            return
+        found = queued.admission
+        if found.outcome != "waits" or found.stops or found.uncovered or found.no_topology:
+            return
+        failed = queued.failed_grades
+        if (found.ahead or found.blocked_by) and not failed:
+            return
+        clauses = [*_earlier_pod_sets(queued, failed)]
+        for grade in failed:
+            clauses += _of_flavor(queued, queue, grade, is_only=len(failed) == 1)
+        rules = [*found.protected, *(p for each in failed for r in shortages(each) for p in r.protected)]
+        clauses += (clause for each in rules if (clause := _why_kept(queued, queue, each)))
+        remedies: Sequence[Remedy] = (
+            list(quota_remedies(queued, queue, rules)) if queued.wants_remedies else ()
+        )
+        short_flavors = list(filter(None, map(shortages, failed)))
+        yield kueue_finding(
+            queued,
+            "quotaExceeded" if short_flavors else "noFlavor",
+            list(dict.fromkeys(clauses)) or [(f"no flavor of ClusterQueue {queue.name} serves it",)],
+            remedies,
+            held_by_others=any(all(each.request <= each.most for each in short) for short in short_flavors),
+        )
+
+
+def _earlier_pod_sets(queued: QueuedWorkload, failed: Sequence[FlavorGrade]) -> Iterator[Phrase]:
+    for each in queued.admission.grades if failed else ():
+        if each.pod_set == failed[0].pod_set:
+            return
+        if each.chosen:
+            yield (f"pod set {each.pod_set} takes flavor {each.flavor}, before {failed[0].pod_set}",)
+
+
+def _of_flavor(
+    queued: QueuedWorkload, queue: ClusterQueue, grade: FlavorGrade, *, is_only: bool
+) -> Iterator[Phrase]:
+    if grade.taint is not None:
+        yield (f"flavor {grade.flavor} has the taint {grade.taint.key}, which the Pods do not tolerate",)
+    elif grade.out is not None:
+        yield (f"flavor {grade.flavor} is out: {_OUT[grade.out]}",)
+    elif grade.grade is Grade.FITS:
+        yield (f"it could borrow in flavor {grade.flavor}, but the preference is {queue.preference}",)
+    short = sorted(shortages(grade), key=lambda each: scarce_first(each.pair.resource))
+    lead = "" if is_only else f"in flavor {grade.flavor}, "
+    for each in short:
+        yield (lead + _figures(queued, queue, each),)
+    for each in short[:1]:
+        yield from _limit(queued, queue, each)
+        if each.request <= each.most:
+            yield from _holders(queued, queue, each)
+        yield from _too_few_nodes(queued, each)
+
+
+def _too_few_nodes(queued: QueuedWorkload, short: ResourceGrade) -> Iterator[Phrase]:
+    """More quota is not enough if the flavor has nodes, and all of them together are too small."""
+    flavor, resource = short.pair
+    has = sum(int(node.allocatable.get(resource, 0)) for node in queued.nodes_of(flavor))
+    if 0 < has < short.request:
+        yield (f"the nodes of flavor {flavor} have only {readable(resource, has)} in all",)
+
+
+def _figures(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> str:
+    resource = short.pair.resource
+    needs = f"it needs {readable(resource, short.request)} {resource}"
+    nominal = queued.tree.nominal(queue.node, short.pair)
+    if short.request <= short.most:
+        has = f"has {readable(resource, short.free)} free, of a nominalQuota of {readable(resource, nominal)}"
+    elif short.most == nominal:
+        has = f"has a nominalQuota of {readable(resource, nominal)}"
+    else:
+        more = readable(resource, short.most - nominal)
+        has = f"has a nominalQuota of {readable(resource, nominal)} and can borrow {more}"
+    return f"{needs}; ClusterQueue {queue.name} {has}"
+
+
+def _limit(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> Iterator[Phrase]:
+    limit, pair, tree = short.limit, short.pair, queued.tree
+    if limit is None:
+        return
+    name, amount = f"{limit.node.kind} {limit.node.name}", readable(pair.resource, limit.amount)
+    if limit.field == "borrowingLimit":
+        yield (f"{name} has a borrowingLimit of {amount}",)
+    elif limit.node != queue.node:
+        used = readable(pair.resource, tree.used(limit.node, pair))
+        yield (f"{name} shares {amount}, of which {used} are in use",)
+        keepers = [each for each in tree.queues(limit.node) if each != queue.node and tree.kept(each, pair)]
+        for each in keepers[:_NAMED_HOLDERS]:
+            kept = readable(pair.resource, tree.kept(each, pair))
+            yield (f"the lendingLimit of ClusterQueue {each.name} keeps {kept}",)
+
+
+def _holders(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> Iterator[Phrase]:
+    pair, tree = short.pair, queued.tree
+    others = (
+        [] if short.limit is None else [each for each in tree.queues(short.limit.node) if each != queue.node]
+    )
+    borrowers = sorted(
+        (each for each in others if tree.borrowed(each, pair)), key=lambda q: -tree.borrowed(q, pair)
+    )
+    for each in borrowers[:_NAMED_HOLDERS]:
+        yield (f"ClusterQueue {each.name} has borrowed {readable(pair.resource, tree.borrowed(each, pair))}",)
+    holders = queued.holders(short)
+    for holder in holders[:_NAMED_HOLDERS]:
+        yield _holding(queued, holder, pair)
+    if rest := holders[_NAMED_HOLDERS:]:
+        amount = readable(
+            pair.resource, sum(each.reservation.usage[pair] for each in rest if each.reservation)
+        )
+        yield (f"{len(rest)} more hold {amount}",)
+
+
+def _holding(queued: QueuedWorkload, holder: KueueWorkload, pair: Pair) -> Phrase:
+    held = holder.reservation
+    assert held is not None
+    text = f" holds {readable(pair.resource, held.usage[pair])} since {rfc3339(held.since_us)}"
+    pods = [pod for pod in queued.pods_of(holder.key) if not pod.terminal]
+    if holder.evicted:
+        text += ", and is being evicted"
+    elif pending := [name for name, state in holder.checks.items() if state != "Ready"]:
+        text += f", and waits for AdmissionCheck {pending[0]}"
+    elif pods and not any(pod.phase == "Running" for pod in pods):
+        text += ", but none of its Pods runs"
+    return queued.job_of(holder.key), text
+
+
+def _why_kept(queued: QueuedWorkload, queue: ClusterQueue, kept: Protected) -> Phrase:
+    """Why it may not preempt these; nothing if no policy would let it."""
+    own, workloads = queued.workload.priority, queued.objects.workloads
+    match kept.rule:
+        case "withinClusterQueue" if any(workloads[key].priority < own for key in kept.workloads):
+            return ("it may not preempt jobs of lower priority: withinClusterQueue is Never",)
+        case "reclaimWithinCohort":
+            return ("it may not take back what others have borrowed: reclaimWithinCohort is Never",)
+        case "priority":
+            is_own = kept.cluster_queue == queue.name
+            rule = (
+                f"withinClusterQueue is {queue.within_cluster_queue}"
+                if is_own
+                else f"reclaimWithinCohort is {queue.reclaim_within_cohort}"
+            )
+            jobs = (
+                *((queued.job_of(key),) for key in kept.workloads[:_NAMED_HOLDERS]),
+                *[()] * (len(kept.workloads) - _NAMED_HOLDERS),
+            )
+            return (f"{rule}, and its priority {own} is not above that of ", *few_of(jobs))
+        case "mustBorrow":
+            return (
+                f"it may not preempt in order to borrow: borrowWithinCohort is {queue.borrow_within_cohort}",
+            )
+        case "stopped":
+            return (f"the jobs of ClusterQueue {kept.cluster_queue} cannot be preempted: it is not active",)
+        case "fairShare":
+            return (f"by fair sharing, the share of ClusterQueue {kept.cluster_queue} protects its jobs",)
+        case "notEnough":
+            return ("to preempt all that it may would not free enough",)
+        case _:
+            return ()
+
+
+CHECK = QueueLimitsCheck()

@@ -1,0 +1,60 @@
+"""The quota is there: the job waits for admission checks, for its victims, or for Kueue's next cycle."""
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.phrase import Phrase, few_of
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
+
+
+class QueueReservedCheck(Check):
+    codes = ("queue.admissionCheck", "queue.preempts", "queue.hasQuota")
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if (queued := queued_workload(case)) is None:
+            return
+        if queued.has_reservation:
+            pending = {name: state for name, state in queued.workload.checks.items() if state != "Ready"}
+            if pending and queued.condition("Admitted").get("status") != "True":
+                clauses: list[Phrase] = [
+                    (f"AdmissionCheck {name} is {state}",) for name, state in pending.items()
+                ]
+                clauses.append(("it holds its quota, and is admitted when all checks are Ready",))
+                yield kueue_finding(queued, "admissionCheck", clauses, status=Effect.WAITS)
+        elif queued.admission.outcome in ("admitted", "preempts"):
+            yield _passes(queued)
+
+
+def _passes(queued: QueuedWorkload) -> Finding:
+    found = queued.admission
+    flavors = ", ".join(sorted({name for each in found.flavors.values() for name in each.values()}))
+    clauses: list[Phrase] = [
+        (f"ClusterQueue {found.cluster_queue} has quota for it" + (f" in {flavors}" if flavors else ""),)
+    ]
+    if found.victims:
+        clauses = [(*clauses[0], " once it has preempted ", *few_of((job,) for job in queued.victims))]
+    if (given := sum(found.counts.values())) < (
+        wanted := sum(each.count for each in queued.workload.pod_sets)
+    ):
+        clauses.append((f"it gets {given} of its {wanted} Pods",))
+    clauses += ((f"AdmissionCheck {name} must then become Ready",) for name in found.checks)
+    code = "preempts" if found.victims else "hasQuota"
+    if not queued.is_waiting:
+        return replace(
+            kueue_finding(queued, code, clauses, status=Effect.CLEARED), summary=("Kueue would admit it",)
+        )
+    waits = kueue_finding(queued, code, clauses, status=Effect.WAITS)
+    if not queued.is_disputed:
+        return waits
+    doubt = ("Kueue says otherwise: its message may be old, or its Configuration decides",)
+    summary = ("ganger finds quota for it",)
+    return replace(waits, status=Effect.UNKNOWN, summary=summary, clauses=(*clauses, doubt), agrees=False)
+
+
+CHECK = QueueReservedCheck()

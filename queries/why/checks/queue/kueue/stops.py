@@ -1,0 +1,166 @@
+"""What stops a Workload before any figure of quota counts."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from ganger.domain.findings.commands import kubectl
+from ganger.domain.findings.edits import PutObject
+from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.wording import named, plural, so_many
+from ganger.domain.quota.answers import QueueStop
+from ganger.live.foreign.kueue import Kueue
+from ganger.live.read_kinds.kueue import (
+    CLUSTER_QUEUE,
+    KUEUE_GROUP,
+    KUEUE_KINDS,
+    KUEUE_WORKLOAD,
+    RESOURCE_FLAVOR,
+    WORKLOAD_PRIORITY_CLASS,
+)
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.queue.kueue.changes import other_queues, setting, with_priority_class
+from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
+
+_KINDS: Final = {each.kind.name: each for each in KUEUE_KINDS}
+
+
+class QueueStopsCheck(Check):
+    codes = (
+        "queue.objectMissing",
+        "queue.stopped",
+        "queue.namespaceNotSelected",
+        "queue.backoff",
+        "queue.admissionCheck",
+        "queue.deactivated",
+        "queue.notJudged",
+    )
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if (queued := queued_workload(case)) is None or queued.has_reservation:
+            return
+        for stop in queued.admission.stops:
+            if stop.cannot_tell:
+                yield _cannot_tell(queued, stop)
+            elif stop.cause != "finished":
+                yield _stopped(queued, stop)
+
+
+def _no_priority_class(queued: QueuedWorkload, name: str) -> Finding:
+    classes = queued.priority_classes
+    return kueue_finding(
+        queued,
+        "objectMissing",
+        [(f"WorkloadPriorityClass {name} does not exist, so Kueue makes no Workload",)],
+        [with_priority_class(queued, *each) for each in classes[:2]]
+        or [Remedy(kind="createObject", phrase=(f"create {WORKLOAD_PRIORITY_CLASS.kind.name} {name}",))],
+    )
+
+
+def _stopped(queued: QueuedWorkload, stop: QueueStop) -> Finding:
+    ref, own = Ref.of(f"{stop.kind}/{stop.name}"), queued.workload
+    match stop.cause:
+        case "deactivated":
+            workload = Ref("Workload", own.namespace, own.name)
+            phrase = ("set spec.active of ", workload, " to true")
+            remedy = setting("activate", phrase, KUEUE_WORKLOAD, own.key, (("spec", "active"), True))
+            clause: Phrase = (Kueue().given_up(own.name, "Deactivated"),)
+            return kueue_finding(queued, "deactivated", [clause], [remedy])
+        case "backoff":
+            return kueue_finding(queued, "backoff", list(_backoff(queued)), status=Effect.WAITS)
+        case "checkRefused":
+            status = Effect.WAITS if stop.value == "Retry" else None
+            return kueue_finding(queued, "admissionCheck", [(ref, f" says {stop.value}")], status=status)
+        case "checkInactive":
+            return kueue_finding(
+                queued, "admissionCheck", [(ref, " is not active, so its queue admits nothing")]
+            )
+        case "held":
+            phrase = ("set stopPolicy of ", ref, " to None")
+            remedy = setting(
+                "resumeQueue", phrase, _KINDS[stop.kind], stop.name, (("spec", "stopPolicy"), "None")
+            )
+            clause = (ref, f" has stopPolicy {stop.value}")
+            return kueue_finding(queued, "stopped", [clause], [remedy, *other_queues(queued)])
+        case "namespaceNotSelected":
+            return _not_selected(queued)
+        case _ if stop.kind == WORKLOAD_PRIORITY_CLASS.kind.name:
+            return _no_priority_class(queued, stop.name)
+        case _:
+            return _missing(queued, ref)
+
+
+def _backoff(queued: QueuedWorkload) -> Iterator[Phrase]:
+    status = (queued.manifest or {}).get("status") or {}
+    evicted = queued.condition("Evicted")
+    if evicted.get("reason") == "PodsReadyTimeout":
+        yield ("it was evicted, since its Pods were not ready in time (waitForPodsReady)",)
+    until = rfc3339(queued.workload.requeue_at_us or 0)
+    count = (status.get("requeueState") or {}).get("count")
+    yield (
+        f"it is requeued at {until}, after a backoff" + (f" ({so_many(count, 'eviction')})" if count else ""),
+    )
+
+
+def _not_selected(queued: QueuedWorkload) -> Finding:
+    queue, namespace = queued.queue, queued.workload.namespace
+    assert queue is not None
+    path = ("spec", "namespaceSelector")
+    if queue.namespace_selector is None:
+        clause = f"ClusterQueue {queue.name} has no namespaceSelector, so it admits no namespace"
+        phrase = f"let the namespaceSelector of ClusterQueue {queue.name} select all namespaces"
+        remedy = setting("selectNamespace", (phrase,), CLUSTER_QUEUE, queue.name, (path, {}))
+    else:
+        clause = f"the namespaceSelector of ClusterQueue {queue.name} does not match Namespace {namespace}"
+        remedy = Remedy(
+            kind="selectNamespace",
+            phrase=(f"give Namespace {namespace} the labels that ClusterQueue {queue.name} selects",),
+            commands=(
+                kubectl("get", "clusterqueue", queue.name, "-o", "jsonpath={.spec.namespaceSelector}"),
+            ),
+        )
+    return kueue_finding(queued, "namespaceNotSelected", [(clause,)], [remedy, *other_queues(queued)])
+
+
+def _missing(queued: QueuedWorkload, ref: Ref) -> Finding:
+    clauses: list[Phrase] = [(ref, " does not exist")]
+    create = Remedy(kind="createObject", phrase=("create ", ref))
+    if ref.kind == "LocalQueue":
+        known = sorted(
+            each.name for each in queued.objects.local_queues.values() if each.namespace == ref.namespace
+        )
+        clauses.append((f"its namespace has {named(known) or 'none'}",))
+    elif queued.queue is not None and ref.kind in ("ResourceFlavor", "AdmissionCheck"):
+        clauses.append((f"ClusterQueue {queued.queue.name} lists it, so it is inactive and admits nothing",))
+    if ref.kind == RESOURCE_FLAVOR.kind.name:
+        flavor = {"apiVersion": f"{KUEUE_GROUP}/v1beta2", "kind": ref.kind, "metadata": {"name": ref.name}}
+        create = Remedy(
+            kind=create.kind, phrase=create.phrase, edits=(PutObject(flavor),), subjects=(ref.subject,)
+        )
+    return kueue_finding(queued, "objectMissing", clauses, [*other_queues(queued), create])
+
+
+def _cannot_tell(queued: QueuedWorkload, stop: QueueStop) -> Finding:
+    ref = Ref.of(f"{stop.kind}/{stop.name}")
+    why = {
+        "unread": " was not read",
+        "cycle": f" is in a cycle of cohorts: {stop.value}",
+        "unknownPolicy": f" has {stop.field} {stop.value}, which ganger does not know",
+        "notModelled": f" has {stop.field} {stop.value}, which ganger does not model",
+        "cutOff": " shares its quota with so many jobs that ganger stopped before the turn of this one",
+    }
+    return Finding(
+        code="queue.notJudged",
+        status=Effect.UNKNOWN,
+        summary=("ganger cannot tell whether Kueue admits it",),
+        clauses=((ref, why[stop.cause]) if stop.name else (f"{plural(stop.kind)} were not read",),),
+        said=queued.said,
+        not_judged=(stop.field or stop.kind,),
+    )
+
+
+CHECK = QueueStopsCheck()

@@ -1,0 +1,79 @@
+"""All checks, by the names of their modules. Of equally grave findings, the first is the headline."""
+
+from functools import cache
+from importlib import import_module
+from typing import Final
+
+from ganger.domain.findings.finding import Stage
+from ganger.queries.why.checks.check import Check
+
+_MODULES: Final[dict[Stage, tuple[str, ...]]] = {
+    Stage.CONTROLLER: (
+        "deleted",
+        "ended",
+        "suspended",
+        "scaled_to_zero",
+        "no_job_yet",
+        "managed_elsewhere",
+        "not_understood",
+        "pods_not_made",
+    ),
+    Stage.QUEUE: (
+        "kueue.elsewhere",
+        "kueue.stops",
+        "kueue.turn",
+        "kueue.coverage",
+        "kueue.limits",
+        "kueue.topology",
+        "kueue.reserved",
+        "volcano",
+        "kai",
+        "held",
+    ),
+    Stage.CREATION: (
+        "namespace_terminating",
+        "service_account",
+        "priority_class",
+        "priority_mismatch",
+        "runtime_class",
+        "invalid_template",
+        "limit_range",
+        "pod_security",
+        "webhooks",
+        "quota_needs_resources",
+        "quota_exceeded",
+        "unknown_refusal",
+    ),
+    Stage.SCHEDULING: (
+        "scheduler_name",
+        "deadlock",
+        "missing_resource",
+        "not_tried",
+        "no_room",
+        "autoscaler",
+        "fits",
+        "room_ahead",
+    ),
+    Stage.BINDING: (
+        "claims",
+        "failed",
+        "short_gang",
+    ),
+    Stage.STARTUP: (
+        "rejected",
+        "lost_node",
+        "image",
+        "configuration",
+        "mount",
+        "runtime",
+        "crash",
+        "init_waits",
+        "under_way",
+    ),
+}
+
+
+@cache
+def checks_of(stage: Stage) -> tuple[Check, ...]:
+    """The `CHECK` of each module. They are imported late, since most commands need few stages."""
+    return tuple(import_module(f"{__package__}.{stage}.{name}").CHECK for name in _MODULES[stage])

@@ -1,0 +1,102 @@
+"""Runs the checks of all stages on a Case."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.finding import Effect, Finding, Stage
+from ganger.domain.findings.headline import headline_first
+from ganger.domain.kube.wording import plural
+from ganger.live.advising.unread_kinds import how_to_get
+from ganger.live.advising.unread_objects import NO_PODS, has_read_pods
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.registry import checks_of
+from ganger.queries.why.checks.started import has_started
+
+_PODS_NOT_READ: Final = Finding(
+    code="controller.podsNotRead",
+    status=Effect.UNKNOWN,
+    summary=("cannot tell whether it has Pods",),
+    clauses=((NO_PODS,), ("save them with `kubectl get pods -A -o yaml`, and give that file, too",)),
+)
+
+
+def findings_of(case: Case) -> list[Finding]:
+    """What all checks find, the headline first."""
+    checks = {stage: [each for each in checks_of(stage) if each.applies(case)] for stage in _stages_of(case)}
+    every = [check for some in checks.values() for check in some]
+    found = [finding for check in every if not check.is_last_resort for finding in check.run(case)]
+    for check in every:
+        if check.is_last_resort and not any(finding.holds for finding in found):
+            found += check.run(case)
+    unread = [finding for stage, some in checks.items() for finding in _not_read(case, stage, some)]
+    if _depends_on_unread_pods(case, found):
+        ahead = (replace(each, status=Effect.WOULD_BLOCK) for each in found if _is_ahead(each))
+        doubts = (each for each in found if (each.stage, each.status) == (Stage.CONTROLLER, Effect.UNKNOWN))
+        return [*doubts, _PODS_NOT_READ, *headline_first([*ahead, *unread])]
+    is_told = any(each.holds or each.not_judged or each.code == "startup.noStatus" for each in found)
+    if not is_told and not has_started(case, found):
+        found.insert(0, _nothing_found(case))
+    return headline_first([*found, *unread])
+
+
+def _depends_on_unread_pods(case: Case, found: Sequence[Finding]) -> bool:
+    """Whether no Pod was read, and only their absence would say that the job has not started."""
+    if case.forked_at is not None or has_read_pods(case.cluster, case.state):
+        return False
+    is_certain = any(each.holds and (each.said or not _is_about_absence(each)) for each in found)
+    is_elsewhere = any(each.code in ("controller.managedElsewhere", "queue.sentElsewhere") for each in found)
+    return not (is_certain or is_elsewhere or has_started(case, found))
+
+
+def _is_about_absence(finding: Finding) -> bool:
+    return finding.stage in (Stage.CREATION, Stage.SCHEDULING) or finding.code == "controller.podsNotMade"
+
+
+def _is_ahead(finding: Finding) -> bool:
+    """Whether it would stop Pods that are still to be made."""
+    return finding.status is Effect.WOULD_BLOCK or (finding.needs_change and finding.stage is Stage.CREATION)
+
+
+def _stages_of(case: Case) -> list[Stage]:
+    """The stages that can hold the job. The checks of the others are not even imported."""
+    state, job = case.state, case.job
+    if state.observed is not None or state.read_objects:
+        return list(Stage)
+    can_hold = {
+        Stage.CONTROLLER: bool(job.parts),
+        Stage.QUEUE: any(group.foreign for group in job.groups),
+        Stage.CREATION: bool(job.parts),
+        Stage.STARTUP: any(pod.bound_to is not None for pod in job.pods),
+    }
+    return [stage for stage in Stage if can_hold.get(stage, True)]
+
+
+def _nothing_found(case: Case) -> Finding:
+    """For what has not started, although no check finds what holds it."""
+    unit = case.unit
+    stands = "it has no Pods" if unit is None else unit.logged.note
+    return Finding(
+        code=f"{Stage.SCHEDULING if case.job.pending else Stage.CONTROLLER}.nothingFound",
+        status=Effect.UNKNOWN,
+        summary=("ganger found no cause",),
+        clauses=((stands,),),
+    )
+
+
+def _not_read(case: Case, stage: Stage, checks: Sequence[Check]) -> Iterator[Finding]:
+    """One finding for all kinds that the checks of a stage lack."""
+    unread = list(
+        dict.fromkeys(kind.kind for each in checks for kind in each.reads if not case.has_read(kind))
+    )
+    if unread:
+        kinds = ", ".join(plural(kind.name) for kind in unread)
+        has_some = any(case.state.read_objects.get(kind.qualified) for kind in unread)
+        yield Finding(
+            code=f"{stage}.notRead",
+            status=Effect.UNKNOWN,
+            summary=(f"{kinds} were not {'all ' if has_some else ''}read",),
+            clauses=((how_to_get(case.state, unread),),),
+        )

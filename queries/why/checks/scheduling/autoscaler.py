@@ -1,0 +1,68 @@
+"""What Cluster Autoscaler or Karpenter said of the Pods that fit no node."""
+
+from collections.abc import Iterable
+from typing import Final
+
+from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.kube.times import SECOND
+from ganger.domain.state.objects import Pod
+from ganger.live.reporters import cluster_autoscaler, karpenter
+from ganger.live.reporters.scale_up import ScaleUpAnswer
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
+
+_PATIENCE_US: Final = 900 * SECOND
+"""After this time, both autoscalers give up a node that has not registered."""
+
+
+class Autoscaler(Check):
+    codes = ("scheduling.nodeComing", "scheduling.noScaleUp")
+
+    def run(self, case: Case) -> Iterable[Finding]:
+        answers = scale_up_answers(case)
+        if not answers or case.placement is None or case.placement.cause is None:
+            return ()
+        return findings_for(case, ((pod, self._fault(case, answer)) for pod, answer in answers))
+
+    def _fault(self, case: Case, answer: ScaleUpAnswer) -> PodFault:
+        who, said = answer.autoscaler, answer.said
+        if answer.coming:
+            late = ("the node is overdue: it has not come within 15 minutes",)
+            is_late = case.now - said.last > _PATIENCE_US
+            return PodFault(
+                self.codes[0],
+                "must wait for a new node",
+                ((f"{who} {answer.coming}",), *([late] if is_late else [])),
+                advice("wait", f"read the log of {who}" if is_late else "wait until the new node is ready"),
+                said,
+                Effect.WAITS,
+            )
+        why = "; ".join(each.why for each in answer.obstacles) or "it finds no node that would help"
+        remedies = [each.remedy for each in answer.obstacles] or [
+            f"give {who} a kind of node that suits the Pods"
+        ]
+        return PodFault(
+            self.codes[1],
+            "cannot get a new node",
+            ((f"{who} adds no node: {why}",),),
+            tuple(Remedy(kind="scaleUp", phrase=(each,)) for each in remedies),
+            said,
+        )
+
+
+def scale_up_answers(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
+    """The last answer to each Pod without a node. On a changed copy of the cluster, none holds any more."""
+    if case.forked_at is not None or case.state.observed is None:
+        return []
+    found = []
+    for pod in unbound_pods(case):
+        answers = (
+            cluster_autoscaler.answer_in(said) or karpenter.answer_in(said) for said in case.said(pod.uid)
+        )
+        if answer := next(filter(None, answers), None):
+            found.append((pod, answer))
+    return found
+
+
+CHECK = Autoscaler()

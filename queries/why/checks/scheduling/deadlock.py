@@ -1,0 +1,189 @@
+"""Half-started jobs, each of which holds what another one needs.
+
+The test is that of the banker's algorithm. Whatever is not half-started is taken to end some day. So is each
+job that could then get all its Pods. The jobs that are left can never complete.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+from weakref import WeakKeyDictionary
+
+from ganger.domain.findings.commands import kubectl_delete
+from ganger.domain.findings.edits import DeleteObject, Edit
+from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.phrase import few_of
+from ganger.domain.kube.readable_amounts import readable, scarce_first
+from ganger.domain.kube.resources import PODS
+from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.live.jobs.view import JobView
+from ganger.queries.lookup.jobs import job_of
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.pod_faults import advice, pods_needed
+from ganger.queries.why.checks.scheduling.autoscaler import scale_up_answers
+from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+
+_SERVICES: Final = ("DaemonSet", "Deployment", "ReplicaSet", "ReplicationController", "StatefulSet")
+"""The Pods of these kinds do not wait for each other."""
+
+_HALF_STARTED: Final[WeakKeyDictionary[State, tuple[int, list[JobView]]]] = WeakKeyDictionary()
+"""The half-started jobs, and the position for which that holds. All of them ask for the same list."""
+
+
+class Deadlock(Check):
+    codes = ("scheduling.deadlock",)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        job = case.job
+        if not _is_half_started(job) or _can_complete(FreeRoom(case.state), job):
+            return
+        own = {pod.key for pod in job.pods}
+        others = [each for each in _half_started(case) if own.isdisjoint(pod.key for pod in each.pods)]
+        room = FreeRoom(case.state, is_empty=True)
+        stuck = _never_complete(room, [job, *others]) if others else []
+        if not stuck or stuck[0] is not job or any(answer.coming for _, answer in scale_up_answers(case)):
+            return
+        rivals = [each for each in stuck[1:] if _is_held_by(room, job, each) and _is_held_by(room, each, job)]
+        rivals.sort(key=lambda each: (len(each.bound), each.ref))
+        victims = _way_out(room, job, rivals)
+        if not victims or _can_preempt([job, *rivals]):
+            return
+        requested = sorted(
+            {name for pod in job.pending for name, _ in pod.spec.shape.requests}, key=scarce_first
+        )
+        resource = next((name for name in requested if room.places(job.pending, name) < _lacks(job)), PODS)
+        names = few_of((each.ref,) for each in rivals)
+        held, theirs = (
+            _amount(resource, job.bound),
+            _amount(resource, [pod for each in rivals for pod in each.bound]),
+        )
+        yield Finding(
+            code=self.codes[0],
+            status=Effect.BLOCKS,
+            summary=("it is in a deadlock with ", *names),
+            clauses=(
+                (f"it holds {held} {resource}, and needs room for {so_many(_lacks(job), 'more Pod')}",),
+                (
+                    *names,
+                    f" {number_of(len(rivals), 'holds', 'hold')} {theirs} and cannot get all Pods either",
+                ),
+                ("no job ends, if its Pods wait for each other",),
+            ),
+            remedies=(
+                _deletion(victims),
+                *advice("useGangs", "schedule these jobs as gangs, so that none starts in part"),
+            ),
+            resource=resource,
+        )
+
+
+def _lacks(job: JobView) -> int:
+    return (pods_needed(job) or len(job.bound) + len(job.pending)) - len(job.bound)
+
+
+def _is_half_started(job: JobView) -> bool:
+    """A Pod that has succeeded shows that the Pods of its job can end alone."""
+    if job.ref.kind in _SERVICES or not job.bound or not 0 < _lacks(job) <= len(job.pending):
+        return False
+    return not any(
+        pod.phase == "Succeeded" or pod.deletion or pod.spec.gates or (pod.nominated and not pod.node)
+        for pod in job.pods
+    )
+
+
+def _half_started(case: Case) -> list[JobView]:
+    state = case.state
+    position, jobs = _HALF_STARTED.get(state, (-1, []))
+    if position != state.position:
+        first = (next(iter(state.pending_of(entity)), None) for entity in state.queue.entities.values())
+        refs = {
+            job_of(case.cluster, state, pod) for pod in first if pod and pod.manifest not in (case.made or ())
+        }
+        views = (replace(case, ref=ref).job for ref in sorted(refs) if ref.kind not in ("Pod", *_SERVICES))
+        jobs = list(filter(_is_half_started, views))
+        _HALF_STARTED[state] = state.position, jobs
+    return jobs
+
+
+def _can_complete(room: FreeRoom, job: JobView) -> bool:
+    return room.places(job.pending) >= _lacks(job)
+
+
+def _never_complete(room: FreeRoom, jobs: list[JobView]) -> list[JobView]:
+    """Those of `jobs` that are left, in their order. `room` begins empty, and ends with their Pods."""
+    for job in jobs:
+        room.take(job.bound)
+    while done := {job.ref: job for job in jobs if _can_complete(room, job)}:
+        jobs = [job for job in jobs if job.ref not in done]
+        for job in done.values():
+            room.take(job.bound, -1)
+    return jobs
+
+
+def _is_held_by(room: FreeRoom, job: JobView, holder: JobView) -> bool:
+    """Whether `holder` has, on a node that `job` could use, a resource that `job` is short of."""
+    nodes = {node for pod in {pod.spec: pod for pod in job.pending}.values() for node in room.nodes_for(pod)}
+    wanted = {name for pod in job.pending for name, _ in pod.spec.shape.requests}
+    short = {name for name in wanted if room.places(job.pending, name) < _lacks(job)} or wanted
+    return any(pod.node in nodes and any(map(pod.spec.shape.requested, short)) for pod in holder.bound)
+
+
+def _way_out(room: FreeRoom, job: JobView, rivals: Sequence[JobView]) -> list[JobView]:
+    """The rivals that must go so that `job` completes; none if it does not even without all of them."""
+    for rival in rivals:
+        room.take(rival.bound, -1)
+    is_enough, victims = _can_complete(room, job), []
+    for rival in reversed(rivals):
+        room.take(rival.bound)
+        if is_enough and not _can_complete(room, job):
+            room.take(rival.bound, -1)
+            victims.append(rival)
+    for victim in victims:
+        room.take(victim.bound)
+    return victims
+
+
+def _can_preempt(jobs: Sequence[JobView]) -> bool:
+    lowest = {job.ref: min(pod.spec.priority for pod in job.bound) for job in jobs}
+    return any(
+        pod.spec.preemption_policy != "Never" and pod.spec.priority > priority
+        for job in jobs
+        for pod in job.pending[:1]
+        for ref, priority in lowest.items()
+        if ref != job.ref
+    )
+
+
+def _amount(resource: str, pods: Sequence[Pod]) -> str:
+    return readable(
+        resource, sum(1 if resource == PODS else pod.spec.shape.requested(resource) for pod in pods)
+    )
+
+
+def _deletion(victims: Sequence[JobView]) -> Remedy:
+    edits: list[Edit] = []
+    commands = []
+    for job in victims:
+        top = job.parts[0] if job.parts else None
+        if top is not None and top.declared is not None and top.manifest is not None:
+            edits.append(DeleteObject(top.declared.name, top.ref.key))
+            commands.append(kubectl_delete(top.ref, group=top.declared.kind.group))
+        else:
+            edits += (DeleteObject("Pod", pod.key) for pod in job.pods)
+    return Remedy(
+        kind="delete",
+        phrase=(
+            "delete ",
+            *few_of((job.ref,) for job in victims),
+            ", and submit again when this job has ended",
+        ),
+        edits=tuple(edits),
+        subjects=tuple(job.ref.subject for job in victims),
+        commands=tuple(commands) if len(commands) == len(victims) else (),
+    )
+
+
+CHECK = Deadlock()

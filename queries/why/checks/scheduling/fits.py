@@ -1,0 +1,108 @@
+"""Pods that wait although ganger finds room for them, and what may decide that ganger does not judge."""
+
+from collections.abc import Iterator
+
+from ganger.domain.explaining.figures import FITS_NOW, CauseKind
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.live.advising.not_judged import UNREAD_NODES, may_decide, not_judged_for
+from ganger.live.advising.unjudged_reasons import are_fixed_phrases, kind_of_reason, unread_behind
+from ganger.live.advising.unread_kinds import about_unread, unread_kinds
+from ganger.live.advising.unread_objects import unread_nodes
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.dry_run import Doubt
+from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.queue.by_objects import is_held_by_gang_queue
+from ganger.queries.why.checks.scheduling.placement_words import its_pods
+
+
+class FitsOrNotJudged(Check):
+    codes = ("scheduling.fitsNow", "scheduling.fits", "scheduling.nodesChosen", "scheduling.notJudged")
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        unit = case.unit
+        if unit is None or unit.is_logged:
+            return
+        if unit.standing is Standing.FITS:
+            if not is_held_by_gang_queue(case):
+                yield _fits(case, unit)
+        elif unit.standing is Standing.UNKNOWN and unit.dry_run.unread is not None:
+            yield _cannot_tell(case, unit, unit.dry_run.unread)
+        elif unit.standing is Standing.REFUSED and (doubt := _doubt_of_refusal(unit)) is not None:
+            yield _cannot_tell(case, unit, doubt)
+
+
+def _fits(case: Case, unit: SchedulingUnit) -> Finding:
+    """ganger would start it: the scheduler has refused it, or not tried it since something changed."""
+    assert unit.dry_run.opinion is not None
+    room, number, agrees = unit.dry_run.opinion.room, len(case.job.pending), unit.dry_run.agrees
+    if len(unit.pods) == 1 < number and (places := unit.dry_run.opinion.decision.bindings):
+        room = f"the first Pod fits on {places[0].node}"
+    code, summary, clauses = "fits", its_pods(case, number, "is not bound yet", "are not bound yet"), [room]
+    if awaited := unit.dry_run.opinion.awaited:
+        code, clauses, agrees = "nodesChosen", [f"{room}, but {awaited}"], agrees or None
+    elif (doubt := _doubt_of_room(unit, room)) is not None:
+        return _cannot_tell(case, unit, doubt, agrees=None if unit.dry_run.unread_fields else agrees or None)
+    elif unit.dry_run.refused_then:
+        code, summary = (
+            "fitsNow",
+            its_pods(case, number, "was refused, but fits now", "were refused, but fit now"),
+        )
+        clauses = [f"{FITS_NOW}: {room}", f"{unit.scheduler} has not tried it since"]
+    return Finding(
+        code=f"scheduling.{code}",
+        status=Effect.WAITS,
+        summary=summary,
+        clauses=tuple((each,) for each in clauses),
+        said=unit.reported.said,
+        agrees=agrees,
+    )
+
+
+def _doubt_of_room(unit: SchedulingUnit, room: str) -> Doubt | None:
+    state, pods, reasons = unit.state, unit.pods, unit.reported.unjudged_reasons
+    if not state.others_decide:
+        return None
+    names = tuple(
+        not_judged_for(
+            unit.cluster, state, pods, unit.group, refused_then=unit.dry_run.refused_then, copy=unit.trial
+        )
+    )
+    unread = [*unread_kinds(state, pods), *unread_behind(state, ", ".join(reasons))]
+    fits, to_read = f"{room} by what ganger judges", f". {about_unread(state, unread)}" if unread else ""
+    if fields := unit.dry_run.unread_fields:
+        return Doubt(f"{fits}, but {fields.text}{to_read}", (*fields.names, *names))
+    if reasons:
+        names = tuple(dict.fromkeys((kind_of_reason(reasons[0]).value, *names)))
+        says = f"says: {', '.join(reasons)}" if are_fixed_phrases(reasons) else "gives a reason of its own"
+        return Doubt(f"{fits}, but its scheduler {says}{to_read}", names)
+    return Doubt(f"{fits}, but {may_decide(names)}{to_read}", names) if names else None
+
+
+def _doubt_of_refusal(unit: SchedulingUnit) -> Doubt | None:
+    if not unit.state.others_decide:
+        return None
+    if (nodes := unread_nodes(unit.cluster, unit.state)) is not None:
+        return Doubt(nodes.text, (UNREAD_NODES,))
+    if not unit.dry_run.agrees and CauseKind.PLUGIN in map(kind_of_reason, unit.reported.unjudged_reasons):
+        text = "its scheduler names a plugin or an extender that ganger does not judge"
+        return Doubt(text, (CauseKind.PLUGIN.value,))
+    return None
+
+
+def _cannot_tell(case: Case, unit: SchedulingUnit, doubt: Doubt, *, agrees: bool | None = None) -> Finding:
+    pods = its_pods(case, len(case.job.pending), "has no node", "have no node")
+    is_untried = unit.reported.refusal is None and unit.standing is Standing.FITS
+    return Finding(
+        code="scheduling.notJudged",
+        status=Effect.UNKNOWN,
+        summary=(*pods, " yet" if is_untried else ", and ganger cannot tell why"),
+        clauses=((doubt.text,),),
+        said=unit.reported.said,
+        agrees=agrees,
+        not_judged=doubt.names,
+        repeats=("scheduling.noScheduler",) if is_untried else (),
+    )
+
+
+CHECK = FitsOrNotJudged()

@@ -1,0 +1,188 @@
+"""A resource that is not merely busy: its devices are unhealthy, or no node has it at all."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from difflib import get_close_matches
+from typing import Final, NamedTuple
+from weakref import WeakKeyDictionary
+
+from ganger.domain.findings.edits import ChangeObject, Manifest
+from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.kube.readable_amounts import scarce_first
+from ganger.domain.kube.resources import amounts_of
+from ganger.domain.kube.wording import named
+from ganger.domain.state.objects import NodeRecord, Pod
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.pod_faults import advice, of_its_pods
+from ganger.queries.why.checks.scheduling.autoscaler import scale_up_answers
+from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+from ganger.queries.why.checks.scheduling.unplaced_pods import unplaced_pods, with_other_spec
+from ganger.worker.cluster import Cluster
+
+_SIMILAR: Final = 0.8
+"""By difflib. `nvidia.com/gpus` is that near to `nvidia.com/gpu`, and `amd.com/gpu` is not."""
+
+_CAPACITIES: Final[WeakKeyDictionary[Cluster, dict[str, tuple[NodeRecord, dict[str, int]]]]] = (
+    WeakKeyDictionary()
+)
+"""By node: a record of it in the log, and its capacity then. All jobs and all forks ask for the same."""
+
+
+class _Lack(NamedTuple):
+    code: str
+    clauses: tuple[str, ...]
+    remedies: tuple[Remedy, ...]
+
+
+class MissingResource(Check):
+    codes = (
+        "scheduling.devicesUnhealthy",
+        "scheduling.devicePluginGone",
+        "scheduling.resourceMisspelt",
+        "scheduling.resourceAbsent",
+    )
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if not case.state.node_records:
+            return
+        told: set[str] = set()
+        for unplaced in unplaced_pods(case):
+            asked = {name for spec in {pod.spec for pod in unplaced.pods} for name, _ in spec.shape.requests}
+            for resource in sorted(asked - told, key=scarce_first):
+                if "/" not in resource or case.state.devices.class_for(resource) is not None:
+                    continue
+                pods = [pod for pod in unplaced.pods if pod.spec.shape.requested(resource)]
+                lack = self._lack(case, resource, pods)
+                if lack is None or not _holds_job(case, pods) or _is_node_coming(case):
+                    continue
+                told.add(resource)
+                yield Finding(
+                    code=lack.code,
+                    status=unplaced.status,
+                    summary=(f"{of_its_pods(case, len(pods))} cannot get {resource}",),
+                    clauses=tuple((clause,) for clause in lack.clauses),
+                    remedies=lack.remedies,
+                    resource=resource,
+                )
+
+    def _lack(self, case: Case, resource: str, pods: Sequence[Pod]) -> _Lack | None:
+        totals = case.state.nodes.totals()
+        is_offered = totals.get(resource, (0, 0))[0] > 0
+        if is_offered and case.state.observed is None:
+            return None  # a simulated device does not fail
+        room = FreeRoom(case.state)
+        before = room.places(pods, resource)
+        if before == len(pods):
+            return None
+        nodes = room.nodes_for(pods[0]) if is_offered else case.state.nodes.names()
+        allocatable = {node: case.state.nodes.facts(node).allocatable.get(resource) for node in nodes}
+        reported = {node: int(amount) for node, amount in allocatable.items() if amount is not None}
+        capacities = _capacities(case, list(reported), resource)
+        unhealthy = {node: lost for node in reported if (lost := capacities[node] - reported[node]) > 0}
+        for node, lost in unhealthy.items():
+            room.give(node, resource, lost)
+        if unhealthy and (not is_offered or room.places(pods, resource) > before):
+            return self._unhealthy(resource, unhealthy, sum(capacities[node] for node in unhealthy))
+        # A Pod that selects no nodes is kept from those with the resource by their taints, not by a plugin.
+        selects = bool(pods[0].spec.shape.node_selector) or pods[0].spec.shape.required is not None
+        if reported and not any(reported.values()) and (selects or not is_offered):
+            return self._none_reported(case, resource, list(reported), is_offered=is_offered)
+        if is_offered:
+            return None
+        offered = [
+            name for name, (has, _) in totals.items() if has and not pods[0].spec.shape.requested(name)
+        ]
+        return self._absent(case, resource, pods, offered)
+
+    def _unhealthy(self, resource: str, lost: Mapping[str, int], capacity: int) -> _Lack:
+        def heal(node: Manifest) -> None:
+            node["status"]["allocatable"][resource] = node["status"]["capacity"][resource]
+
+        remedy = Remedy(
+            kind="repairDevices",
+            phrase=(f"repair the devices or restart the device plugin on {named(lost)}",),
+            edits=tuple(ChangeObject("Node", node, heal) for node in lost),
+            subjects=tuple(f"Node/{node}" for node in lost),
+        )
+        clauses = (
+            f"{sum(lost.values())} of {capacity} {resource} are unhealthy on {named(lost)}",
+            "they count as capacity, but are not allocatable",
+        )
+        return _Lack(self.codes[0], clauses, (remedy,))
+
+    def _none_reported(self, case: Case, resource: str, nodes: Sequence[str], *, is_offered: bool) -> _Lack:
+        """A node without devices can report 0, too. Only its labels tell it from one that has lost them."""
+        none = (
+            f"no {'suitable ' if is_offered else ''}node has {resource}: its capacity is 0 on {named(nodes)}"
+        )
+        labelled = [node for node in nodes if _tell_of(case.state.nodes.facts(node).labels, resource)]
+        if not labelled:
+            remedy = f"add a node with {resource}, or check the device plugin if one has devices"
+            clauses = none, "no label tells of such devices there"
+            return _Lack(self.codes[3], clauses, advice("addNodes", remedy))
+        clauses = (
+            none,
+            f"the labels of {named(labelled)} tell of devices, so the device plugin seems to be gone",
+        )
+        remedy = f"restart the device plugin and check the driver on {named(labelled)}"
+        return _Lack(self.codes[1], clauses, advice("repairDevices", remedy))
+
+    def _absent(self, case: Case, resource: str, pods: Sequence[Pod], offered: Sequence[str]) -> _Lack:
+        by_lower = {name.lower(): name for name in sorted(offered)}
+        near = get_close_matches(resource.lower(), by_lower, 1, _SIMILAR)
+        meant = by_lower[near[0]] if near else None
+
+        def rename(spec: Manifest) -> None:
+            for container in (*(spec.get("containers") or ()), *(spec.get("initContainers") or ())):
+                for part in ("requests", "limits"):
+                    amounts = (container.get("resources") or {}).get(part) or {}
+                    if (amount := amounts.pop(resource, None)) is not None and meant:
+                        amounts[meant] = amount
+
+        absent = f"no node has a resource called {resource}"
+        if meant:
+            remedy = with_other_spec(
+                case, "renameResource", f"with {meant} in place of {resource}", pods, rename
+            )
+            return _Lack(self.codes[2], (absent, f"the nearest name that nodes have is {meant}"), (remedy,))
+        install = advice("addNodes", f"add nodes with {resource}, or install its device plugin")
+        without = with_other_spec(case, "dropRequest", f"without {resource}", pods, rename)
+        return _Lack(self.codes[3], (absent,), (*install, without))
+
+
+def _tell_of(labels: Mapping[str, str], resource: str) -> bool:
+    """Whether labels such as `nvidia.com/gpu.present` or `cloud.google.com/gke-accelerator` name devices."""
+    words = resource.rpartition("/")[2], "accelerator"
+    keys = (key for key, value in labels.items() if value not in ("false", "0"))
+    return any(word in key for key in keys for word in words)
+
+
+def _holds_job(case: Case, pods: Sequence[Pod]) -> bool:
+    """A gang can reach its minimum without some of its Pods."""
+    job = case.job
+    return job.needed is None or job.wanted is None or job.wanted - len(pods) < job.needed
+
+
+def _is_node_coming(case: Case) -> bool:
+    return any(answer.coming for _, answer in scale_up_answers(case))
+
+
+def _capacities(case: Case, nodes: Sequence[str], resource: str) -> dict[str, int]:
+    known, made = _CAPACITIES.setdefault(case.cluster, {}), case.made or {}
+    found: dict[str, int] = {}
+    unread: dict[int, NodeRecord] = {}
+    for node in nodes:
+        record, (then, capacity) = case.state.node_records[node], known.get(node, (None, {}))
+        if then == record and record.manifest not in made:
+            found[node] = capacity.get(resource, 0)
+        else:
+            unread[record.manifest] = record
+    for position, manifest in case.manifests_at(list(unread)).items():
+        record, capacity = unread[position], amounts_of((manifest.get("status") or {}).get("capacity") or {})
+        found[record.key] = capacity.get(resource, 0)
+        if position not in made:
+            known[record.key] = record, capacity
+    return found
+
+
+CHECK = MissingResource()

@@ -1,0 +1,87 @@
+"""Pods that were tried and refused: no node has room, the attempt failed, or victims have to end first."""
+
+from collections.abc import Iterator
+
+from ganger.domain.explaining.figures import CauseKind, VerdictKind
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.kube.wording import so_many
+from ganger.domain.state.conditions import was_refused
+from ganger.domain.state.objects import POD_GROUP
+from ganger.domain.state.queue import LastOutcome
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+from ganger.queries.why.checks.scheduling.placement_words import about_cause, cause_clauses, its_pods
+
+_OF_GATES = (CauseKind.GATES, CauseKind.MINIMUM, CauseKind.MISSING_GROUP, CauseKind.QUOTA)
+
+
+class NoRoom(Check):
+    codes = (
+        *(f"scheduling.{kind}" for kind in CauseKind if kind not in _OF_GATES),
+        "scheduling.error",
+        "scheduling.preemption",
+    )
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        unit = case.unit
+        if unit is None or unit.standing is not Standing.REFUSED:
+            return
+        if any(map(was_refused, unit.pods)):
+            return  # there was room: the stage `binding` has the cause
+        told, number = unit.analysis, _refused_pods(case, unit)
+        code, status = str(CauseKind.PLUGIN if told.cause is None else told.cause.kind), Effect.BLOCKS
+        summary, clauses = its_pods(case, number, "does not fit", "do not fit"), cause_clauses(told)
+        victims = () if told.preemption is None else told.preemption.victims
+        if told.verdict is VerdictKind.SCHEDULER_ERROR:
+            code = "error" if code == CauseKind.PLUGIN else code
+            summary = its_pods(case, number, "cannot be scheduled", "cannot be scheduled")
+        elif _preempts(unit):
+            code, status = "preemption", Effect.WAITS
+            summary = its_pods(case, number, "waits for a preemption", "wait for a preemption")
+            lower = f"there is room once {so_many(len(victims), 'Pod')} of lower priority made way"
+            awaited = "its victims have not ended yet" if told.awaited else lower
+            clauses = (*clauses, (awaited,)) if victims else clauses
+        if (system := unit.reported.system) is not None and not system.schedules and unit.reported.admitted:
+            clauses = (*clauses, (f"{system.system} has admitted it",))
+        found = Finding(
+            code=f"scheduling.{code}",
+            status=status,
+            summary=summary,
+            clauses=clauses,
+            said=unit.reported.said,
+            agrees=None if unit.is_logged else unit.dry_run.agrees,
+            held_by_others=_is_held_by_others(case, unit),
+        )
+        yield about_cause(found, told)
+
+
+def _preempts(unit: SchedulingUnit) -> bool:
+    if unit.is_logged:
+        return unit.entity is not None and unit.entity.verdict is LastOutcome.WAITING
+    return unit.analysis.verdict is VerdictKind.WAITING_ON_PREEMPTION
+
+
+def _is_held_by_others(case: Case, unit: SchedulingUnit) -> bool | None:
+    """Whether empty nodes have enough places for it. Devices are not among the resources of a node."""
+    state, group, cause, needed = case.state, unit.group, unit.analysis.cause, 1
+    if cause is None or cause.kind is CauseKind.PLUGIN:
+        return None
+    if cause.kind in (CauseKind.MEMBERS, CauseKind.VOLUMES):
+        return False
+    if group is not None and group.kind == POD_GROUP and group.parent is None:
+        needed = max(group.min_count - len(state.members_of(group.key).bound), 1)
+    return state.has_claims(unit.pods) or FreeRoom(state, is_empty=True).places(unit.pods) >= needed
+
+
+def _refused_pods(case: Case, unit: SchedulingUnit) -> int:
+    """The Pods that wait with it. Of single Pods, the equal ones and those that were refused, too."""
+    own, shapes = {pod.key for pod in unit.pods}, {pod.spec.shape for pod in unit.pods}
+    return sum(
+        pod.key in own or (not pod.spec.gates and (pod.spec.shape in shapes or pod.condition is not None))
+        for pod in case.job.pending
+    )
+
+
+CHECK = NoRoom()

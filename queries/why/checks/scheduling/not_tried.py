@@ -1,0 +1,113 @@
+"""Pods that the scheduler does not try: they have gates, or lack members, their group or a claim."""
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.explaining.next_try import missing_below, next_step_of
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.phrase import Phrase
+from ganger.domain.kube.wording import named
+from ganger.domain.state.queue import OWN_PLUGIN, Lane
+from ganger.live.advising.same_cause import causes_in
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.stored import condition_of, needs_no_room, stored_workload
+from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.pod_faults import advice
+from ganger.queries.why.checks.scheduling.placement_words import its_pods
+
+
+class NotTried(Check):
+    codes = (
+        "scheduling.gates",
+        "scheduling.minimum",
+        "scheduling.missingGroup",
+        "scheduling.missingClaim",
+        "scheduling.refusedTopology",
+        "scheduling.inLine",
+    )
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        unit = case.unit
+        if unit is None:
+            return
+        if unit.standing is Standing.GATED:
+            yield _gated(case, unit)
+        elif unit.standing is Standing.UNTRIED and unit.entity is not None:
+            yield Finding(
+                code="scheduling.inLine",
+                status=Effect.WAITS,
+                summary=its_pods(case, len(case.job.pending), "was not tried yet", "were not tried yet"),
+                clauses=((next_step_of(case.state, unit.entity, case.now),),),
+            )
+        elif unit.standing is Standing.DONE and not case.job.parts and not case.job.pods:
+            yield from _without_pods(case, unit)
+        elif unit.standing is Standing.HELD and unit.group is not None:
+            quorum = unit.logged.quorum
+            if quorum is not None and quorum.created and missing_below(case.state, unit.group):
+                exist = f"{quorum.created} of {quorum.min_count} Pods exist"
+                found = _finding(unit, "minimum", ("it has too few Pods",), (exist,))
+                yield replace(found, status=Effect.WOULD_BLOCK, repeats=("queue.notAdmitted",))
+
+
+def _without_pods(case: Case, unit: SchedulingUnit) -> Iterator[Finding]:
+    why = "no Pod names it as its group"
+    if needs_no_room(case):
+        return
+    if (workload := stored_workload(case)) and condition_of(workload, "Admitted").get("status") == "True":
+        why = "Kueue has admitted it, but no job was found that owns this Workload and would make its Pods"
+    yield _finding(unit, "minimum", ("it has no Pods",), (why,))
+
+
+def _gated(case: Case, unit: SchedulingUnit) -> Finding:
+    entity, waiting = unit.entity, len(unit.pods)
+    assert entity is not None, "what is gated is in the queue"
+    if not unit.is_logged and not unit.reported.has_own_gates and unit.reported.claim_gate is not None:
+        lacks = its_pods(case, waiting, "lacks a claim", "lack a claim")
+        return _finding(unit, "missingClaim", lacks, (unit.reported.claim_gate.text,))
+    stands = next_step_of(case.state, entity, case.now)
+    if entity.hold is not None and entity.hold.lane is Lane.INCOMPLETE:
+        if entity.hold.plugin == OWN_PLUGIN and case.state.group_of(entity.name) is not None:
+            found = _finding(unit, "refusedTopology", ("ganger cannot honour its topology",), (stands,))
+            instead = (
+                "require one node label for the whole gang, or make the topology a preferred or soft one"
+            )
+            return replace(found, remedies=advice("fixTopology", instead))
+        if entity.hold.plugin == OWN_PLUGIN:
+            found = _finding(unit, "minimum", ("its minimum cannot be read",), (stands,))
+            return replace(
+                found, remedies=advice("fixMinimum", "correct it in the Pods and in their template")
+            )
+        unread = ", or it is not among the objects that were read" if case.state.others_decide else ""
+        return _finding(unit, "missingGroup", ("a group of it is missing",), (f"{stands}{unread}",))
+    if gates := sorted({gate for pod in unit.pods for gate in pod.spec.gates}):
+        gated = sum(bool(pod.spec.gates) for pod in case.job.pending)
+        summary = its_pods(case, gated or waiting, "has scheduling gates", "have scheduling gates")
+        whole = () if entity.is_pod else ((stands,),)
+        found = _finding(unit, "gates", summary, *whole, (f"nothing has removed {named(gates)}",))
+        return replace(found, held_by_others=None)
+    cause = unit.logged.cause
+    below = () if cause is None else ((f"{cause.path[-1].rpartition('/')[2]}: ", *cause.phrase),)
+    if (cause is not None and cause.kind is CauseKind.RESOURCE_CLAIMS) or entity.is_pod:
+        lacks = its_pods(case, waiting, "lacks a claim", "lack a claim")
+        return _finding(unit, "missingClaim", lacks, *(below or ((stands,),)))
+    return _finding(unit, "minimum", ("it has too few Pods",), (stands,), *below)
+
+
+def _finding(unit: SchedulingUnit, cause: str, summary: Phrase, *clauses: Phrase) -> Finding:
+    """A scheduler that blames the nodes or a quota has tried it, so it has found another cause."""
+    is_said = unit.reported.refusal is not None and not causes_in(unit.reported.messages)
+    agrees = (unit.reported.holder is not None or unit.dry_run.refused_then) if is_said else None
+    return Finding(
+        code=f"scheduling.{cause}",
+        status=Effect.BLOCKS,
+        summary=summary,
+        clauses=clauses,
+        said=unit.reported.said,
+        agrees=True if unit.reported.has_own_gates and unit.state.others_decide else agrees,
+    )
+
+
+CHECK = NotTried()

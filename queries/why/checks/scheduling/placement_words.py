@@ -1,0 +1,51 @@
+"""Words that several checks of placement share."""
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.explaining.analysis import Analysis
+from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.findings.finding import Finding
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.wording import number_of
+from ganger.queries.why.case.case import Case
+
+_WHY_NONE_IS_FREE: Final = (
+    "scheduling.deadlock",
+    "scheduling.devicesUnhealthy",
+    "scheduling.devicePluginGone",
+    "scheduling.resourceMisspelt",
+    "scheduling.resourceAbsent",
+)
+
+
+def its_pods(case: Case, number: int, one: str, many: str) -> Phrase:
+    """`2 of its 6 Pods do not fit`, where `one` is `does not fit` and `many` is `do not fit`."""
+    if case.ref.kind == POD.name:
+        return (f"it {one}",)
+    total = max(case.job.wanted or 0, sum(not pod.terminal for pod in case.job.pods))
+    if number < total:
+        return (f"{number} of its {total} Pods {number_of(number, one, many)}",)
+    return (number_of(number, f"its Pod {one}", f"its {number} Pods {many}"),)
+
+
+def cause_clauses(told: Analysis) -> tuple[Phrase, ...]:
+    """What decided a refusal. Without a cause, that is the message of the plugin."""
+    if told.cause is None:
+        return ((told.summary or told.note,),)
+    return told.cause.clauses
+
+
+def about_cause(finding: Finding, told: Analysis) -> Finding:
+    """`finding` with the objects of the cause. Another check may know why a resource is short."""
+    if (cause := told.cause) is None:
+        return finding
+    is_bare_shortage = cause.kind is CauseKind.RESOURCES and len(finding.clauses) == 1
+    return replace(
+        finding,
+        objects=tuple(map(Ref.of, cause.objects)),
+        resource=cause.resource,
+        repeats=_WHY_NONE_IS_FREE if is_bare_shortage else (),
+    )

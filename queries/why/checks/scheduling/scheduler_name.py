@@ -1,0 +1,116 @@
+"""A schedulerName that no scheduler serves. A scheduler does not register, so only its work shows it."""
+
+from collections.abc import Iterator, Mapping
+from difflib import get_close_matches
+from typing import Final
+from weakref import WeakKeyDictionary
+
+from ganger.domain.findings.edits import Manifest
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.kube.ages import duration
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import named
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.live.verdicts import GATED
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.pod_faults import advice
+from ganger.queries.why.checks.scheduling.unplaced_pods import UnplacedPods, unplaced_pods, with_other_spec
+
+_PATIENCE_US: Final = 300 * SECOND
+"""A scheduler that works has said something of some Pod by then."""
+
+_AT_WORK: Final[WeakKeyDictionary[State, tuple[int, dict[str, int]]]] = WeakKeyDictionary()
+"""When each scheduler was last seen at work, as of a position. It takes a look at every Pod."""
+
+
+class UnservedScheduler(Check):
+    codes = ("scheduling.noScheduler",)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        told: set[str] = set()
+        for unplaced in unplaced_pods(case):
+            for name in sorted({pod.spec.scheduler for pod in unplaced.pods} - told):
+                if not _is_served(case, name, unplaced):
+                    told.add(name)
+                    yield self._finding(case, name, unplaced)
+
+    def _finding(self, case: Case, name: str, unplaced: UnplacedPods) -> Finding:
+        pods = [pod for pod in unplaced.pods if pod.spec.scheduler == name]
+        state, status = case.state, unplaced.status
+        if state.observed is None:
+            served = sorted(state.config.scheduler_names)
+            summary = f"no scheduler is called {name}"
+            clauses = [f"schedulerName is {name}, and this cluster has only {named(served)}"]
+        else:
+            served = sorted({*_at_work(state), *state.schedules, DEFAULT_SCHEDULER} - {name})
+            waited = case.now - min(pod.created_us for pod in pods)
+            summary = f"no scheduler called {name} seems to run"
+            which = "since this job came" if name in _at_work(state) else "that was read"
+            clauses = [f"schedulerName is {name}, which has bound or refused no Pod {which}"]
+            if unplaced.is_ahead:
+                status, summary = Effect.UNKNOWN, f"nothing shows that a scheduler called {name} runs"
+            elif waited < _PATIENCE_US:
+                status, summary = Effect.WAITS, f"no scheduler called {name} has answered yet"
+                clauses.append(f"after {duration(waited)}, it may be absent or only slow")
+            else:
+                clauses.append(f"it has said nothing of this job for {duration(waited)}")
+        other = next(iter(get_close_matches(name, served, 1, 0.8)), None)
+        other = other or (DEFAULT_SCHEDULER if DEFAULT_SCHEDULER in served else served[0])
+
+        def rename(spec: Manifest) -> None:
+            if spec.get("schedulerName", DEFAULT_SCHEDULER) == name:
+                spec["schedulerName"] = other
+
+        remedies = (
+            with_other_spec(case, "changeScheduler", f"with schedulerName {other}", pods, rename),
+            *advice("startScheduler", f"install or start the scheduler {name}"),
+        )
+        return Finding(
+            code=self.codes[0],
+            status=status,
+            summary=(summary,),
+            clauses=tuple((clause,) for clause in clauses),
+            remedies=() if status is Effect.UNKNOWN else remedies,
+        )
+
+
+def _is_served(case: Case, name: str, unplaced: UnplacedPods) -> bool:
+    state, job = case.state, case.job
+    if state.observed is None:
+        return name in state.config.scheduler_names
+    if name in (DEFAULT_SCHEDULER, *state.schedules) or any(
+        _was_tried(pod) for pod in job.pending if pod.spec.scheduler == name
+    ):
+        return True
+    # Some systems answer in the group of a gang alone. A plan or a copy does not have these answers.
+    if any(group.foreign or group.condition for group in job.groups) and (
+        unplaced.is_ahead or case.forked_at is not None or case.refusal is not None
+    ):
+        return True
+    last, since = _at_work(state).get(name), min(pod.created_us for pod in unplaced.pods)
+    return last is not None and (unplaced.is_ahead or last >= since or case.now - since < _PATIENCE_US)
+
+
+def _at_work(state: State) -> Mapping[str, int]:
+    position, last = _AT_WORK.get(state, (-1, {}))
+    if position != state.position:
+        last = {}
+        for pod in filter(_was_tried, state.pods.values()):
+            at = max(
+                pod.created_us,
+                pod.started_us or 0,
+                pod.condition.since if pod.condition and not pod.node else 0,
+            )
+            last[pod.spec.scheduler] = max(at, last.get(pod.spec.scheduler, 0))
+        _AT_WORK[state] = state.position, last
+    return last
+
+
+def _was_tried(pod: Pod) -> bool:
+    return pod.node is not None or (pod.condition is not None and pod.condition.reason != GATED)
+
+
+CHECK = UnservedScheduler()

@@ -1,0 +1,126 @@
+"""Whether a job has started, and how many of its Pods have come how far.
+
+A job has started if the Pods that it needs run their main containers, or have succeeded. That needs proof:
+a Pod that is bound, and of which no fault is known, is only under way.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from ganger.domain.findings.finding import Effect, Finding, Stage
+from ganger.domain.findings.shown import JobCounts
+from ganger.domain.state.objects import Group, Pod
+from ganger.live.read_kinds.pod_status import trouble_of
+from ganger.live.reporters.kubelet import containers_in
+from ganger.queries.why.case.case import Case
+
+_OF_SOME_PODS: Final = (Stage.CREATION, Stage.SCHEDULING)
+"""What holds Pods at these stages does not count once a gang has its minimum."""
+_CANNOT_TELL: Final = ("queue.sentElsewhere", "controller.podsNotRead")
+
+
+def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
+    """Whether enough Pods run, and no stage holds the job; None if ganger cannot tell."""
+    job = case.job
+    facts = job.parts[0].facts if job.parts else None
+    if facts is not None and facts.has_ended:
+        return facts.succeeded is not None
+    if ended := next((each for each in findings if each.code == "queue.finished"), None):
+        return not ended.holds
+    if any(each.code in _CANNOT_TELL for each in findings):
+        return None
+    holding = {finding.stage for finding in findings if finding.holds}
+    if not holding.issubset(_OF_SOME_PODS):
+        return False
+    if job.pods and all(pod.phase == "Succeeded" for pod in job.pods) and not job.missing:
+        return Stage.CREATION not in holding
+    if holding and not (job.needed or _is_gang(case)):
+        return False
+    if case.once(enough_run):
+        return True
+    if any(each.code == "startup.noStatus" for each in findings):
+        return None
+    is_known = job.needed is not None or job.pods or job.groups
+    return False if is_known or any(each.status is Effect.WOULD_BLOCK for each in findings) else None
+
+
+def runs(case: Case, pod: Pod) -> bool:
+    """Whether the main containers of `pod` run. The phase is proof unless their statuses say otherwise."""
+    if pod.phase != "Running":
+        return False
+    status = trouble_of(case.state, pod)
+    return status is None or all(each.is_init or each.works(case.now) for each in containers_in(status))
+
+
+def enough_run(case: Case) -> bool:
+    """A terminating Pod does not stand in for its replacement."""
+    is_replaced = bool(case.job.parts) and case.job.needed is not None
+    return _has_enough(case, lambda pod: runs(case, pod) and not (is_replaced and pod.deletion is not None))
+
+
+def enough_are_bound(case: Case) -> bool:
+    return _has_enough(case, lambda pod: True)
+
+
+def _has_enough(case: Case, counts: Callable[[Pod], bool]) -> bool:
+    """Whether the job needs no more than those of its bound Pods that count."""
+    job = case.job
+    good = {pod.key for pod in job.bound if counts(pod)}
+    if job.needed is not None:
+        return len(good) >= job.needed
+    if _has_only_members(case):
+        has_minimum = all(_has_minimum(case, group, good) for group in job.groups)
+        if not has_minimum or _is_gang(case):
+            return has_minimum
+    return not job.pending and 0 < len(good) == len(job.bound)
+
+
+def _has_only_members(case: Case) -> bool:
+    return bool(case.job.groups) and all(pod.group is not None for pod in case.job.pending)
+
+
+def _is_gang(case: Case) -> bool:
+    """Whether the minimums of its groups say how many Pods are enough."""
+    job = case.job
+    has_minimums = all(group.min_count > 1 or not job.parts for group in job.groups)
+    return job.needed is None and has_minimums and _has_only_members(case)
+
+
+def _has_minimum(case: Case, group: Group, good: set[str]) -> bool:
+    """Members that have succeeded count."""
+    children = case.state.forest.tree(group).children
+    if children:
+        return sum(_has_minimum(case, child.group, good) for child in children) >= group.min_count
+    members = (pod for pod in case.job.pods if pod.group == group.key)
+    return sum(pod.phase == "Succeeded" or pod.key in good for pod in members) >= max(group.min_count, 1)
+
+
+def plainly_runs(case: Case) -> bool:
+    """Whether all its Pods run or have succeeded, and nothing hints at another one. It needs no check."""
+    job, state = case.job, case.state
+    if not job.pods or job.missing:
+        return False
+    for pod in job.pods:
+        if pod.phase != "Succeeded" and not (runs(case, pod) and pod.node in state.node_records):
+            return False
+    for part in job.parts:
+        if case.said(part.uid) or (part.facts is not None and (part.facts.suspended or part.facts.failed)):
+            return False
+    sizes = Counter(pod.group for pod in job.pods)
+    leaves = (leaf for root in job.groups for leaf in state.leaves_of(root.kind, root.key))
+    return all(sizes[leaf] >= state.groups[leaf].min_count for leaf in leaves)
+
+
+def counts_of(case: Case) -> JobCounts:
+    job = case.job
+    ref = job.parts[0].ref if job.parts else case.ref
+    return JobCounts(
+        kind=ref.kind,
+        namespace=ref.namespace,
+        name=ref.name,
+        wanted=job.wanted,
+        created=sum(not pod.terminal for pod in job.pods),
+        bound=len(job.bound),
+        running=sum(runs(case, pod) for pod in job.bound),
+    )

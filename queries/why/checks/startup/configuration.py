@@ -1,0 +1,39 @@
+"""A ConfigMap, a Secret or one of their keys is missing. ganger knows that from the kubelet alone."""
+
+from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.phrase import Ref
+from ganger.live.reporters import kubelet
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.pod_faults import PodFault, advice
+from ganger.queries.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
+
+
+class MissingConfiguration(StartupCheck):
+    codes = ("startup.configMissing", "startup.configInvalid")
+
+    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+        container = next((each for each in stuck.containers if each.waits == kubelet.CONFIG_ERROR), None)
+        said = stuck.quote(container.waits, container.message) if container else stuck.setup_failure(case)
+        missing = kubelet.missing_config(said.message) if said else None
+        if missing is None:
+            if container is None:
+                return None
+            why = f"the kubelet cannot make the configuration of {container_named(container)}"
+            remedy = advice(
+                "fixTemplate", "correct the env, the mounts or the securityContext of the container"
+            )
+            return PodFault(self.codes[1], "cannot create a container", ((why,),), remedy, said)
+        source = Ref(missing.kind, case.ref.namespace, missing.name) if missing.name else f"a {missing.kind}"
+        user = container_named(container) if container else "a volume"
+        lacks = f"has no key {missing.key}" if missing.key else "does not exist"
+        change = f"add the key {missing.key} to " if missing.key else "create "
+        return PodFault(
+            self.codes[0],
+            f"cannot start without a {'key of a ' if missing.key else ''}{missing.kind}",
+            ((source, f" {lacks}, and {user} needs it"),),
+            (Remedy(kind="create", phrase=(change, source, ", or correct the name in the template")),),
+            said,
+        )
+
+
+CHECK = MissingConfiguration()

@@ -1,0 +1,60 @@
+"""A container fails soon after its start, and has not shown since that it works."""
+
+from typing import Final
+
+from ganger.domain.findings.commands import kubectl
+from ganger.domain.findings.finding import Effect
+from ganger.live.reporters import kubelet
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.pod_faults import PodFault, advice
+from ganger.queries.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
+
+_RESTARTED: Final = "it was restarted, and has not yet outlasted its last run"
+
+
+class CrashAtStart(StartupCheck):
+    codes = ("startup.crashed", "startup.initFailed")
+
+    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+        if stuck.status.get("reason") or stuck.pod.disruption is not None:
+            return None  # it was ended from outside
+        container = next((each for each in stuck.containers if _is_crashing(case, stuck, each)), None)
+        if container is None or (ended := container.failure or container.before) is None:
+            return None
+        name = container_named(container)
+        logs = kubectl("logs", stuck.pod.name, "-c", container.name, namespace=stuck.pod.namespace)
+        said = stuck.quote(container.waits or ended.reason, ended.message or container.message)
+        if ended.reason == kubelet.OOM_KILLED:
+            why, remedy = (
+                "ran out of memory (OOMKilled)",
+                advice("fixTemplate", f"raise the memory limit of {name}"),
+            )
+        elif hook := kubelet.failed_hook(case.said(stuck.pod.uid)):
+            why, said = "was ended, since a postStart hook failed", hook
+            remedy = advice("fixTemplate", "correct the postStart hook")
+        else:
+            why = "ends again and again" if ended.code < 0 else f"ended with exit code {ended.code}"
+            remedy = advice("readLogs", f"read the log of {name}, and correct what it reports", logs)
+        is_init = container.is_init and not stuck.is_sidecar(case, container)
+        return PodFault(
+            self.codes[is_init],
+            "failed in an init container" if is_init else "crashed at the start",
+            ((f"{name} {why}",), *([] if container.failure else [(_RESTARTED,)])),
+            remedy,
+            said,
+            Effect.BLOCKS if container.failure or container.restarts > 1 else Effect.WAITS,
+            since=container.began,
+        )
+
+
+def _is_crashing(case: Case, stuck: StuckPod, container: kubelet.ContainerReport) -> bool:
+    if container.is_init:
+        is_plain = container.has_crashed and not stuck.is_sidecar(case, container)
+        return is_plain or (container.has_crashed and not container.works(case.now))
+    is_suspect = container.has_crashed or (
+        container.before is not None and not container.waits and not container.failure
+    )
+    return is_suspect and not container.works(case.now)
+
+
+CHECK = CrashAtStart()

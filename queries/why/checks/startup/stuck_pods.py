@@ -1,0 +1,100 @@
+"""The Pods that have a node and do not run. Their state decides whether a warning still counts."""
+
+from abc import abstractmethod
+from collections.abc import Iterable, Mapping
+from typing import Any, NamedTuple
+
+from ganger.domain.findings.finding import Effect, Finding, Quoted
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.resources import is_sidecar
+from ganger.domain.state.objects import Pod
+from ganger.live.read_kinds.pod_status import trouble_of
+from ganger.live.reporters.kubelet import KUBELET, ContainerReport, containers_in, setup_failure
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.pod_faults import PodFault, findings_for, pods_needed
+from ganger.queries.why.checks.started import enough_run, runs
+
+
+class StuckPod(NamedTuple):
+    """A Pod and its kept `status`, which is empty while its containers are being pulled or created.
+
+    `is_retried`: it is the first failure in its place, and the Pod that replaces it is on a node.
+    """
+
+    pod: Pod
+    status: Mapping[str, Any]
+    is_retried: bool = False
+
+    @property
+    def ref(self) -> Ref:
+        return Ref.of(self.pod.subject)
+
+    @property
+    def containers(self) -> Iterable[ContainerReport]:
+        return containers_in(self.status)
+
+    def quote(self, reason: str, message: str) -> Quoted | None:
+        """What the kubelet wrote into the status, which has no time of its own."""
+        since = self.pod.started_us or self.pod.created_us
+        return (
+            Quoted(by=KUBELET, reason=reason, message=message, since=since, last=since) if message else None
+        )
+
+    def setup_failure(self, case: Case) -> Quoted | None:
+        """The warning about its volumes or its sandbox, if no container has come further than that."""
+        is_further = any(each.is_running or each.waits or each.failure for each in self.containers)
+        return None if is_further or self.pod.phase != "Pending" else setup_failure(case.said(self.pod.uid))
+
+    def is_sidecar(self, case: Case, container: ContainerReport) -> bool:
+        spec = case.manifests_at([self.pod.manifest])[self.pod.manifest]["spec"]
+        return any(
+            is_sidecar(each)
+            for each in spec.get("initContainers") or ()
+            if each.get("name") == container.name
+        )
+
+
+class StartupCheck(Check):
+    """A check of each Pod that has a node and does not run."""
+
+    def run(self, case: Case) -> Iterable[Finding]:
+        faults = (
+            (each.pod, fault._replace(status=Effect.WAITS) if each.is_retried else fault)
+            for each in case.once(_stuck_pods)
+            if (fault := self.fault(case, each)) is not None
+        )
+        return findings_for(case, faults)
+
+    @abstractmethod
+    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+        """None if the Pod does not have the fault of this check."""
+
+
+def container_named(container: ContainerReport) -> str:
+    return f"{'init ' if container.is_init else ''}container {container.name}"
+
+
+def _stuck_pods(case: Case) -> list[StuckPod]:
+    """Empty if enough Pods run. A failed Pod counts until another one runs in its place."""
+    job = case.job
+    facts = job.parts[0].facts if job.parts else None
+    if facts is not None and facts.succeeded is not None:
+        return []
+    present = [pod for pod in job.pods if pod.deletion is None and pod.phase != "Succeeded"]
+    held = (pod for pod in present if pod.bound_to is not None and not runs(case, pod))
+    every = [StuckPod(pod, trouble_of(case.state, pod) or {}) for pod in held]
+    if facts is not None and facts.failed is not None:
+        return sorted(every, key=lambda each: each.pod.terminal)
+    if case.once(enough_run):
+        return []
+    stuck, failed = ([each for each in every if each.pod.terminal is ended] for ended in (False, True))
+    needed = pods_needed(job)
+    if needed is None:
+        return stuck if any(pod.phase != "Failed" for pod in job.pods) else failed
+    failed.sort(key=lambda each: (-each.pod.created_us, each.pod.key))
+    missing = max(needed - sum(not pod.terminal for pod in present), 0)
+    newest = max((each.pod.created_us for each in stuck), default=-1)
+    replaced = [each for each in failed[missing:] if each.pod.created_us <= newest][: len(stuck)]
+    is_first = len(failed) <= missing + len(stuck)
+    return stuck + failed[:missing] + [each._replace(is_retried=is_first) for each in replaced]

@@ -1,0 +1,91 @@
+"""A Pod is bound, nothing is known to be wrong with it, and it does not run yet."""
+
+from typing import Final
+
+from ganger.domain.findings.commands import kubectl_on
+from ganger.domain.findings.finding import Effect, Quoted
+from ganger.live.advising.unread_objects import is_list
+from ganger.live.reporters import kubelet
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.pod_faults import PodFault, advice
+from ganger.queries.why.checks.started import enough_are_bound
+from ganger.queries.why.checks.startup import (
+    configuration,
+    crash,
+    image,
+    init_waits,
+    lost_node,
+    mount,
+    runtime,
+)
+from ganger.queries.why.checks.startup.stuck_pods import StartupCheck, StuckPod
+
+_AWAITED: Final = {
+    "startup.noWord": "the kubelet",
+    "startup.sidecarNotStarted": "a sidecar",
+    "startup.pulling": "an image",
+    "startup.creating": "containers to be created",
+}
+_OF_FAULTS: Final = tuple(
+    each.CHECK for each in (lost_node, image, configuration, mount, runtime, crash, init_waits)
+)
+
+
+class UnderWay(StartupCheck):
+    """It takes every Pod that no other check explains, so an unknown fault is never an all-clear."""
+
+    codes = (*_AWAITED, "startup.noStatus")
+
+    def applies(self, case: Case) -> bool:
+        """While Pods lack nodes, that is the news. No kubelet runs on a copy of the cluster."""
+        return case.forked_at is None and enough_are_bound(case)
+
+    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+        pod, events = stuck.pod, case.said(stuck.pod.uid)
+        if pod.terminal or any(check.fault(case, stuck) for check in _OF_FAULTS):
+            return None
+        starting = (each for each in stuck.containers if each.is_init and each.is_running)
+        if sidecar := next((each for each in starting if not each.has_passed_probe), None):
+            why = f"sidecar {sidecar.name} has not passed its startup probe"
+            said = kubelet.failed_startup_probe(events)
+            return _waits("startup.sidecarNotStarted", stuck, why, sidecar.began, said)
+        if pull := kubelet.pull_under_way(events):
+            return _waits("startup.pulling", stuck, "the kubelet pulls an image", pull.since, pull)
+        if pod.started_us is not None or stuck.status:
+            why = "the kubelet creates the containers, pulls their images, or waits for a postStart hook"
+            return _waits("startup.creating", stuck, why, pod.started_us or 0, next(iter(events), None))
+        if _lacks_statuses(case, stuck):
+            why = "bound; cannot tell whether it runs, since the source has no status from the kubelet"
+            return PodFault(
+                "startup.noStatus", "may not run", ((why,),), status=Effect.UNKNOWN, names_nodes=True
+            )
+        bound = pod.created_us if pod.condition is None or is_list(case.state) else pod.condition.since
+        return _waits("startup.noWord", stuck, "there is no word from the kubelet", bound, None)
+
+
+def _waits(code: str, stuck: StuckPod, why: str, since: int, said: Quoted | None) -> PodFault:
+    remedy = advice(
+        "wait", "wait; if it takes too long, read the Events of the Pod", kubectl_on("describe", stuck.ref)
+    )
+    return PodFault(
+        code,
+        f"must wait for {_AWAITED[code]}",
+        ((why,),),
+        remedy,
+        said,
+        Effect.WAITS,
+        names_nodes=True,
+        since=since,
+    )
+
+
+def _lacks_statuses(case: Case, stuck: StuckPod) -> bool:
+    """An audit policy can leave out what kubelets write, and a file can be stripped of statuses."""
+    if (observed := case.state.observed) is None:
+        return False
+    position = stuck.pod.manifest
+    status = case.manifests_at([position])[position].get("status") or {}
+    return "audit" in observed.source.split() or not status.get("phase")
+
+
+CHECK = UnderWay()

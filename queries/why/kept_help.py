@@ -1,0 +1,144 @@
+"""What would help, the same every time: the search has a number of tries, and its result is kept."""
+
+import time
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from typing import Final, Generic, NamedTuple, TypeVar
+
+from msgspec.structs import replace
+
+from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.errors import Refused
+from ganger.domain.findings.edits import Edit
+from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.phrase import sees_all
+from ganger.domain.kube.kinds import Kind
+from ganger.queries.bounded_store import BoundedStore
+from ganger.queries.times.moments import Moment
+from ganger.queries.why.answer.explanation import Explanation, HelpfulChange
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.question import until, why
+from ganger.queries.why.remedies.proving import Remedied
+from ganger.worker.cluster import Cluster
+
+MOST_KEPT: Final = 32
+
+LONGEST_S: Final = 50.0
+"""Protects a server from tries that are very slow. What ends for this reason is not kept."""
+
+T = TypeVar("T")
+
+
+def served_budget(deadline: float | None, unwanted: Callable[[], bool]) -> SearchBudget | None:
+    """As `until`, but a number of tries also ends after LONGEST_S."""
+    end = time.monotonic() + LONGEST_S
+    return until(deadline, lambda: time.monotonic() >= end or unwanted())
+
+
+class KeptAnswers(Generic[T]):
+    """The MOST_KEPT answers that were used last. Threads can share it."""
+
+    def __init__(self) -> None:
+        self._answers: BoundedStore[T] = BoundedStore(MOST_KEPT)
+
+    def get(
+        self, key: Hashable | None, find: Callable[[Callable[[], bool]], T], unwanted: Callable[[], bool]
+    ) -> T:
+        """The answer that is kept for `key`, or else that of `find`. Nothing is kept for the key None.
+
+        `find` gets a function that tells it to stop: after LONGEST_S, or when the answer is `unwanted`. Such
+        an answer is not kept.
+        """
+        if (known := self._answers.get(key)) is not None:
+            self._answers.put(key, known)
+            return known
+        end = time.monotonic() + LONGEST_S
+
+        def stop() -> bool:
+            return time.monotonic() >= end or unwanted()
+
+        answer = find(stop)
+        if key is not None and not stop():
+            self._answers.put(key, answer)
+        return answer
+
+
+class HelpQuestion(NamedTuple):
+    """An object at a moment; None is now."""
+
+    kind: Kind
+    key: str
+    at: Moment | None
+
+
+class FoundHelp(NamedTuple):
+    """An explanation, and the remedies in it with their edits written out."""
+
+    explanation: Explanation
+    remedies: list[Remedy]
+
+
+class KeptHelp:
+    """Explains the objects of `cluster`, and keeps what would have helped them at past moments."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self._kept: KeptAnswers[Remedied] = KeptAnswers()
+
+    def why(
+        self,
+        question: HelpQuestion,
+        unwanted: Callable[[], bool],
+        level: int = 1,
+        sees: Callable[[str], bool] = sees_all,
+    ) -> FoundHelp:
+        """The explanation with what would help. The search ends if it is `unwanted`. Raises as `why`."""
+        kind, key, at = question
+        position, now = at or (None, None)
+        keeper = _OneSearch(self._kept, at, unwanted)
+        explanation = why(
+            self.cluster, kind, key, position=position, now=now, level=level, budget=keeper, sees=sees
+        )
+        return FoundHelp(explanation, keeper.remedies)
+
+
+class _OneSearch:
+    """The HelpKeeper of one question. Afterwards, it has the `remedies` of the answer."""
+
+    def __init__(
+        self, answers: KeptAnswers[Remedied], at: Moment | None, unwanted: Callable[[], bool]
+    ) -> None:
+        self._answers, self._at, self._unwanted = answers, at, unwanted
+        self.remedies: list[Remedy] = []
+
+    def kept(self, case: Case, find: Callable[[SearchBudget], Remedied]) -> Remedied:
+        def search(stop: Callable[[], bool]) -> Remedied:
+            budget = SearchBudget(None, stop)
+            budget.fit_to(case.state)
+            found = find(budget)
+            return found._replace(findings=[_written_out(case, each) for each in found.findings])
+
+        answer = self._answers.get(self._at and (case.ref, self._at), search, self._unwanted)
+        self.remedies = answer.remedies
+        return answer
+
+
+def _written_out(case: Case, finding: Finding) -> Finding:
+    """`finding` with whole manifests in place of each Rewrite. They can be shown, and refer to no State."""
+    return replace(
+        finding, remedies=tuple(replace(each, edits=_plain(case, each)) for each in finding.remedies)
+    )
+
+
+def _plain(case: Case, remedy: Remedy) -> tuple[Edit, ...]:
+    try:
+        return tuple(case.trial().edit(remedy.edits))
+    except Refused:  # they change Pods that do not exist yet
+        return ()
+
+
+def change_names(changes: Sequence[HelpfulChange]) -> Iterator[str]:
+    """What each change is called in a URL: its kind, and `delete.2` for the second one of a kind."""
+    kinds = [each.kind for each in changes]
+    for index, kind in enumerate(kinds):
+        earlier = kinds[:index].count(kind)
+        yield f"{kind}.{earlier + 1}" if earlier else kind

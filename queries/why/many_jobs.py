@@ -1,0 +1,33 @@
+"""The Cases of many jobs at one moment. They share a copy of the State, and the findings of equal jobs."""
+
+from functools import cached_property
+
+from ganger.domain.findings.finding import Finding
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.state.reducer import given_back
+from ganger.domain.state.state import State
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.equal_jobs import EqualJobs
+from ganger.queries.why.trial.second_opinion import SharedCopy
+from ganger.worker.cluster import Cluster
+
+
+class ManyJobs:
+    """`state` must not change."""
+
+    def __init__(self, cluster: Cluster, state: State, now: int) -> None:
+        self._cluster, self._state, self._now = cluster, state, now
+        self._shared, self._equal = SharedCopy(cluster, state, now), EqualJobs()
+
+    def case_of(self, ref: Ref) -> Case:
+        return Case(self._cluster, self._state, self._now, ref, shared=self._shared)
+
+    def checked(self, case: Case) -> tuple[Case, list[Finding]]:
+        """The findings of a job, and the Case that they are about."""
+        if case.waits_for_other_schedulers:
+            return self._given_back.checked(self._given_back.case_of(case.ref))
+        return case, self._equal.findings_of(case)
+
+    @cached_property
+    def _given_back(self) -> "ManyJobs":
+        return ManyJobs(self._cluster, given_back(self._state), self._now)

@@ -1,0 +1,197 @@
+"""`why`: builds the Case of a job, a group or a Pod, runs the checks of all stages, and makes the answer."""
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import TypeAlias
+
+from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.explaining.figures import VerdictKind
+from ganger.domain.findings.phrase import Audience, Listed, Ref, phrase, sees_all
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD, Kind
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.state import State
+from ganger.queries.lookup.deleted import before_deletion, deletion_of_job
+from ganger.queries.observed_preemptions import preemption_of_pod
+from ganger.queries.past.gaps import naming_gaps, not_watched_at
+from ganger.queries.past.past_cluster import PastCluster
+from ganger.queries.waiting.wait import wait_of
+from ganger.queries.why.answer.concluding import conclusions_of
+from ganger.queries.why.answer.conclusions import Conclusions, Status, explanation_of
+from ganger.queries.why.answer.explanation import AppliedRules, Explanation
+from ganger.queries.why.answer.status import first_of
+from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
+from ganger.queries.why.checks.runner import findings_of
+from ganger.queries.why.remedies.proving import HelpKeeper, with_remedies
+from ganger.queries.why.trial.second_opinion import entity_of
+from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import record_of
+
+_Budget: TypeAlias = SearchBudget | HelpKeeper | None
+
+
+def why(
+    cluster: Cluster,
+    kind: Kind,
+    key: str,
+    *,
+    position: int | None = None,
+    now: int | None = None,
+    level: int = 1,
+    budget: _Budget = None,
+    sees: Callable[[str], bool] = sees_all,
+) -> Explanation:
+    """Why the object is placed, waits or is deleted, as of `position` (None: the newest).
+
+    `level` is the level of detail; from 2 on the attempt is repeated. With a `budget`, from level 1 on,
+    remedies are tested and searched for. Queue states and backoffs are those at `now` in microseconds; the
+    default is the time of the last event, or the current time for the newest position. Findings name only
+    subjects that the reader `sees`. Raises NotFound if the log has no such object up to there, Expired if the
+    log does not reach `position`, and from level 2 on PluginError if a plugin of another package is enabled
+    and cannot be used.
+    """
+
+    def takes_long(state: State) -> bool:
+        record = record_of(state, kind.name, key)
+        waits = isinstance(record, Pod | Group) and entity_of(state, record) is not None
+        return level > 1 or (waits and budget is not None)
+
+    with _moment(cluster, position, now, takes_long) as (state, at):
+        concluded = _about_object(PastCluster(cluster, state, at), kind, key, level, budget)
+        return _shown(cluster, state, at, concluded, sees)
+
+
+def why_job(
+    cluster: Cluster,
+    ref: Ref,
+    *,
+    position: int | None = None,
+    now: int | None = None,
+    level: int = 1,
+    budget: _Budget = None,
+    sees: Callable[[str], bool] = sees_all,
+) -> Explanation:
+    """Why the job `ref` has not started; if it is deleted, first why it waited until then.
+
+    The other arguments are those of `why`.
+    """
+    with _moment(cluster, position, now, lambda state: True) as (state, at):
+        return _shown(cluster, state, at, _about_job(Case(cluster, state, at, ref, level), budget), sees)
+
+
+def until(deadline: float | None, unwanted: Callable[[], bool] = lambda: False) -> SearchBudget | None:
+    """A budget with a `deadline` in seconds, which also ends when it is `unwanted`; None for 0 seconds.
+
+    Without a deadline it is a number of tries, so that the answer is the same on every machine.
+    """
+    if deadline is None:
+        return SearchBudget(None, unwanted)
+    if deadline <= 0:
+        return None
+    end = time.monotonic() + deadline
+    return SearchBudget(stop=lambda: time.monotonic() >= end or unwanted())
+
+
+@contextmanager
+def _moment(
+    cluster: Cluster, position: int | None, now: int | None, takes_long: Callable[[State], bool]
+) -> Iterator[tuple[State, int]]:
+    """A State and the time. A quick answer is made under the lock, and any other on a copy."""
+    cluster.read_beginning()
+    if position is not None:
+        state = cluster.state_at(position)
+        at = state.at if now is None else now
+    else:
+        with cluster.lock:
+            cluster.refresh()
+            at = cluster.clock.now() if now is None else now
+            if cluster.state.observed is None and not takes_long(cluster.state):
+                yield cluster.state, at
+                return
+            state = cluster.state.fork(share_pods=False)
+    if state.observed is None and cluster.state.observed is None:
+        yield state, at
+        return
+    with naming_gaps(cluster.log, at):
+        yield state, at
+
+
+def _shown(
+    cluster: Cluster, state: State, now: int, concluded: Conclusions, sees: Callable[[str], bool]
+) -> Explanation:
+    audience = Audience(concluded.analysis.object.namespace or "", sees)
+    if state.observed is None:
+        return explanation_of(concluded, audience)
+    gaps, rules = not_watched_at(cluster.log, now), AppliedRules.of(state.observed.version)
+    return explanation_of(concluded, audience, not_watched=gaps, rules=rules)
+
+
+def _checked(case: Case, budget: _Budget = None) -> Conclusions:
+    case = case.for_its_scheduler()
+    return conclusions_of(case, with_remedies(case, findings_of(case), budget))
+
+
+def _about_job(case: Case, budget: _Budget) -> Conclusions:
+    """Of a deleted job, the findings begin with those of its last wait."""
+    cluster, now = case.cluster, _checked(case, budget)
+    deleted = first_of(now.findings, "controller.deleted")
+    began = None if deleted is None else deletion_of_job(cluster.log, case.ref, case.state.position)
+    if deleted is None or began is None or began.position <= cluster.log.begins_after():
+        return now
+    before = _checked(Case(cluster, cluster.state_at(began.position - 1), began.at, case.ref, case.level))
+    now = replace(now, findings=(*(each for each in before.findings if each.holds), deleted))
+    if case.record is not None:
+        return now
+    status = replace(now.status, verdict=VerdictKind.DELETED, since=rfc3339_micro(began.at))
+    return replace(now, status=status, before=before)
+
+
+def _about_object(past: PastCluster, kind: Kind, key: str, level: int, budget: _Budget = None) -> Conclusions:
+    kind = _kind_in_log(past.state, kind, key)
+    if (record := record_of(past.state, kind.name, key)) is None:
+        return _about_deleted(past, kind, key, level)
+    if kind.name not in SCHEDULED_KINDS:
+        return Conclusions.of(past.analysis(kind, record))
+    return _checked(Case(past.cluster, past.state, past.now, Ref.of(f"{kind.name}/{key}"), level), budget)
+
+
+def _about_deleted(past: PastCluster, kind: Kind, key: str, level: int) -> Conclusions:
+    """A deleted Pod or group has the findings of its last wait."""
+    analysis, last = past.gone(kind, key)
+    if last is None:
+        return Conclusions.of(analysis)
+    before, note = _last_wait(last, kind, key, level), phrase(analysis.note)
+    if (evicted := before.analysis.evicted) is not None:
+        note = (*note, ", preempted by ", Listed.of(evicted.by))
+    lost = None
+    if kind is POD and past.state.observed is not None:
+        lost = preemption_of_pod(past.cluster, past.state, analysis.object.subject, analysis.object.uid)
+    status = replace(Status.of(analysis), notes=(note, lost.phrase if lost else ()))
+    started = False if kind.name in SCHEDULED_KINDS else None
+    return Conclusions(analysis, status, before.findings, started=started, before=before)
+
+
+def _last_wait(last: PastCluster, kind: Kind, key: str, level: int) -> Conclusions:
+    """Why an object waited when its deletion began. If it did not wait then, how it stood at `last`."""
+    cluster, record = last.cluster, record_of(last.state, kind.name, key)
+    if last.state.observed is None or not isinstance(record, Pod | Group):
+        return _about_object(last, kind, key, level)
+    position = before_deletion(cluster.log, kind, key, last.state.position)
+    began = PastCluster(cluster, cluster.state_at(position), cluster.event(position + 1).at)
+    then = _about_object(began, kind, key, level)
+    if then.status.verdict is not VerdictKind.SCHEDULED:
+        return then
+    stood, wait = Conclusions.of(last.analysis(kind, record)), wait_of(cluster, last.state, record)
+    return replace(stood, findings=then.findings, started=then.started, wait=wait)
+
+
+def _kind_in_log(state: State, kind: Kind, key: str) -> Kind:
+    """The kind of an object in the log. Users call a gang of another system as it is called there."""
+    if kind in (POD_GROUP, WORKLOAD) and record_of(state, kind.name, key) is None:
+        for other in (POD_GROUP, COMPOSITE_POD_GROUP):
+            group = state.groups_of(other.name).get(key)
+            if group is not None and group.foreign:
+                return other
+    return kind

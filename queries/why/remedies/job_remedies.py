@@ -1,0 +1,220 @@
+"""Turns the results of the search, which are about Pods and groups, into remedies.
+
+Asked about a job, a remedy names and edits what its user edits: the template or the size of the job, or
+another job as a whole.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from copy import deepcopy
+from functools import partial
+from typing import Any
+
+from msgspec.structs import replace
+
+from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
+from ganger.domain.explaining.figures import title
+from ganger.domain.findings.commands import kubectl_delete
+from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
+from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.phrase import Phrase, Private, Ref, few_of, joined
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.wording import so_many
+from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.live.creation.as_created import as_created
+from ganger.live.jobs.reader import FieldPath, PodRole
+from ganger.live.jobs.viewing import view_of
+from ganger.queries.lookup.jobs import job_of
+from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
+from ganger.queries.why.case.job_size import (
+    LOWER_MINIMUM,
+    can_lower_group,
+    fewer_pods,
+    field_at,
+    lower_own_minimum,
+    then_delete,
+)
+from ganger.queries.why.case.planned_pods import PlannedJob, is_about_job
+from ganger.queries.why.remedies.edit_commands import commands_for
+from ganger.worker.object_views import record_of
+
+
+def remedy_of(case: Case, plan: PlannedJob, tried: TriedChange) -> Remedy | None:
+    """`tried`, which was found on `plan`; None if it only changes what exists there alone."""
+    whole, words = tried.candidate, _Rewording(case, plan)
+    parts = [part for each in whole.parts or (whole,) if (part := words.of(each)) is not None]
+    if len(parts) < len(whole.parts or (whole,)):
+        return None
+    has_commands = all(part.commands for part in parts)
+    return replace(
+        parts[0] if len(parts) == 1 else _as_found(whole),
+        phrase=(*joined((part.phrase for part in parts), ", and "), *words.preempting(tried)),
+        edits=tuple(edit for part in parts for edit in part.edits),
+        subjects=tuple(subject for part in parts for subject in part.subjects),
+        commands=tuple(each for part in parts for each in part.commands) if has_commands else (),
+        evicts=tried.evicted,
+    )
+
+
+def only_bound_pods(case: Case, plan: PlannedJob) -> Remedy | None:
+    """Make a job of single Pods as small as it is now. The search cannot find that: no Pod starts by it."""
+    job = case.job
+    if not is_about_job(case) or not job.bound or job.groups:
+        return None
+    return fewer_pods(case, by=len(plan.pods))
+
+
+def _as_found(change: CandidateChange) -> Remedy:
+    return Remedy(
+        kind=change.kind,
+        phrase=(change.text,),
+        edits=change.edits,
+        subjects=change.subjects,
+        before=change.before,
+        after=change.after,
+    )
+
+
+class _Rewording:
+    def __init__(self, case: Case, plan: PlannedJob) -> None:
+        self._case, self._plan = case, plan
+        self._top = case.job.parts[0] if is_about_job(case) else None
+        facts = None if self._top is None else self._top.facts
+        self._roles = () if facts is None else facts.roles
+
+    def of(self, change: CandidateChange) -> Remedy | None:
+        if change.frees:
+            return self._deletion(change)
+        if change.in_template and (self._top is not None or self._is_planned(change)):
+            return self._of_template(change)
+        if change.kind == LOWER_MINIMUM and not can_lower_group(self._case, change.subjects[0]):
+            fewer = fewer_pods(self._case, by=int(change.before or 0) - int(change.after or 0))
+            return fewer or lower_own_minimum(self._case, _as_found(change))
+        return None if self._is_planned(change) else self._with_commands(change)
+
+    def _with_commands(self, change: CandidateChange) -> Remedy:
+        return replace(_as_found(change), commands=commands_for(self._case, change.edits))
+
+    def preempting(self, tried: TriedChange) -> Phrase:
+        state = self._case.state
+        victims = [state.pods[key] for key in tried.evicted if key in state.pods]
+        if not tried.evicted:
+            return ()
+        if self._top is not None and victims:
+            jobs = few_of((ref,) for ref in self._jobs_of(victims))
+            return (f" (preempts {so_many(len(tried.evicted), 'Pod')} of ", *jobs, ")")
+        elsewhere = {pod.namespace: pod for pod in victims if pod.namespace != self._case.ref.namespace}
+        if len(elsewhere) > 1:
+            units = dict.fromkeys(state.entity_name(pod) for pod in victims)
+            named = few_of((_hidable(each),) for each in units)
+            return (" (preempts ", *named, f", {so_many(len(tried.evicted), 'Pod')} in all)")
+        about = next((Ref.of(pod.subject) for pod in elsewhere.values()), self._case.ref)
+        return (" (preempts ", Private(about, tried.victims, so_many(len(tried.evicted), "Pod")), ")")
+
+    def _is_planned(self, change: CandidateChange) -> bool:
+        """Whether `change` edits what exists only on the Trial."""
+        made = {*self._plan.roles, self._plan.gang}
+        return any(key in made for edit in change.edits for key in _keys_in(edit))
+
+    def _is_users(self, subject: str) -> bool:
+        """Whether a group has a minimum that its user has set."""
+        group = self._case.state.group_of(subject)
+        return group is not None and not group.foreign and group.policy == "gang"
+
+    # Other jobs
+
+    def _deletion(self, change: CandidateChange) -> Remedy:
+        if self._top is None:
+            each = ((_hidable(*unit),) for unit in zip(change.subjects, change.frees, strict=True))
+            return replace(self._with_commands(change), phrase=("delete ", *few_of(each)))
+        state = self._case.state
+        records = (record_of(state, *subject.split("/", 1)) for subject in change.subjects)
+        jobs = self._jobs_of(each for each in records if isinstance(each, Pod | Group))
+        edits, commands = list(change.edits), []
+        for ref in jobs:
+            job = view_of(state, self._case.manifests_at, ref)
+            declared = job.parts[0].declared if job.parts and job.parts[0].manifest is not None else None
+            if declared is not None:
+                edits.append(DeleteObject(declared.name, ref.key))
+                commands.append(kubectl_delete(ref, group=declared.kind.group))
+            elif ref.kind == POD.name:
+                commands.append(kubectl_delete(ref))
+        if len(commands) < len(jobs):
+            is_bare = all(ref.kind in SCHEDULED_KINDS for ref in jobs)  # else its Pods would be made again
+            commands = list(commands_for(self._case, change.edits)) if is_bare else []
+        return Remedy(
+            kind=change.kind,
+            phrase=("delete ", *few_of((ref,) for ref in jobs)),
+            edits=tuple(edits),
+            subjects=tuple(ref.subject for ref in jobs),
+            commands=tuple(commands),
+        )
+
+    def _jobs_of(self, records: Iterable[Pod | Group]) -> list[Ref]:
+        return list(dict.fromkeys(job_of(self._case.cluster, self._case.state, each) for each in records))
+
+    # The job itself
+
+    def _of_template(self, change: CandidateChange) -> Remedy:
+        ref, top = self._case.ref, self._top
+        of_pods = [edit for edit in change.edits if isinstance(edit, ChangeObject | RecreateObjects)]
+        keys = [key for edit in of_pods for key in _pods_in(edit)]
+        roles = self._roles_of(keys)
+        groups = [each for edit in of_pods if isinstance(edit, RecreateObjects) for each in edit.others]
+        edits = change.edits
+        is_editable = roles and all(role.path for role in roles)
+        if (
+            top
+            and top.declared
+            and is_editable
+            and not any(self._is_users("/".join(each)) for each in groups)
+        ):
+            rewrite = partial(self._rewrite_templates, [role.path for role in roles], of_pods[0].rewrite)
+            others = (edit for edit in edits if not isinstance(edit, ChangeObject | RecreateObjects))
+            edits = (*others, ChangeObject(top.declared.name, ref.key, rewrite))
+        name = f" {roles[0].name}" if len(roles) == 1 < len(self._roles) else ""
+        what = "Pods" if ref.kind == POD_GROUP else f"template{name}"
+        phrase = (f"{change.in_template} the {what} of ", ref, *then_delete(self._case, is_template=True))
+        commands = commands_for(self._case, edits) if ref.kind == POD_GROUP else ()
+        return replace(
+            _as_found(change), phrase=phrase, edits=edits, subjects=(ref.subject,), commands=commands
+        )
+
+    def _roles_of(self, keys: Sequence[str]) -> list[PodRole]:
+        """The roles of the Pods with `keys`."""
+        if len(self._roles) < 2:
+            return list(self._roles)
+        labels = {self._plan.trial.state.pods[key].labels for key in keys}
+        return [role for role in self._roles if any(set(role.marks).issubset(each) for each in labels)]
+
+    def _completed(self, template: Mapping[str, Any]) -> Manifest:
+        """The spec of `template` with the requests that its Pods get."""
+        spec: Manifest = deepcopy(template["spec"])
+        created = as_created(self._case.state, self._case.ref.namespace, template)["spec"]
+        for container, made in zip(spec["containers"], created["containers"], strict=True):
+            resources = deepcopy(made.get("resources") or {})
+            requests = {**resources.get("limits", {}), **resources.get("requests", {})}
+            container["resources"] = {**resources, "requests": requests}
+        return spec
+
+    def _rewrite_templates(self, paths: Sequence[FieldPath], rewrite: Rewrite, job: Manifest) -> None:
+        for path in dict.fromkeys(paths):
+            template = field_at(job, path)
+            pod = {"kind": POD.name, "metadata": {}, "spec": self._completed(template)}
+            rewrite(pod)
+            template["spec"] = pod["spec"]
+
+
+def _hidable(subject: str, more: str = "") -> Private:
+    ref = Ref.of(subject)
+    return Private(ref, title(subject) + more, f"a {ref.kind} in another namespace{more}")
+
+
+def _pods_in(edit: ChangeObject | RecreateObjects) -> tuple[str, ...]:
+    return edit.pods if isinstance(edit, RecreateObjects) else (edit.key,)
+
+
+def _keys_in(edit: Edit) -> Iterator[str]:
+    if isinstance(edit, RecreateObjects):
+        yield from (*edit.pods, *(key for _, key in edit.others))
+    elif isinstance(edit, ChangeObject | DeleteObject):
+        yield edit.key

@@ -1,0 +1,123 @@
+"""Who else gains or loses by a remedy, by its edits and the result of its test. Nothing more is run."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.counterfactuals.protected_pods import ProtectedPods
+from ganger.domain.findings.edits import DeleteObject
+from ganger.domain.findings.finding import Loss, Remedy
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.readable_amounts import gpus_in
+from ganger.domain.kube.taints import PREFER_NO_SCHEDULE, tolerated
+from ganger.domain.kube.times import SECOND
+from ganger.domain.state.objects import Pod
+from ganger.live.jobs.owners import owner_of
+from ganger.live.jobs.viewing import view_of
+from ganger.queries.lookup.jobs import job_of
+from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
+
+_OPEN_NODES: Final = frozenset(("addNodes", "repairDevices", "uncordon", "untaint"))
+"""Kinds of remedy that give all Pods the nodes in their `subjects`, or nodes like them."""
+
+
+def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
+    """`remedy` with its `loses` and `gains`; None if it ends a Pod of the job itself, or a protected one."""
+    ended = _ended(case, remedy)
+    is_forced = "delete" in remedy.kind.split("+")  # else it waits until they end by themselves
+    stopped = [pod for pod in ended if is_forced or pod.key in remedy.evicts]
+    rooms = _rooms(case, remedy, stopped)
+    if not ended and not rooms:
+        return remedy
+    own = case.ref if case.record is None else job_of(case.cluster, case.state, case.record)
+    by_job = _by_job(case, stopped)
+    if own in by_job or any(case.once(_protected).include(pods) for pods in _by_job(case, ended).values()):
+        return None
+    waiting = (
+        job_of(case.cluster, case.state, pod)
+        for shape, pods in case.once(_refused).items()
+        if any(_could_use(shape, *room) for room in rooms)
+        for pod in pods
+    )
+    gains = {job.subject for job in waiting if job != own and job not in by_job} - set(remedy.subjects)
+    loses = (_loss(job, pods, case.now) for job, pods in sorted(by_job.items()))
+    return replace(remedy, loses=tuple(loses), gains=tuple(sorted(gains)))
+
+
+def _by_job(case: Case, pods: Iterable[Pod]) -> dict[Ref, list[Pod]]:
+    by_job: dict[Ref, list[Pod]] = defaultdict(list)
+    for pod in pods:
+        by_job[job_of(case.cluster, case.state, pod)].append(pod)
+    return by_job
+
+
+def _protected(case: Case) -> ProtectedPods:
+    from ganger.queries.why.case.planned_pods import planned
+
+    plan = planned(case)
+    return ProtectedPods(
+        case.state, plan.pods, lambda pod: owner_of(plan.trial.manifest_at(pod.manifest)["metadata"])
+    )
+
+
+def _ended(case: Case, remedy: Remedy) -> list[Pod]:
+    """The Pods on nodes that are preempted, deleted or waited for."""
+    state, keys = case.state, list(remedy.evicts)
+    for edit in remedy.edits:
+        if not isinstance(edit, DeleteObject):
+            continue
+        if edit.kind == "Pod":
+            keys.append(edit.key)
+        elif edit.kind not in SCHEDULED_KINDS:
+            job = Ref.of(f"{edit.kind.partition('.')[0]}/{edit.key}")
+            keys += (pod.key for pod in view_of(state, case.manifests_at, job).pods)
+    pods = (state.pods[key] for key in dict.fromkeys(keys) if key in state.pods)
+    return [pod for pod in pods if pod.node is not None and not pod.terminal]
+
+
+def _loss(job: Ref, pods: Sequence[Pod], now: int) -> Loss:
+    requests = (each for pod in pods for each in pod.spec.shape.requests)
+    return Loss(
+        subject=job.subject,
+        pods=len(pods),
+        gpus=gpus_in(requests),
+        run_seconds=sum(max(now - pod.started_us, 0) for pod in pods if pod.started_us is not None) // SECOND,
+    )
+
+
+def _rooms(case: Case, remedy: Remedy, stopped: Sequence[Pod]) -> list[tuple[NodeFacts, Mapping[str, int]]]:
+    """Each node on which the remedy makes room, and how much at most."""
+    state = case.state
+    freed: dict[str, Counter[str]] = defaultdict(Counter)
+    for pod in stopped:
+        freed[pod.node or ""].update({name: int(amount) for name, amount in pod.spec.shape.requests})
+    if not _OPEN_NODES.isdisjoint(remedy.kind.split("+")):
+        for ref in map(Ref.of, remedy.subjects):
+            if ref.kind == "Node" and ref.name in state.node_records:
+                has = state.nodes.facts(ref.name).allocatable
+                freed[ref.name] = Counter({name: int(amount) for name, amount in has.items()})
+    return [(state.nodes.facts(node), room) for node, room in freed.items() if node in state.node_records]
+
+
+def _refused(case: Case) -> dict[PodShape, list[Pod]]:
+    """The first Pod of all that waits for nodes, by its shape."""
+    by_shape: dict[PodShape, list[Pod]] = defaultdict(list)
+    for entity in case.state.queue.entities.values():
+        pods: Iterator[Pod] = case.state.pending_of(entity)
+        if entity.hold is None and (pod := next(pods, None)) is not None:
+            by_shape[pod.spec.shape].append(pod)
+    return by_shape
+
+
+def _could_use(shape: PodShape, node: NodeFacts, room: Mapping[str, int]) -> bool:
+    """By requests, nodeSelector and taints. Those that Kubernetes sets go with a cordon or a problem."""
+    taints = (each for each in node.taints if not each.key.startswith("node.kubernetes.io/"))
+    return (
+        all(int(amount) <= room.get(name, 0) for name, amount in shape.requests)
+        and all(node.labels.get(key) == value for key, value in shape.node_selector)
+        and all(each.effect == PREFER_NO_SCHEDULE or tolerated(each, shape.tolerations) for each in taints)
+    )

@@ -1,0 +1,1 @@
+"""A copy of the cluster in memory, on which changes are made and Pods are scheduled."""

@@ -1,0 +1,189 @@
+"""An observed cluster as it would be if another system let a gang go on that it holds.
+
+Some systems create the Pods of a gang only then, others keep them from being scheduled with a gate. Whether
+there is room for the gang can be asked all the same.
+"""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import count, islice
+from typing import Any, Final
+
+import msgspec
+
+from ganger.domain.admission import faults
+from ganger.domain.admission.api_types.core import Pod
+from ganger.domain.admission.api_types.structs import decode
+from ganger.domain.admission.pods import pod_faults, set_defaults
+from ganger.domain.admission.priority import SYSTEM_CLASSES, default_class
+from ganger.domain.errors import BadRequest
+from ganger.domain.kube.kinds import POD
+from ganger.domain.log.envelope import canonical
+from ganger.domain.log.events import Payload, PodGroupUpdated, PodUpdated
+from ganger.domain.state.objects import POD_GROUP, Group
+from ganger.domain.state.state import State
+from ganger.queries.why.trial.planned_claims import PlannedClaims, number_of_claims
+from ganger.queries.why.trial.trial import Trial
+from ganger.worker.cluster import Cluster
+
+MOST_PLANNED_PODS: Final = 20_000
+"""A larger gang without Pods is not judged. Each Pod is made in memory, and any user can ask for billions."""
+
+MOST_PLANNED_CLAIMS: Final = 2_000
+"""The same for the claims of these Pods, which take longer to judge."""
+
+_NOT_NEEDED: Final = re.compile(r".*[cC]ontainers\[\d+\]\.(image|name|resources\.limits)")
+"""Fields which a Pod must have, but which do not decide whether it fits."""
+
+
+def if_admitted(trial: Trial, group: Group) -> Trial:
+    """`trial` itself, with all the Pods that `group` is to have, and none of them gated."""
+    state = trial.state
+    waiting = [
+        state.pods[pod]
+        for leaf in state.leaves_of(group.kind, group.key)
+        for pod in state.members_of(leaf).gated
+    ]
+    if waiting:
+        manifests = trial.manifests_at(pod.manifest for pod in waiting)
+        return trial.assume(
+            [
+                PodUpdated(key=pod.key, group=pod.group, object=_raw(_without_gates(manifests[pod.manifest])))
+                for pod in waiting
+            ],
+        )
+    return trial.assume(_pods_to_come(trial, group))
+
+
+def one_by_one(trial: Trial, group: Group) -> Trial:
+    """`trial` itself, with a `group` whose Pods start without waiting for each other."""
+    manifest = trial.manifest_at(group.manifest)
+    spec = {**manifest["spec"], "schedulingPolicy": {"basic": {}}}
+    return trial.assume([PodGroupUpdated(key=group.key, object=_raw({**manifest, "spec": spec}))])
+
+
+def planned_pods(cluster: Cluster, state: State, group: Group) -> tuple[int, int]:
+    """How many Pods a `group` that has none is to have, and their priority, as far as it says."""
+    spec = cluster.manifest_at(group.manifest)["spec"]
+    sets = spec.get("podSets") or ()
+    if not sets:
+        return group.min_count, group.priority
+    return sum(pods["number"] for pods in sets), priority_of(state, sets[0]["spec"], spec)
+
+
+def why_not_planned(cluster: Cluster, state: State, group: Group) -> str:
+    """Why the Pods of a PodGroup that has none cannot be made in memory; empty if nothing prevents that."""
+    if not _is_without_pods(state, group):
+        return ""
+    sets = cluster.manifest_at(group.manifest)["spec"].get("podSets")
+    if not sets:
+        return "it does not say what each of its Pods requests"
+    return why_not_made([(f"spec.podSets[{index}]", pods) for index, pods in enumerate(sets)])
+
+
+def why_not_made(sets: Sequence[tuple[str, Mapping[str, Any]]]) -> str:
+    """Why sets of Pods cannot be made in memory; empty if they can.
+
+    Each comes after the name of its field, and has a `number`, `labels` and a `spec`.
+    """
+    for field, pods in sets:
+        if fault := next(_faults(pods), None):
+            return f"it is invalid: {field}{'.' if field else ''}{fault}"
+        if pods["spec"].get("nodeName"):
+            return "its Pods have a nodeName, so no scheduler places them"
+    number = sum(pods["number"] for _, pods in sets)
+    if number > MOST_PLANNED_PODS:
+        return f"a gang of more than {MOST_PLANNED_PODS:,} Pods is not judged before its Pods exist"
+    if sum(pods["number"] * number_of_claims(pods["spec"]) for _, pods in sets) > MOST_PLANNED_CLAIMS:
+        return f"a gang with more than {MOST_PLANNED_CLAIMS:,} claims is not judged before its Pods exist"
+    return "" if number else "it asks for no Pods"
+
+
+def volumes_left_out(cluster: Cluster, state: State, group: Group) -> Iterator[str]:
+    """A clause for each volume that the planned Pods of `group` lack, since it cannot be judged."""
+    for pods in _planned_sets(cluster, state, group):
+        for name, why in PlannedClaims(
+            Trial(cluster, state, 0), group.namespace, pods["spec"]
+        ).left_out.items():
+            yield f"its ephemeral volume {name} {why}"
+
+
+def _planned_sets(cluster: Cluster, state: State, group: Group) -> list[Mapping[str, Any]]:
+    if not _is_without_pods(state, group) or why_not_planned(cluster, state, group):
+        return []
+    return list(cluster.manifest_at(group.manifest)["spec"]["podSets"])
+
+
+def _is_without_pods(state: State, group: Group) -> bool:
+    return group.kind == POD_GROUP and not state.members_of(group.key).created
+
+
+def _faults(pods: Mapping[str, Any]) -> Iterator[str]:
+    """The errors in a set of Pods. An API server does not validate a template in a custom resource."""
+    if pods["number"] < 0:
+        yield str(faults.not_at_least("count", pods["number"], 0))
+    try:
+        pod = pod_with_defaults(pods)
+    except BadRequest as error:
+        yield f"template: {error}"
+        return
+    for fault in pod_faults(pod):
+        if not _NOT_NEEDED.fullmatch(fault.field):
+            yield f"template.{fault}"
+
+
+def pod_with_defaults(pods: Mapping[str, Any]) -> Pod:
+    """One Pod of a set, as an API server completes it. Raises BadRequest for a wrong type."""
+    metadata = {"labels": pods["labels"], "name": "a", "namespace": "a"}
+    pod = decode(Pod, POD, POD.version, {"metadata": metadata, "spec": pods["spec"]})
+    set_defaults(pod)
+    return pod
+
+
+def _pods_to_come(trial: Trial, group: Group) -> Iterator[Payload]:
+    """The Pods of a PodGroup that has none, their claims, and the priority that it gets from them."""
+    state = trial.state
+    sets = _planned_sets(trial.cluster, state, group)
+    if not sets:
+        return
+    manifest = trial.manifest_at(group.manifest)
+    spec = manifest["spec"]
+    priorities = [priority_of(state, pods["spec"], spec) for pods in sets]
+    if priorities[0] != group.priority:
+        yield PodGroupUpdated(
+            key=group.key, object=_raw({**manifest, "spec": {**spec, "priority": priorities[0]}})
+        )
+    numbers = count(1)
+    for pods, priority in zip(sets, priorities, strict=True):
+        template = pod_with_defaults(pods).asked.dump()
+        claims = PlannedClaims(trial, group.namespace, pods["spec"])
+        for number in islice(numbers, pods["number"]):
+            name = f"member {number}"  # no Pod can be called so
+            metadata = {
+                "labels": pods["labels"],
+                "name": name,
+                "namespace": group.namespace,
+                "uid": f"{group.uid}-{number}",
+            }
+            yield from claims.with_pod(metadata, {**template, "priority": priority}, group.key)
+
+
+def priority_of(state: State, pod: Mapping[str, Any], group: Mapping[str, Any]) -> int:
+    """The priority that a Pod will have."""
+    if "priority" in pod:
+        return int(pod["priority"])
+    name = pod.get("priorityClassName") or group.get("priorityClassName")
+    name = name or default_class(state.priority_classes) or ""
+    found = state.priority_classes.get(name) or SYSTEM_CLASSES.get(name)
+    return 0 if found is None else found.value
+
+
+def _without_gates(manifest: Mapping[str, Any]) -> dict[str, Any]:
+    return {
+        **manifest,
+        "spec": {key: each for key, each in manifest["spec"].items() if key != "schedulingGates"},
+    }
+
+
+def _raw(manifest: dict[str, Any]) -> msgspec.Raw:
+    return msgspec.Raw(canonical(manifest))

@@ -1,0 +1,151 @@
+"""The rules by which Volcano and KAI place a gang, put into the terms of kube-scheduler on a Trial."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from msgspec import Raw
+
+from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.log.envelope import canonical
+from ganger.domain.log.events import PAYLOADS, NodeUpdated, Payload, PodDeleted, PodUpdated
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.state import State
+from ganger.live.foreign.hyper_nodes import hyper_node_domains
+from ganger.live.foreign.kai import Kai
+from ganger.live.foreign.volcano import MINIMUM_OF_TASKS, NETWORK_TOPOLOGY
+from ganger.live.queues.gang_queues import pending_in
+from ganger.live.queues.kai import GPUS, gpu_fraction
+from ganger.live.read_kinds.declaration import ReadKind
+from ganger.live.read_kinds.gang_queues import HYPER_NODE, KAI_POD_GROUP, KAI_TOPOLOGY, VOLCANO_POD_GROUP
+from ganger.live.read_kinds.objects import object_of
+from ganger.queries.why.trial.trial import Trial
+
+_TASK: Final = "volcano.sh/task-spec"
+_SHARED_GPU: Final = "runai-gpu-group"
+"""The label by which KAI names the GPU that a Pod shares."""
+
+
+def resolve_aliases(trial: Trial, group: Group) -> bool:
+    """Replace the aliases of KAI's levels by node labels. Returns whether its Topology is known."""
+    state = trial.state
+    root, spec = _root_and_spec(state, group, KAI_POD_GROUP)
+    names = {
+        each.get("topologyConstraint", {}).get("topology") for each in (spec, *spec.get("subGroups", ()))
+    }
+    topologies = [object_of(state, KAI_TOPOLOGY, name) for name in names if name]
+    if len(topologies) != 1 or topologies[0] is None:
+        return False
+    levels = topologies[0].get("spec", {}).get("levels", ())
+    labels = {each["alias"]: each["nodeLabel"] for each in levels if {"alias", "nodeLabel"} <= set(each)}
+    leaves = state.leaves_of(root.kind, root.key)
+    groups = {each.subject: each for key in leaves for each in state.forest.chain(POD_GROUP.name, key).groups}
+    aliased = [each for each in groups.values() if each.topology_key in labels]
+    if aliased:
+        trial.assume([_within(trial, each, labels[each.topology_key]) for each in aliased])
+    return True
+
+
+def keep_in_hyper_node(trial: Trial, group: Group) -> bool:
+    """Make Volcano's HyperNodes the domains of a gang that must be in one. Returns whether it did."""
+    state = trial.state
+    root, spec = _root_and_spec(state, group, VOLCANO_POD_GROUP)
+    topology = spec.get("networkTopology")
+    if not topology or topology.get("mode", "hard") != "hard":
+        return False
+    if (domains := hyper_node_domains(state, topology)) is None:
+        return False
+    label, payloads = HYPER_NODE.kind.name, list[Payload]()
+    manifests = trial.manifests_at(state.node_records[name].manifest for name in domains)
+    for name, domain in sorted(domains.items()):
+        node = manifests[state.node_records[name].manifest]
+        metadata = {**node["metadata"], "labels": {**node["metadata"].get("labels", {}), label: domain}}
+        payloads.append(NodeUpdated(key=name, object=Raw(canonical({**node, "metadata": metadata}))))
+    trial.assume([*payloads, _within(trial, root, label)])
+    return True
+
+
+def with_own_topology(trial: Trial, group: Group) -> tuple[str, ...]:
+    """Both of the above. Returns the names of what is judged then, as `notJudged` would have them."""
+    if resolve_aliases(trial, group):
+        return (Kai.topology_aliases,)
+    return (NETWORK_TOPOLOGY,) if keep_in_hyper_node(trial, group) else ()
+
+
+def narrow(trial: Trial, group: Group, pods: Sequence[Pod]) -> str:
+    """Ask for more than the gang's minimum does, but for no more than its scheduler does. So a refusal on
+    `trial` is certain. Returns the rule in words; nothing if there is none."""
+    return _only_minimum_of_tasks(trial, group) or _with_free_gpu(trial, pods)
+
+
+def _only_minimum_of_tasks(trial: Trial, group: Group) -> str:
+    """Leave only the Pods that the tasks of a Volcano gang need, and need all of them."""
+    state = trial.state
+    tasks = _root_and_spec(state, group, VOLCANO_POD_GROUP)[1].get("minTaskMember", {})
+    if len(tasks) < 2 or MINIMUM_OF_TASKS not in trial.manifest_at(group.manifest)["spec"].get(
+        "notJudged", ()
+    ):
+        return ""
+    bound, pending = state.bound_below(group.kind, group.key), pending_in(state, group.key)
+    counted, spare = Counter(dict(pod.labels).get(_TASK) for pod in bound), []
+    for pod in pending:
+        counted[task := dict(pod.labels).get(_TASK)] += 1
+        if counted[task] > tasks.get(task, 0):
+            spare.append(PodDeleted(key=pod.key, uid=pod.uid, group=pod.group))
+    if len(spare) == len(pending):
+        return ""
+    policy = {"gang": {"minCount": len(bound) + len(pending) - len(spare)}}
+    trial.assume([*spare, _changed(trial, group, schedulingPolicy=policy)])
+    needs = ", ".join(f"{number} of {task}" for task, number in sorted(tasks.items()))
+    return f"each task needs its own minimum (spec.minTaskMember): {needs}"
+
+
+def _with_free_gpu(trial: Trial, pods: Sequence[Pod]) -> str:
+    """Let the first Pod that asks KAI for a part of a GPU request a whole one, if no shared GPU has room."""
+    state, gpu = trial.state, GPUS[0]
+    asking = next(_sharing(trial, pods), None)
+    if asking is None or not any(gpu in state.nodes.facts(name).allocatable for name in state.nodes.names()):
+        return ""
+    pod, manifest, annotation = asking
+    taken = Counter[tuple[str | None, str]]()
+    for other, its, _ in _sharing(
+        trial, [each for each in state.pods.values() if each.node and not each.terminal]
+    ):
+        taken[other.node, dict(other.labels).get(_SHARED_GPU, other.key)] += gpu_fraction(its)
+    if any(each + gpu_fraction(manifest) <= 1000 for each in taken.values()):
+        return ""
+    first, *others = manifest["spec"]["containers"]
+    resources = first.get("resources", {})
+    first = {**first, "resources": {**resources, "requests": {**resources.get("requests", {}), gpu: "1"}}}
+    body = {**manifest, "spec": {**manifest["spec"], "containers": [first, *others]}}
+    trial.assume([PodUpdated(key=pod.key, group=pod.group, object=Raw(canonical(body)))])
+    share = f"{annotation}: {manifest['metadata']['annotations'][annotation]}"
+    return f"{pod.name} asks for a part of a GPU ({share}). No shared GPU has room, so it needs a free one"
+
+
+def _sharing(trial: Trial, pods: Sequence[Pod]) -> Iterator[tuple[Pod, Mapping[str, Any], str]]:
+    """Those of `pods` that ask KAI for a part of a GPU, with their manifests and the annotation."""
+    own = [pod for pod in pods if pod.spec.scheduler in Kai.schedulers]
+    manifests = trial.manifests_at(pod.manifest for pod in own)
+    for pod in own:
+        annotations = manifests[pod.manifest]["metadata"].get("annotations") or {}
+        if name := next((each for each in Kai.requests_in if each in annotations), None):
+            yield pod, manifests[pod.manifest], name
+
+
+def _root_and_spec(state: State, group: Group, kind: ReadKind) -> tuple[Group, Mapping[str, Any]]:
+    """The root above `group`, and the spec of its object; an empty one if that is not of `kind`."""
+    root = state.forest.chain(group.kind, group.key).root or group
+    found = object_of(state, kind, root.key)
+    return root, found.get("spec", {}) if found and found["metadata"]["uid"] == root.uid else {}
+
+
+def _within(trial: Trial, group: Group, label: str) -> Payload:
+    return _changed(trial, group, schedulingConstraints={"topology": [{"key": label}]})
+
+
+def _changed(trial: Trial, group: Group, **spec: object) -> Payload:
+    manifest = trial.manifest_at(group.manifest)
+    body = Raw(canonical({**manifest, "spec": {**manifest["spec"], **spec}}))
+    fields: dict[str, Any] = {"key": group.key, "object": body}
+    return PAYLOADS[f"{group.kind}Updated"](**fields)

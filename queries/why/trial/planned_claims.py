@@ -1,0 +1,87 @@
+"""The claims that controllers will make for a Pod which does not exist yet."""
+
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from msgspec import Raw
+
+from ganger.domain.admission.claims.volume_claims import default_class
+from ganger.domain.devices.claim_entries import claim_entries
+from ganger.domain.kube.kinds import (
+    PERSISTENT_VOLUME_CLAIM,
+    POD,
+    RESOURCE_CLAIM,
+    RESOURCE_CLAIM_TEMPLATE,
+    Kind,
+)
+from ganger.domain.log.envelope import canonical
+from ganger.domain.log.events import Payload, PersistentVolumeClaimAdded, PodAdded, ResourceClaimAdded
+from ganger.domain.state.state import State
+from ganger.queries.why.trial.trial import Trial
+
+if TYPE_CHECKING:
+    from ganger.worker.batch import Batch
+
+
+def number_of_claims(spec: Mapping[str, Any]) -> int:
+    """How many claims are made for each Pod with `spec`."""
+    volumes = sum("ephemeral" in volume for volume in spec.get("volumes") or ())
+    return volumes + sum(bool(entry.template) for entry in claim_entries(spec))
+
+
+class PlannedClaims:
+    """The claims of each Pod with the valid `spec` in `namespace`.
+
+    `left_out` has the ephemeral volumes that cannot be judged, by name, each with a clause that says why.
+    """
+
+    def __init__(self, trial: Trial, namespace: str, spec: Mapping[str, Any]) -> None:
+        state, objects = trial.state, trial.new_batch()
+        self.left_out: dict[str, str] = {}
+        self._volumes: dict[str, Mapping[str, Any]] = {}
+        self._devices: dict[str, Mapping[str, Any]] = {}
+        for volume in spec.get("volumes") or ():
+            if "ephemeral" in volume:
+                template = volume["ephemeral"].get("volumeClaimTemplate") or {}
+                self._plan_volume(state, objects, volume.get("name", ""), template.get("spec") or {})
+        for entry in claim_entries(spec):
+            key = f"{namespace}/{entry.template}"
+            if entry.template and (found := objects.get(RESOURCE_CLAIM_TEMPLATE.name, key)):
+                self._devices[entry.name] = (found.get("spec") or {}).get("spec") or {}
+
+    def _plan_volume(self, state: State, objects: "Batch", name: str, spec: Mapping[str, Any]) -> None:
+        """Only the volume of a delayed claim follows its Pod. Any other can be in any zone."""
+        if spec.get("storageClassName") is None:
+            spec = {**spec, "storageClassName": default_class(objects) or ""}
+        storage_class = state.volumes.classes.get(spec["storageClassName"])
+        if storage_class is None:
+            self.left_out[name] = "has no known StorageClass"
+        elif not storage_class.waits_for_consumer:
+            self.left_out[name] = "is bound before a node is chosen"
+        else:
+            self._volumes[name] = spec
+
+    def with_pod(
+        self, metadata: Mapping[str, Any], spec: Mapping[str, Any], group: str | None
+    ) -> Iterator[Payload]:
+        """The events that add the claims of one Pod, and then the Pod."""
+        pod, uid = metadata["name"], metadata["uid"]
+        owner = {"apiVersion": POD.api_version, "kind": POD.name, "name": pod, "uid": uid, "controller": True}
+        shared = {"namespace": metadata["namespace"], "ownerReferences": [owner]}
+        key = f"{metadata['namespace']}/{pod}"
+        for added, kind, specs in (
+            (PersistentVolumeClaimAdded, PERSISTENT_VOLUME_CLAIM, self._volumes),
+            (ResourceClaimAdded, RESOURCE_CLAIM, self._devices),
+        ):
+            for name, asked in specs.items():
+                claim = _manifest(kind, {**shared, "name": f"{pod}-{name}", "uid": f"{uid}-{name}"}, asked)
+                yield added(key=f"{key}-{name}", object=Raw(canonical(claim)))
+        volumes = [each for each in spec.get("volumes") or () if each.get("name", "") not in self.left_out]
+        made = [{"name": name, "resourceClaimName": f"{pod}-{name}"} for name in self._devices]
+        body = _manifest(POD, metadata, {**spec, "volumes": volumes})
+        body["status"] = {"resourceClaimStatuses": made}
+        yield PodAdded(key=key, group=group, object=Raw(canonical(body)))
+
+
+def _manifest(kind: Kind, metadata: Mapping[str, Any], spec: Mapping[str, Any]) -> dict[str, Any]:
+    return {"apiVersion": kind.api_version, "kind": kind.name, "metadata": metadata, "spec": spec}

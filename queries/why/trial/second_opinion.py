@@ -1,0 +1,281 @@
+"""What ganger decides about a Pod or a group of a cluster that another scheduler runs.
+
+It decides on any State of the cluster, in memory: now, and as it was when the other scheduler refused it.
+Nothing is written, nothing is bound, and no Pod ends that has not ended there.
+"""
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.explaining.event_summaries import room_on
+from ganger.domain.explaining.recorded_attempt import RecordedAttempt
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import AGREES, INCOMPLETE, NodeDeleted, PodAdded, PodAssumed
+from ganger.domain.scheduling.cycle import Decision
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.pre_bind import not_ready
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+from ganger.live.advising.logged_advice import last_advice
+from ganger.live.advising.scheduler_verdicts import Refusal
+from ganger.live.advising.second_scheduler import first_verdict_of_attempt
+from ganger.queries.why.trial.trial import Trial
+from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import record_of
+
+_RECENT: Final = 20
+"""So many events about a group are looked at for Pods that came as it was refused."""
+
+
+class Opinion(NamedTuple):
+    """What ganger decided on `before`; `after` is the State in which that is known.
+
+    `judged` names the fields of another system that it has followed. `rule` is one of that system, in words,
+    by which it refuses.
+    """
+
+    before: State
+    after: State
+    decision: Decision
+    judged: tuple[str, ...] = ()
+    rule: str = ""
+
+    @property
+    def refuses(self) -> bool:
+        """Whether nothing of it would start."""
+        return self.decision.attempt.outcome != "scheduled"
+
+    @property
+    def recorded(self) -> RecordedAttempt:
+        """The decision as if it stood in the log."""
+        position = self.after.position
+        return RecordedAttempt(position, self.decision.attempt, position, self.decision.attempt)
+
+    @property
+    def room(self) -> str:
+        """For how many Pods there is room, and on which nodes."""
+        return room_on([payload.node for payload in self.decision.bindings], len(self.decision.pods))
+
+    @property
+    def awaited(self) -> str | None:
+        """What a Pod waits for, if its scheduler has already chosen its volumes or devices."""
+        for place in self.decision.bindings:
+            pod = replace(self.before.pods[place.pod], node=place.node)
+            found = not_ready(self.before, pod) if isinstance(place, PodAssumed) else None
+            if found is not None and found.waits_for is not None:
+                return f"{pod.name} waits for {found.waits_for}"
+        return None
+
+
+class SharedCopy:
+    """One copy of `state` on which the refusals of many entities are assumed.
+
+    A refusal takes no room, so it changes nothing for the next one.
+    """
+
+    def __init__(self, cluster: Cluster, state: State, now: int) -> None:
+        self.trial = Trial(cluster, state, now)
+        self.newest_node_us = max((node.created_us for node in state.node_records.values()), default=0)
+        self._state = state
+
+    def takes(self, state: State, entity: Entity) -> bool:
+        """Whether it is a copy of `state` on which `entity` was not refused yet."""
+        return (
+            state is self._state and self.trial.state.queue.entities[entity.name].attempts == entity.attempts
+        )
+
+
+class SecondOpinion:
+    """What ganger decides about one Pod or group, at the time `now` or before.
+
+    With `admitted` it is taken as admitted by a system that holds it. With `single` its Pods need not wait
+    for each other. `made` has the manifests of a State that is a copy. `shared` is for questions about many
+    jobs: with it, neither a copy nor a past State is made for a refusal.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        subject: str,
+        now: int,
+        *,
+        admitted: bool = False,
+        single: bool = False,
+        made: Mapping[int, Mapping[str, Any]] | None = None,
+        shared: SharedCopy | None = None,
+    ) -> None:
+        self.cluster = cluster
+        self.subject = subject
+        self.now = now
+        self.admitted = admitted
+        self.single = single
+        self.made = made
+        self.shared = shared
+        self._opinion: tuple[State, Opinion | None] | None = None
+
+    def on(self, state: State) -> Opinion | None:
+        """The opinion on `state`; None if nothing waits there, or not all of it is there."""
+        if self._opinion is None or self._opinion[0] is not state:
+            self._opinion = state, self._decide(state)
+        return self._opinion[1]
+
+    @property
+    def last(self) -> Opinion | None:
+        """The opinion that was formed last. After `refused` has said True, it is that refusal."""
+        return None if self._opinion is None else self._opinion[1]
+
+    def _decide(self, state: State) -> Opinion | None:
+        entity = self._entity(state)
+        group = self._group(state)
+        from ganger.queries.why.trial.admitted_gangs import if_admitted, one_by_one
+
+        trial = Trial(self.cluster, state, 0, self.made)
+        if self.admitted and group is not None:
+            trial = if_admitted(trial, group)
+            state = trial.state
+            entity = self._entity(state)
+        if entity is not None and entity.hold is not None and self.single and group is not None:
+            trial = one_by_one(trial.fork(), group)
+            state = trial.state
+            entity = self._entity(state)
+        if entity is None or entity.hold is not None:
+            return None
+        if group is None or not group.foreign:
+            return self._tried(state, entity)
+        from ganger.queries.why.trial.own_rules import narrow, with_own_topology
+
+        trial, group = trial.fork(), self._group(state) or group
+        judged = with_own_topology(trial, group)
+        opinion = self._tried(trial.state, trial.state.queue.entities[entity.name])._replace(judged=judged)
+        trial, group = trial.fork(), self._group(trial.state) or group
+        if not opinion.refuses and (rule := narrow(trial, group, list(state.pending_of(entity)))):
+            narrowed = self._tried(trial.state, trial.state.queue.entities[entity.name])
+            if narrowed.refuses and self._entity(trial.state) is not None:
+                return narrowed._replace(judged=judged, rule=rule)
+        return opinion
+
+    def _tried(self, state: State, entity: Entity) -> Opinion:
+        now = max(self.now, state.at)
+        decision = Trial(self.cluster, state, now).decide(entity)
+        if decision.attempt.outcome == "scheduled":
+            return Opinion(state, state, decision)
+        shared = self.shared
+        trial = shared.trial if shared and shared.takes(state, entity) else Trial(self.cluster, state, now)
+        attempted = trial.assume([decision.attempt])  # alone: no Pod is evicted
+        return Opinion(state, attempted.state, decision)
+
+    def refused(self, state: State, refusal: Refusal, *, listed: bool = False) -> bool | None:
+        """Whether ganger refuses it, or part of it, on what there was at the `refusal` of a scheduler.
+
+        `state` is the present one. None if it was not there, or if that moment was pruned and has no advice.
+        With `listed` the refusal may be older than its position.
+        """
+        sources = "" if state.observed is None else state.observed.source
+        has_history = bool({"watch", "audit"} & set(sources.split()))
+        if self.shared is not None and has_history:
+            entity = self._entity(state)
+            return (entity is not None and not state.queue.awake(entity) and self._refuses(state)) or None
+        if self.shared is not None and refusal.at < self.shared.newest_node_us:
+            return None
+        if listed and has_history and self._refused_when_recorded(state, refusal):
+            return True
+        if listed or not has_history:
+            return self._refuses(self._before_later_nodes(state, refusal))
+        seen = self._seen(state, refusal)
+        answer = next(map(self._refuses, seen), None)
+        if answer is None and refusal.position < self.cluster.log.begins_after():
+            return self._advised_refusal(state)
+        return answer or any(self._is_tried(then) and self._refuses(then) for then in seen) or answer
+
+    def _refused_when_recorded(self, state: State, refusal: Refusal) -> bool:
+        """Whether ganger refuses all its present members on a State near `refusal`.
+
+        A recorder which catches up gives advice only at the end. Room can have become free by then.
+        """
+        entity = self._entity(state)
+        if entity is None:
+            return False
+        complete = max((pod.arrival for pod in state.pending_of(entity)), default=0)
+        return any(then.position >= complete and self._refuses(then) for then in self._seen(state, refusal))
+
+    def _advised_refusal(self, state: State) -> bool | None:
+        """Whether the last advice refuses it. A prune keeps that advice."""
+        entity = self._entity(state)
+        if entity is None or self.admitted or self.single:  # advice is not on such a changed State
+            return None
+        advice = last_advice(self.cluster, entity.name, until=state.position)
+        if advice is None or advice.uid != entity.uid or advice.outcome == INCOMPLETE:
+            return None
+        return advice.agreement == AGREES
+
+    def _is_tried(self, state: State) -> bool:
+        """Whether its scheduler may try it in `state`. kube-scheduler tries no gang that lacks members."""
+        entity, group = self._entity(state), self._group(state)
+        return entity is None or entity.hold is None or group is None or group.foreign
+
+    def _refuses(self, state: State) -> bool | None:
+        opinion = self.on(state)
+        if opinion is not None:
+            return not opinion.decision.binds_all
+        return None if self._entity(state) is None else True  # it lacks members
+
+    def _seen(self, state: State, refusal: Refusal) -> Iterator[State]:
+        """The States that the scheduler may have seen, the likeliest first.
+
+        It writes what it says a moment after it has decided, and what it decides about others at the same
+        time can come later still. So other States within that second count, too. Its verdicts on the
+        members of a large gang take several seconds, so the State at the first one counts as well.
+        """
+        entity, cluster, log = self._entity(state), self.cluster, self.cluster.log
+        changed = entity is None or state.queue.awake(entity)
+        begins = log.begins_after()
+        if not changed:
+            yield state
+        elif refusal.position >= begins:
+            yield cluster.state_at(refusal.position)
+        if refusal.position <= begins:
+            return
+        second = cluster.event(refusal.position).at // SECOND * SECOND
+        yield cluster.state_at(max(log.position_at(second - 1), begins))
+        yield cluster.state_at(min(log.position_at(second + SECOND - 1), state.position))
+        group = self._group(state)
+        subject = self.subject if group is None else group.subject
+        for stored in log.history(
+            subject, after=begins, until=refusal.position, limit=_RECENT, newest_first=True
+        ):
+            if stored.at >= second and stored.type == PodAdded.__name__:
+                yield cluster.state_at(stored.position - 1)
+                yield cluster.state_at(stored.position)
+        if group is not None:
+            yield cluster.state_at(first_verdict_of_attempt(cluster, subject, refusal.position))
+
+    def _before_later_nodes(self, state: State, refusal: Refusal) -> State:
+        """A list is one moment after the refusal: `state` without the nodes that came in between."""
+        later = [node for node in state.node_records.values() if node.created_us > refusal.at]
+        gone = [NodeDeleted(key=node.key, uid=node.uid) for node in later]
+        return Trial(self.cluster, state, 0, self.made).assume(gone).state
+
+    def _entity(self, state: State) -> Entity | None:
+        record = record_of(state, *self.subject.split("/", 1))
+        return entity_of(state, record) if isinstance(record, Pod | Group) else None
+
+    def _group(self, state: State) -> Group | None:
+        """The group itself, or that of the Pod."""
+        record = record_of(state, *self.subject.split("/", 1))
+        return group_of(state, record) if isinstance(record, Pod | Group) else None
+
+
+def entity_of(state: State, record: Pod | Group) -> Entity | None:
+    """What waits for `record` in the queue; None if nothing does."""
+    if isinstance(record, Group):
+        return state.entity_with(record.kind, record.key)
+    return None if record.node is not None or record.terminal else state.entity_of(record)
+
+
+def group_of(state: State, record: Pod | Group) -> Group | None:
+    """The group that `record` is or is in; None if that is not there."""
+    if isinstance(record, Group):
+        return record
+    return None if record.group is None else state.groups.get(record.group)

@@ -1,0 +1,217 @@
+"""A Trial: a State in memory without a log, on which things are assumed, edited, decided and run.
+
+It costs a tenth of a fork of `replay.forking`. Its positions go on from those of the log, which may have
+other events there. So the manifests of its records must be read from the Trial.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from copy import copy
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+from msgspec import UNSET
+
+from ganger.domain.counterfactuals.goal import Goal
+from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.findings.edits import ChangeObject, Edit, PutObject
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import Added, Event, Payload, PodAdded, PodEvicted, PodUpdated, Updated
+from ganger.domain.scheduling.cycle import Decision, decide_for
+from ganger.domain.state.objects import starting_or_ending
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.state import State
+from ganger.queries.why.trial.deadlines import interrupted_by
+from ganger.queries.why.trial.hopeless import Demands, HopelessEntities
+from ganger.worker.cluster import Cluster
+
+if TYPE_CHECKING:
+    from ganger.worker.batch import Batch
+
+LONGEST = 3_600 * SECOND
+"""How long a Trial runs at most: longer than any backoff."""
+
+
+class Trial:
+    """`state` of `cluster` at `now`, in microseconds. The given State is forked before the first change.
+
+    If `state` is that of another Trial, `made` are the manifests which the log does not have. `payloads` are
+    all that has happened on it.
+    """
+
+    def __init__(
+        self, cluster: Cluster, state: State, now: int, made: Mapping[int, Mapping[str, Any]] | None = None
+    ) -> None:
+        self.cluster = cluster
+        self.state = state
+        self.now = max(now, state.at)
+        self.made = MadeManifests(made)
+        self.payloads: list[Payload] = []
+        self._logged: dict[int, Mapping[str, Any]] = {}
+        self._owns_state = False
+        self._uids = 0
+        self._demands = Demands(state.position)
+
+    def fork(self) -> "Trial":
+        """Another Trial that goes on from here."""
+        self._owns_state = False
+        other = copy(self)
+        other.made, other.payloads = MadeManifests(self.made), list(self.payloads)
+        return other
+
+    def manifests_at(self, positions: Iterable[int]) -> dict[int, Mapping[str, Any]]:
+        """The manifests of records of `state`, by their field `manifest`. They must not be changed."""
+        wanted = set(positions)
+        if unread := {each for each in wanted if each not in self.made and each not in self._logged}:
+            self._logged.update(self.cluster.manifests_at(unread))
+        return {each: self.made[each] if each in self.made else self._logged[each] for each in wanted}
+
+    def manifest_at(self, position: int) -> Mapping[str, Any]:
+        return self.manifests_at((position,))[position]
+
+    def assume(self, payloads: Iterable[Payload]) -> "Trial":
+        """Let `payloads` happen, without admission. Returns this Trial."""
+        self._append(payloads)
+        return self
+
+    def edit(self, edits: Iterable[Edit], *, at_once: bool = False) -> list[Edit]:
+        """Make `edits` like one request of a user. Raises a Refused if one is not admitted.
+
+        Returns edits that do the same without a Rewrite. A job that is deleted or suspended loses its Pods at
+        once. One with another template or size loses those that wait, or all in a rollout. With `at_once`, no
+        other deletion takes time either.
+        """
+        from ganger.queries.why.trial.editing import make
+        from ganger.queries.why.trial.read_edits import read_edit, read_kind_of
+
+        plain: list[Edit] = []
+        batch = self.new_batch()
+        for edit in edits:
+            kind = read_kind_of(edit)
+            if kind is None:
+                plain += make(batch, edit, at_once=at_once)
+                continue
+            self._append(batch.payloads)
+            self._append(read_edit(self.state, self.manifests_at, kind, edit, self.new_uid()))
+            changed = isinstance(edit, ChangeObject) and self.state.read_objects[kind.name][edit.key]
+            plain.append(PutObject(changed.manifest) if changed else edit)
+            batch = self.new_batch()
+        self._append(batch.payloads)
+        return plain
+
+    def decide(self, entity: Entity) -> Decision:
+        """Try `entity` of `state`, which nothing holds. Nothing changes.
+
+        The attempt has all its findings, also where a log would only refer to an earlier one.
+        """
+        anew = copy(entity)
+        anew.findings = b""
+        return decide_for(self.state, anew, self.now)
+
+    def run(self, goal: Goal, budget: SearchBudget, *, run_times: bool = False) -> tuple[str, ...] | None:
+        """Run in virtual time until `goal` is reached; return the evicted Pods, None if it never is.
+
+        Without `run_times`, no Pod ends by itself. So nothing starts only because another Pod has finished.
+        Nodes and controllers act before the scheduler, as in the worker. What plainly has no room is not
+        tried, so the State has no findings about it afterwards. Raises CutOff.
+        """
+        hopeless = HopelessEntities(self._own_state(), self._demands)
+        try:
+            with interrupted_by(budget):
+                return self._run(goal, budget, hopeless, run_times=run_times)
+        finally:
+            hopeless.put_back()
+
+    def _run(
+        self, goal: Goal, budget: SearchBudget, hopeless: HopelessEntities, *, run_times: bool
+    ) -> tuple[str, ...] | None:
+        from ganger.worker.controllers.manager import ControllerManager
+        from ganger.worker.kubelet import Kubelet
+        from ganger.worker.loop import earliest
+
+        state, end = self.state, self.now + LONGEST
+        changing = starting_or_ending(state.pods.values())
+        for key in () if run_times else changing:
+            state.pod_to_change(key).run_us = None
+        kubelet, controllers = Kubelet(state, changing), ControllerManager(state)
+        evicted: list[str] = []
+        while not goal.reached(state):
+            batch, due = self.new_batch(), kubelet.next_due(state)
+            if due is not None and due <= self.now:
+                kubelet.act(state, batch, self.now)
+            elif controllers.has_work:
+                controllers.act(state, batch)
+            else:
+                budget.spend()
+                if (entity := hopeless.first_other(self.now)) is None:
+                    due = earliest(due, state.queue.next_due())
+                    if due is None or due > end:
+                        return None
+                    self.now = max(self.now, due)
+                    continue
+                refusal = hopeless.refusal(entity, self.now)
+                batch.payloads += [refusal] if refusal else decide_for(state, entity, self.now).payloads
+            self._append(hopeless.before(batch.payloads))
+            events = self._append(batch.payloads)
+            for each in batch.payloads:
+                if isinstance(each, PodEvicted):
+                    evicted.append(each.pod)
+                elif not run_times and isinstance(each, PodAdded | PodUpdated) and each.key in state.pods:
+                    state.pod_to_change(each.key).run_us = None
+            kubelet.observe(state, events)
+            controllers.observe(state, events)
+        return tuple(evicted)
+
+    def new_batch(self) -> "Batch":
+        """An empty batch on `state` as it is now."""
+        from ganger.worker.batch import Batch
+
+        return Batch(self.state, self.manifest_at, now=self.now, new_uid=self.new_uid)
+
+    def new_uid(self) -> str:
+        self._uids += 1
+        return f"{self.state.position:08x}-0000-4000-9000-{self._uids:012x}"
+
+    def _own_state(self) -> State:
+        if not self._owns_state:
+            self.state.nodes.arrange()  # once for all its forks
+            self.state, self._owns_state = self.state.fork(), True
+        return self.state
+
+    def _append(self, payloads: Iterable[Payload]) -> Sequence[Event]:
+        events = [Event(at, self.now, each) for at, each in enumerate(payloads, self.state.position + 1)]
+        if events:
+            fold(self._own_state(), events)
+        for event in events:
+            self.payloads.append(payload := event.payload)
+            if isinstance(payload, Added | Updated | PodAdded | PodUpdated) and payload.object is not UNSET:
+                self.made.add(event.position, payload.object)
+        return events
+
+
+class MadeManifests(Mapping[int, Mapping[str, Any]]):
+    """Manifests by position. Few of them are ever read, so each is decoded only then."""
+
+    def __init__(self, earlier: Mapping[int, Mapping[str, Any]] | None) -> None:
+        self._all: dict[int, msgspec.Raw | Mapping[str, Any]] = {}
+        self._all.update(earlier._all if isinstance(earlier, MadeManifests) else earlier or {})
+
+    def add(self, position: int, manifest: msgspec.Raw) -> None:
+        self._all[position] = manifest
+
+    def __getitem__(self, position: int) -> Mapping[str, Any]:
+        found = self._all[position]
+        if not isinstance(found, msgspec.Raw):
+            return found
+        manifest: Mapping[str, Any] = msgspec.json.decode(found)
+        self._all[position] = manifest
+        return manifest
+
+    def __contains__(self, position: object) -> bool:
+        return position in self._all
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self._all)
+
+    def __len__(self) -> int:
+        return len(self._all)

@@ -1,0 +1,81 @@
+"""The limits of what ganger knows about room for a gang that another system holds."""
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.kube.readable_amounts import readable_pair, scarce_first
+from ganger.domain.kube.resources import amounts_of
+from ganger.domain.scheduling.cycle import decide_for
+from ganger.domain.state.objects import Group
+from ganger.domain.state.state import State
+from ganger.live.advising.unread_kinds import about_unread, unread_kinds
+from ganger.live.advising.unread_objects import unread_nodes
+from ganger.queries.why.trial.second_opinion import Opinion
+from ganger.worker.cluster import Cluster
+
+_TAINTS_OF_KUBERNETES: Final = ("node.kubernetes.io/", "node-role.kubernetes.io/")
+
+
+def why_unknown(cluster: Cluster, state: State, group: Group, opinion: Opinion | None) -> str:
+    """Why ganger cannot tell whether there is room for `group`; empty if it can.
+
+    `opinion` is that on `state` with the group admitted.
+    """
+    if opinion is not None and not opinion.refuses:
+        return _unjudged_claims(cluster, state, group, opinion)
+    if (unread := unread_nodes(cluster, state)) is not None:
+        return unread.text
+    if opinion is None:
+        from ganger.queries.why.trial.admitted_gangs import why_not_planned
+
+        return "" if shortage_in_all(cluster, state, group) else why_not_planned(cluster, state, group)
+    if _fits_without_taints(opinion):
+        return "it fits only with tainted nodes, and it is not known which tolerations its Pods get"
+    return ""
+
+
+def shortage_in_all(cluster: Cluster, state: State, group: Group) -> str:
+    """What all nodes together lack for a gang that only says the sum of its requests; empty if nothing.
+
+    The sum includes Pods that already run. Devices of a DeviceClass are not among the resources of a node.
+    """
+    if state.members_of(group.key).bound:
+        return ""
+    requests = amounts_of(cluster.manifest_at(group.manifest)["spec"].get("requests") or {})
+    nodes = state.nodes
+    for resource in sorted(requests, key=scarce_first):
+        free = sum(
+            max(int(nodes.facts(name).allocatable.get(resource, 0)) - nodes.used(name).get(resource, 0), 0)
+            for name in nodes.names()
+        )
+        if requests[resource] > free and state.devices.class_for(resource) is None:
+            needs, have = readable_pair(resource, requests[resource], free)
+            return f"it needs {needs} {resource} in all, the nodes have {have} free"
+    return ""
+
+
+def _unjudged_claims(cluster: Cluster, state: State, group: Group, opinion: Opinion) -> str:
+    """Why the room that `opinion` has found proves nothing; empty if all volumes and devices were judged."""
+    from ganger.queries.why.trial.admitted_gangs import volumes_left_out
+
+    fits = f"{opinion.room} by what ganger judges"
+    if volume := next(volumes_left_out(cluster, state, group), None):
+        return f"{fits}, but {volume}"
+    pods = [opinion.before.pods[place.pod] for place in opinion.decision.bindings]
+    unread = unread_kinds(opinion.before, pods)
+    return f"{fits}, but its claims may decide. {about_unread(state, unread)}" if unread else ""
+
+
+def _fits_without_taints(opinion: Opinion) -> bool:
+    """A PodGroup of Volcano has no tolerations. Kueue adds those of a ResourceFlavor when it admits."""
+    nodes = opinion.before.nodes
+    tainted = [facts for facts in map(nodes.facts, nodes.names()) if facts.taints]
+    if not tainted:
+        return False
+    state = opinion.before.copy()
+    for facts in tainted:
+        stay = tuple(taint for taint in facts.taints if taint.key.startswith(_TAINTS_OF_KUBERNETES))
+        state.nodes.put(replace(facts, taints=stay))
+    attempt = opinion.decision.attempt
+    return decide_for(state, state.queue.entities[attempt.entity], attempt.at).attempt.outcome == "scheduled"
