@@ -210,9 +210,8 @@ def test_what_kueue_admits_starts_one_by_one(tmp_path: Path) -> None:
     objects = added(node("n1", 1), workload("w", "job", admitted=True), pod("a", 2, **owned_by("job")))
     with observed(tmp_path, objects) as cluster:
         told = why(cluster, POD_GROUP, "default/w")
-    assert told.finding.endswith("; Kueue has admitted it")
     assert told.finding.endswith(
-        "a does not fit: it requests 2 nvidia.com/gpu, the largest node has only 1 in total"
+        "a does not fit: it requests 2 nvidia.com/gpu, the largest node has only 1 in total; Kueue has admitted it"
     )
 
 

@@ -133,7 +133,7 @@ MOMENTS = [
         "workload/job-train-97682",
         PARTLY,
         "1 Insufficient nvidia.com/gpu",
-        "admitted, but it does not fit: 2 of the 3 Pods it needs fit, train-2-f2vzz does not: it "
+        "2 of the 3 Pods it needs fit, train-2-f2vzz does not: it "
         "requests 2 nvidia.com/gpu, the best node has 0 free",
         agrees=True,
     ),
@@ -316,7 +316,7 @@ def test_why(moment: Moment, listed: bool, tmp_path: Path) -> None:
     assert told.summary in (words, f"not admitted: {words}", f"held before its queue: {words}")
     assert told.finding in {moment.finding.format(which) for which in (1, 2)}
     assert told.agrees is moment.agrees
-    assert bool(told.not_judged) is (moment.agrees is None and bool(moment.said))
+    assert bool(told.not_judged) is (moment.agrees is None and bool(moment.said) and told.admission is None)
 
 
 @pytest.mark.sampled(every=3)
