@@ -49,7 +49,7 @@ soak: .venv/dev ## kill, pause and overload servers for ten minutes; ONLY=kills 
 	@PYTHONPATH=tests $(VENV_PYTHON) -m soak $(ONLY) $(MINUTES:%=--minutes=%) $(ROUNDS:%=--rounds=%) $(SEED:%=--seed=%)
 
 pictures: .venv/dev ## take the pictures of the web page for the docs; needs Chromium
-	@PYTHONPATH=tests $(VENV_PYTHON) -m pictures
+	@PYTHONPATH=tests $(VENV_PYTHON) -m support.pages.pictures
 
 lock: .venv/lock ## move the lock files to the newest that pyproject.toml allows
 	$(COMPILE) pyproject.toml --group dev --output-file requirements/dev.lock

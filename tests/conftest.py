@@ -4,7 +4,7 @@ import re
 
 import yaml
 
-pytest_plugins = ("golden", "store_fixtures")
+pytest_plugins = ("support.suite.golden", "support.stores.store_fixtures")
 
 # Tests write manifests for kubectl's YAML, in which a name such as `n` needs quotes.
 yaml.SafeDumper.add_implicit_resolver("tag:yaml.org,2002:bool", re.compile("^[yYnN]$"), list("yYnN"))

@@ -3,9 +3,9 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import Browser
 
-from api_world import Api
-from browser import NoBrowser, browser
 from ganger.store.engine import Store
+from support.pages.browser import NoBrowser, browser
+from support.running.api_world import Api
 
 
 @pytest.fixture

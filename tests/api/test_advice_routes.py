@@ -1,9 +1,9 @@
 """Advice and disagreements over HTTP."""
 
-from advising import Advising, refused
-from api_world import Api
-from build import node, pod
 from ganger.store.engine import Store
+from support.objects.build import node, pod
+from support.running.advising import Advising, refused
+from support.running.api_world import Api
 
 
 def test_routes_and_pages_show_advice(sqlite_store: Store, api: Api) -> None:

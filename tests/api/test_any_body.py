@@ -5,8 +5,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from api_world import CORE, GROUPS, NODES, PODS, Api
-from build import group, node, pod
+from support.objects.build import group, node, pod
+from support.running.api_world import CORE, GROUPS, NODES, PODS, Api
 
 VALUES = st.recursive(
     st.none()

@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from api_world import BOOK, CORE, GROUPS, NODES, PODS, Api
-from build import group, node, pod
 from ganger.domain.log.hash_chain import GENESIS
+from support.objects.build import group, node, pod
+from support.running.api_world import BOOK, CORE, GROUPS, NODES, PODS, Api
 
 GANG = f"{BOOK}/namespaces/default/podgroups/g"
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from api_world import BOOK, CORE, PODS, Api
-from build import pod
 from ganger.api.kubernetes.patches import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from ganger.api.protobuf import PROTOBUF
+from support.objects.build import pod
+from support.running.api_world import BOOK, CORE, PODS, Api
 
 HALF = r"\ud800"
 

@@ -5,14 +5,14 @@ from typing import Any
 
 import pytest
 
-from api_world import Api
-from build import group
-from claim_users import GPU_NODE, delayed_class, disk_claim, disk_user
-from cli_world import Ganger
 from ganger.domain.state.objects import Pod
 from ganger.replay.simulating.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store
-from rounds import sample
+from support.commands.cli_world import Ganger
+from support.objects.build import group
+from support.objects.claim_users import GPU_NODE, delayed_class, disk_claim, disk_user
+from support.running.api_world import Api
+from support.suite.rounds import sample
 
 STORAGE = Path(__file__).parent.parent / "storage"
 SPREAD = """

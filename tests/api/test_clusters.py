@@ -5,8 +5,6 @@ from contextlib import closing
 import pytest
 from sqlalchemy import update
 
-from build import START, node, pod
-from drafts import drafts
 from ganger.api.clusters import Clusters
 from ganger.store import tables
 from ganger.store.engine import Store
@@ -14,7 +12,9 @@ from ganger.store.errors import StoreUnavailable
 from ganger.store.log import EventLog
 from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
-from growing import wait_for
+from support.objects.build import START, node, pod
+from support.stores.drafts import drafts
+from support.stores.growing import wait_for
 
 
 @pytest.fixture

@@ -8,9 +8,9 @@ import pytest
 from starlette.responses import StreamingResponse
 from starlette.types import Message
 
-from api_world import NODES, PODS, Api
-from build import node
 from ganger.api.compression import LEAST, Compression, accepts_gzip
+from support.objects.build import node
+from support.running.api_world import NODES, PODS, Api
 
 
 @pytest.mark.parametrize(

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from api_world import BOOK, NODES, PODS, Api
-from build import node, pod
+from support.objects.build import node, pod
+from support.running.api_world import BOOK, NODES, PODS, Api
 
 CONFIG = f"{BOOK}/config"
 

@@ -1,7 +1,7 @@
 import pytest
 
-from api_world import BOOK, NODES, PODS, Api
-from build import node, pod
+from support.objects.build import node, pod
+from support.running.api_world import BOOK, NODES, PODS, Api
 
 
 @pytest.fixture

@@ -7,9 +7,9 @@ import msgspec
 import pytest
 from jsonpointer import JsonPointer
 
-from api_world import BOOK, NODES, PODS, Api
-from build import node, pod
 from ganger.api import schemas
+from support.objects.build import node, pod
+from support.running.api_world import BOOK, NODES, PODS, Api
 
 ROUTES = Path(__file__).parents[2] / "docs" / "api.md"
 

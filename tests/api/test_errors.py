@@ -2,10 +2,10 @@ import logging
 
 import pytest
 
-from api_world import BOOK, CORE, NODES, PODS, Api
-from build import node, pod
 from ganger.api.bodies import LIMIT, MOST_OF_YAML
 from ganger.store.errors import StoreLocked
+from support.objects.build import node, pod
+from support.running.api_world import BOOK, CORE, NODES, PODS, Api
 
 _NO_ROUTE = "the server could not find the requested resource"
 _NO_METHOD = "the server does not allow this method on the requested resource"

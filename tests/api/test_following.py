@@ -6,8 +6,6 @@ import psycopg
 import pytest
 from sqlalchemy import make_url
 
-from api_world import BOOK, NODES, Api
-from build import group, node, pod
 from ganger.api.clusters import Clusters
 from ganger.api.log_stream import Tail, follow
 from ganger.replay.exporting.log_window import beginning_at
@@ -16,8 +14,10 @@ from ganger.store.files.archive import export_log
 from ganger.store.files.importing import import_log
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
-from growing import wait_for
-from postgres import Postgres
+from support.objects.build import group, node, pod
+from support.running.api_world import BOOK, NODES, Api
+from support.stores.growing import wait_for
+from support.stores.postgres import Postgres
 
 
 async def _ids(frames: AsyncIterator[bytes], count: int) -> list[int]:

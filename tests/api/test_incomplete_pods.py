@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from api_world import CORE, Api
-from build import pod
 from ganger.domain.kube.times import SECOND
+from support.objects.build import pod
+from support.running.api_world import CORE, Api
 
 PODS = f"{CORE}/namespaces/default/pods"
 

@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from api_world import CORE, GROUPS, NODES, PODS, Api
-from build import group, node, pod
 from ganger.domain.kube.times import SECOND
+from support.objects.build import group, node, pod
+from support.running.api_world import CORE, GROUPS, NODES, PODS, Api
 
 EVENTS = f"{CORE}/namespaces/default/events"
 NEWER = "/apis/events.k8s.io/v1/namespaces/default/events"

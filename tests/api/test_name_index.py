@@ -4,12 +4,12 @@ import tracemalloc
 
 import pytest
 
-from advising import Advising, refused
-from build import node, pod
 from ganger.api.tenants.limited_words import WORDS_AN_EVENT, WORDS_AT_ONCE, LimitedWords
 from ganger.api.tenants.names import NameIndex
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
+from support.objects.build import node, pod
+from support.running.advising import Advising, refused
 
 
 def _entries(index: NameIndex, name: str) -> list[bool]:

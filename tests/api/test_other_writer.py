@@ -2,11 +2,11 @@
 
 import pytest
 
-from advising import Advising, refused
-from api_world import BOOK, Api
-from build import group, node, pod
 from ganger.store.engine import Store
 from ganger.worker.cluster import Cluster
+from support.objects.build import group, node, pod
+from support.running.advising import Advising, refused
+from support.running.api_world import BOOK, Api
 
 PAGES = ("", "/decisions", "/pods", "/find?object=late", "/namespaces/default/podgroups/late", "/nodes/late")
 

@@ -8,17 +8,17 @@ from pathlib import Path
 
 import pytest
 
-from api_world import BOOK
 from ganger.domain.findings.phrase import Ref
 from ganger.live.files import Tally, opened_source
 from ganger.live.following import follow
 from ganger.queries.story.excerpt import Excerpt
-from html_pages import Page
-from observed import added
-from rounds import sample
-from tokens import bearer, require_tokens
+from support.pages.html_pages import Page
+from support.running.api_world import BOOK
+from support.running.observed import added
+from support.running.tokens import bearer, require_tokens
+from support.suite.rounds import sample
 
-NAMED = Path(__file__).parents[1] / "stages" / "quota" / "named"
+NAMED = Path(__file__).parents[1] / "saved_clusters" / "quota" / "named"
 READER, ADMIN = bearer("ada"), bearer("root")
 GPU = "nvidia.com/gpu"
 

@@ -4,13 +4,13 @@ from typing import Any
 
 import pytest
 
-from advising import Advising
-from api_world import BOOK, PODS, Api
-from build import node, pod
 from ganger.domain.log.events import NotWatched
 from ganger.store.log import EventLog
 from ganger.worker.loop import Worker
-from record_writing import NODE, listed_pod, seen, writer_of
+from support.objects.build import node, pod
+from support.running.advising import Advising
+from support.running.api_world import BOOK, PODS, Api
+from support.running.record_writing import NODE, listed_pod, seen, writer_of
 
 POD = listed_pod("default/p")
 

@@ -10,9 +10,9 @@ from pathlib import Path
 import httpx2
 import pytest
 
-from api_world import BOOK, GROUPS, NODES, PODS
-from build import group, node, pod
-from serving import GANGER, TIMEOUT_S, Server, serving, start
+from support.commands.serving import GANGER, TIMEOUT_S, Server, serving, start
+from support.objects.build import group, node, pod
+from support.running.api_world import BOOK, GROUPS, NODES, PODS
 
 
 @pytest.mark.sampled(every=2)

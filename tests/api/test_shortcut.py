@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 from starlette.types import Receive, Scope, Send
 
-from api_world import CORE, GROUPS, NODES, PODS, Api
-from build import group, node, pod
 from ganger.api.kubernetes.shortcut import Shortcut
+from support.objects.build import group, node, pod
+from support.running.api_world import CORE, GROUPS, NODES, PODS, Api
 
 BY_ROUTE = {"by": "route"}
 """A parameter that no route knows, and that the short way leaves to them."""

@@ -10,13 +10,13 @@ from fastapi import Request
 from hypothesis import given
 from hypothesis import strategies as st
 
-from api_world import BOOK, GROUPS, NODES, PODS, Api
-from build import group, node, pod
 from ganger.api.concurrency_limits import Slots, has_left
 from ganger.api.errors import TooManyRequests
 from ganger.api.routers import objects
 from ganger.api.routers import replay as replay_route
 from ganger.domain.errors import BadRequest, NotFound
+from support.objects.build import group, node, pod
+from support.running.api_world import BOOK, GROUPS, NODES, PODS, Api
 
 LONG = [
     ("POST", f"{BOOK}/replay"),

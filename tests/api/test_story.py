@@ -2,13 +2,13 @@
 
 import pytest
 
-from api_world import BOOK, Api
-from build import group, node, pod
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.queries.story.story import MOST_REJECTIONS
 from ganger.worker.loop import Worker
-from tokens import bearer, require_tokens
+from support.objects.build import group, node, pod
+from support.running.api_world import BOOK, Api
+from support.running.tokens import bearer, require_tokens
 
 HISTORY = f"{BOOK}/namespaces/default/podgroups/big/history"
 

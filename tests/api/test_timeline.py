@@ -2,9 +2,9 @@
 
 import pytest
 
-from api_world import BOOK, GROUPS, NODES, PODS, Api
-from build import group, node, pod
 from ganger.domain.kube.times import SECOND
+from support.objects.build import group, node, pod
+from support.running.api_world import BOOK, GROUPS, NODES, PODS, Api
 
 
 @pytest.fixture

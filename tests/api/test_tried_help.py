@@ -5,8 +5,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from api_world import BOOK, GROUPS, NODES, PODS, Api
-from build import group, node, pod
 from ganger.api.pages.links import path_of
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
@@ -16,7 +14,9 @@ from ganger.queries.trials import help_search
 from ganger.queries.why.kept_help import MOST_KEPT, KeptAnswers
 from ganger.replay.comparing import tried_help
 from ganger.worker.loop import Worker
-from html_pages import Page
+from support.objects.build import group, node, pod
+from support.pages.html_pages import Page
+from support.running.api_world import BOOK, GROUPS, NODES, PODS, Api
 
 CLUSTERS = Path(__file__).parents[2] / "examples" / "clusters"
 GANG = "/namespaces/default/podgroups/train"

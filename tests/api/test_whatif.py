@@ -2,8 +2,8 @@ from typing import Any
 
 import pytest
 
-from api_world import BOOK, GROUPS, NODES, PODS, Api
-from build import group, node, pod
+from support.objects.build import group, node, pod
+from support.running.api_world import BOOK, GROUPS, NODES, PODS, Api
 
 
 @pytest.fixture

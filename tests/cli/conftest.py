@@ -3,7 +3,7 @@ from pathlib import Path
 
 import pytest
 
-from cli_world import SETTINGS, Ganger, MemoryCluster, write_book
+from support.commands.cli_world import SETTINGS, Ganger, MemoryCluster, write_book
 
 
 @pytest.fixture

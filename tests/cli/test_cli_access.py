@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 import trustme
 
-from build import node, pod
-from cli_world import Ganger, MemoryCluster
-from serving import serving
-from tokens import token_of, write_tokens
+from support.commands.cli_world import Ganger, MemoryCluster
+from support.commands.serving import serving
+from support.objects.build import node, pod
+from support.running.tokens import token_of, write_tokens
 
 
 @pytest.mark.parametrize(

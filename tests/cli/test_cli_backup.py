@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from cli_world import SETTINGS, Ganger, MemoryCluster
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
+from support.commands.cli_world import SETTINGS, Ganger, MemoryCluster
 
 PROGRAM = "from ganger.cli.main import main; main()"
 LITTLE_DISK = f"import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (1000, 1000)); {PROGRAM}"

@@ -9,9 +9,7 @@ import pytest
 import trustme
 import yaml
 
-from build import Manifest, node, pod
-from cli_world import Ganger
-from scripted_api_server import (
+from support.api_servers.scripted_api_server import (
     ScriptedApiServer,
     made,
     serving_tls,
@@ -19,6 +17,8 @@ from scripted_api_server import (
     trusting,
     write_kubeconfig,
 )
+from support.commands.cli_world import Ganger
+from support.objects.build import Manifest, node, pod
 
 OBJECTS: list[Manifest] = [node("n1"), pod("a", node="n1"), pod("b")]
 CUT = "ends in the middle of an object: save it again"

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import zstandard
 
-from cli_world import SETTINGS
+from support.commands.cli_world import SETTINGS
 
 MEMORY = 1536 << 20
 """Bytes of address space; ganger without a file takes a fifth of it."""

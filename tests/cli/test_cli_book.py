@@ -9,12 +9,12 @@ from xml.etree import ElementTree
 import pytest
 import yaml
 
-from build import composite, group, node, pod
-from claiming import CLASSES, disk_claim, mounting
-from cli_world import Ganger, Golden, MemoryCluster
 from ganger.domain.log.events import PodBound
 from ganger.store.schema_revision import REVISION
-from trees import NO_VICTIMS, WRAP, leaf
+from support.commands.cli_world import Ganger, Golden, MemoryCluster
+from support.objects.build import composite, group, node, pod
+from support.objects.claiming import CLASSES, disk_claim, mounting
+from support.objects.trees import NO_VICTIMS, WRAP, leaf
 
 SCENARIO = """
 name: a gang of one starts

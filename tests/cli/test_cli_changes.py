@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from build import Manifest, group, node, pod
-from cli_world import Ganger, MemoryCluster
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
+from support.commands.cli_world import Ganger, MemoryCluster
+from support.objects.build import Manifest, group, node, pod
 
 
 def written(*manifests: Manifest) -> str:

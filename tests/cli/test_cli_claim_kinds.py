@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from claim_kinds import FILE
-from cli_world import Ganger
+from support.commands.cli_world import Ganger
+from support.objects.claim_kinds import FILE
 
 ROWS = {
     "pv/pvc-acme-data": "10Gi RWO Delete Bound default/acme-data acme-fast <unset> <none> AGE Filesystem",

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from build import node
-from cli_world import Ganger, Golden, MemoryCluster
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
+from support.commands.cli_world import Ganger, Golden, MemoryCluster
+from support.objects.build import node
 
 PACKED = """
 apiVersion: kubescheduler.config.k8s.io/v1

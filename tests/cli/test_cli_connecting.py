@@ -9,11 +9,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from build import node
-from cli_world import Ganger, MemoryCluster, Result
 from ganger.cli.main import KUBECTL_PLUGIN, run
-from mock_proxy import proxy
-from scripted_api_server import (
+from support.api_servers.mock_proxy import proxy
+from support.api_servers.scripted_api_server import (
     ScriptedApiServer,
     Silence,
     made,
@@ -22,6 +20,8 @@ from scripted_api_server import (
     trusting,
     write_kubeconfig,
 )
+from support.commands.cli_world import Ganger, MemoryCluster, Result
+from support.objects.build import node
 
 Plugin = Callable[[str], Result]
 NAME = "cluster.invalid"

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from cli_world import Ganger, Golden, MemoryCluster
+from support.commands.cli_world import Ganger, Golden, MemoryCluster
 
 
 def test_what_changed(book: MemoryCluster, ganger: Ganger, golden: Golden) -> None:

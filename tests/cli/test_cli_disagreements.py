@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 
-from advising import Advising, refused
-from build import Manifest, group, node, pod
-from cli_world import Ganger
 from ganger.store.engine import open_store
 from ganger.testing.manifests import composite, leaf
-from observed import added, as_listed
+from support.commands.cli_world import Ganger
+from support.objects.build import Manifest, group, node, pod
+from support.running.advising import Advising, refused
+from support.running.observed import added, as_listed
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "disagreements.md"
 NO_CPU = "0/3 nodes are available: 3 Insufficient cpu."

@@ -7,8 +7,8 @@ from pathlib import Path
 import click
 import pytest
 
-from cli_world import Ganger
 from ganger.cli.main import COMMANDS, ganger
+from support.commands.cli_world import Ganger
 
 TEXT = (Path(__file__).resolve().parents[2] / "docs" / "cli.md").read_text(encoding="utf-8")
 GENERAL, *SECTIONS = re.split(r"^### `ganger ([a-z -]+)`$", TEXT, flags=re.MULTILINE)

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from build import group, node, pod
-from cli_world import Ganger
 from ganger.domain.kube.kinds import KINDS
 from ganger.live.needed_kinds import BUILT_IN
-from scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
-from serving import serving
+from support.api_servers.scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
+from support.commands.cli_world import Ganger
+from support.commands.serving import serving
+from support.objects.build import group, node, pod
 
 OWN = {kind.resource for kind in KINDS}
 ONLY_READ = {"events", *(kind.resource for kind in BUILT_IN)}

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 import yaml
 
-from build import group, node, pod
-from cli_world import Ganger, Golden, MemoryCluster
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log import events as ev
-from strategies import priority_class
+from support.commands.cli_world import Ganger, Golden, MemoryCluster
+from support.objects.build import group, node, pod
+from support.objects.strategies import priority_class
 
 HIGH = priority_class("high", 100)
 

@@ -8,11 +8,11 @@ from typing import NamedTuple
 
 import pytest
 
-from cli_world import Ganger, Golden
 from examples.incidents.make import INCIDENTS, make
 from ganger.domain.log.events import Payload
 from ganger.domain.log.upcasters import CURRENT
 from ganger.replay.replay import ArchivedLog
+from support.commands.cli_world import Ganger, Golden
 
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = ROOT / "examples" / "incidents"

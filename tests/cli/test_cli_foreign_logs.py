@@ -15,15 +15,15 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from build import composite, group, node, pod
-from cli_world import MemoryCluster
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.hash_chain import GENESIS, chain
 from ganger.domain.state.snapshots.codec import FORMAT
 from ganger.testing.manifests import budget, configuration, leaf, priority_class, within
-from odd_input import NOT_THERE, ganger, no_settings, paths
-from rounds import rounds
+from support.commands.cli_world import MemoryCluster
+from support.commands.odd_input import NOT_THERE, ganger, no_settings, paths
+from support.objects.build import composite, group, node, pod
+from support.suite.rounds import rounds
 
 Event = dict[str, Any]
 

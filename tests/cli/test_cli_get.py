@@ -7,10 +7,10 @@ import pytest
 import yaml
 from rich.text import Text
 
-from build import START, group, node, pod
-from cli_world import Ganger, Golden, MemoryCluster
 from ganger.domain.kube.times import rfc3339
 from ganger.queries.tables.unsafe_characters import visible
+from support.commands.cli_world import Ganger, Golden, MemoryCluster
+from support.objects.build import START, group, node, pod
 
 REST = """
 apiVersion: scheduling.k8s.io/v1

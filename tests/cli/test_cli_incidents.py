@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 import zstandard
 
-from build import group, node, pod
-from cli_world import Ganger, MemoryCluster
+from support.commands.cli_world import Ganger, MemoryCluster
+from support.objects.build import group, node, pod
 
 RECORD = (
     '{"time":"2026-01-01T00:00:00.5Z","event":"Add","resource":{"apiVersion":"v1","kind":"Node",'

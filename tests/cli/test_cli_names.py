@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from build import group, node, pod
-from cli_world import Ganger
+from support.commands.cli_world import Ganger
+from support.objects.build import group, node, pod
 
 CLUSTER = [
     node("n1", gpu=8),

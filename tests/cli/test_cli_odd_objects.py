@@ -15,10 +15,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from build import composite, group, node, pod
 from ganger.testing.manifests import budget, leaf, priority_class, within
-from odd_input import NOT_THERE, ganger, no_settings, paths
-from rounds import rounds
+from support.commands.odd_input import NOT_THERE, ganger, no_settings, paths
+from support.objects.build import composite, group, node, pod
+from support.suite.rounds import rounds
 
 Object = dict[str, Any]
 

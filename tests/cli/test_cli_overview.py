@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from asking import REPORTS, report
+from support.questions.asking import REPORTS, report
 
 
 def _items(result):

@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from build import Manifest, group, node, pod
-from cli_world import Ganger
 from ganger.cli.main import KUBECTL_PLUGIN, run
-from observed import RECORDINGS, read_changes
-from scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
-from serving import serving
+from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
+from support.commands.cli_world import Ganger
+from support.commands.serving import serving
+from support.objects.build import Manifest, group, node, pod
+from support.running.observed import RECORDINGS, read_changes
 
 GANG = [group("llama", 2), *(pod(f"llama-{number}", gpu=8, group="llama") for number in range(2))]
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples" / "clusters"

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from build import node
-from cli_world import SETTINGS, Ganger, MemoryCluster
 from ganger.store.engine import Store
 from ganger.store.files.archive import export_log
 from ganger.store.leases import acquire
 from ganger.store.log import EventLog
+from support.commands.cli_world import SETTINGS, Ganger, MemoryCluster
+from support.objects.build import node
 
 GENEROUS_S = 120
 PIPE = 1 << 20

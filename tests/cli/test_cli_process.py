@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from build import Manifest, node, pod
-from cli_world import SETTINGS, Ganger, MemoryCluster
+from support.commands.cli_world import SETTINGS, Ganger, MemoryCluster
+from support.objects.build import Manifest, node, pod
 
 PYTHON = [sys.executable, "-c", "from ganger.cli.main import main; main()"]
 ROOT = Path(__file__).resolve().parents[2]

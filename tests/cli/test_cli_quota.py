@@ -3,7 +3,7 @@
 import json
 from pathlib import Path
 
-from serving import serving
+from support.commands.serving import serving
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "clusters" / "kueue-lent.json"
 

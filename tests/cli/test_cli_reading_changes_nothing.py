@@ -12,12 +12,12 @@ from alembic import command
 from alembic.config import Config
 from sqlalchemy import create_engine
 
-from build import group, node, pod
 from ganger.store.engine import open_store, schema_versions
 from ganger.store.errors import StoreLocked, StoreReadOnly
 from ganger.store.location import parse_location
 from ganger.store.log import EventLog
 from ganger.store.schema_revision import REVISION
+from support.objects.build import group, node, pod
 
 MANIFESTS = yaml.safe_dump_all(
     [node("n1", gpu=8), group("g", 1), pod("a", gpu=4, group="g"), pod("b", gpu=8)]

@@ -9,18 +9,18 @@ from pathlib import Path
 import httpx2
 import pytest
 
-from build import group, node, pod
-from changing_api_server import ChangingApiServer
-from cli_world import Ganger
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, POD_GROUP
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.live.jobs.registry import READER_OF
 from ganger.store.engine import upgrade_store
 from ganger.worker.clocks import wall_us
-from growing import wait_for
-from postgres import Postgres
-from record_process import RecordProcess
-from scripted_api_server import write_kubeconfig
+from support.api_servers.changing_api_server import ChangingApiServer
+from support.api_servers.scripted_api_server import write_kubeconfig
+from support.commands.cli_world import Ganger
+from support.commands.record_process import RecordProcess
+from support.objects.build import group, node, pod
+from support.stores.growing import wait_for
+from support.stores.postgres import Postgres
 
 
 @pytest.fixture

@@ -2,8 +2,8 @@
 
 import pytest
 
-from cli_world import Ganger
-from observed import RECORDINGS
+from support.commands.cli_world import Ganger
+from support.running.observed import RECORDINGS
 
 
 @pytest.mark.parametrize(

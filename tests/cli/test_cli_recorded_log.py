@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from advising import bound
-from cli_world import Ganger
 from ganger.domain.errors import Forbidden
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
-from record_writing import NODE, cluster_of, listed_pod, seen, writer_of
+from support.commands.cli_world import Ganger
+from support.running.advising import bound
+from support.running.record_writing import NODE, cluster_of, listed_pod, seen, writer_of
 
 CONFIG = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
 POD = seen(listed_pod("default/p"))

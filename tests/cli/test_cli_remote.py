@@ -10,11 +10,11 @@ import pytest
 import uvicorn
 import yaml
 
-from build import group, node, pod
-from claim_kinds import example
-from cli_world import Ganger, MemoryCluster, write_book
 from ganger.api.app import create_app
 from ganger.api.clusters import Clusters
+from support.commands.cli_world import Ganger, MemoryCluster, write_book
+from support.objects.build import group, node, pod
+from support.objects.claim_kinds import example
 
 
 @contextmanager

@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from build import START
-from cli_world import Ganger, write_book
-from drafts import draft, drafts
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
-from observed import RECORDINGS
+from support.commands.cli_world import Ganger, write_book
+from support.objects.build import START
+from support.running.observed import RECORDINGS
+from support.stores.drafts import draft, drafts
 
 
 def test_the_event_at_the_moment_stays(ganger: Ganger) -> None:

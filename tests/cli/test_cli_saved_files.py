@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from build import node, pod
+from support.objects.build import node, pod
 
 SAVED = Path(__file__).parent / "saved"
 CLEAN = (SAVED / "cluster.json").read_text()

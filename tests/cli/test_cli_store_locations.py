@@ -13,11 +13,11 @@ import pytest
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from sqlalchemy import create_engine
 
-from drafts import draft, drafts
 from ganger.store.engine import open_store
 from ganger.store.location import parse_location
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
+from support.stores.drafts import draft, drafts
 
 SECRET = "hunter2"
 

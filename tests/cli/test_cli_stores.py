@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from build import group, node, pod
-from cli_world import Ganger
 from ganger.store.schema_revision import REVISION
+from support.commands.cli_world import Ganger
+from support.objects.build import group, node, pod
 
 MANIFESTS = yaml.safe_dump_all(
     [node("n1", gpu=8), group("g", 1), pod("a", gpu=4, group="g"), pod("b", gpu=8)]

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from build import Manifest, group, node, pod
-from cli_world import Ganger, Golden, MemoryCluster
 from ganger.domain.kube.kinds import POD, Kind
+from support.commands.cli_world import Ganger, Golden, MemoryCluster
+from support.objects.build import Manifest, group, node, pod
 
 
 def gang(name: str, pods: int) -> list[Manifest]:

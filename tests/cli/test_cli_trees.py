@@ -2,8 +2,8 @@
 
 import pytest
 
-from build import composite, group, pod
-from cli_world import Ganger, Golden, MemoryCluster
+from support.commands.cli_world import Ganger, Golden, MemoryCluster
+from support.objects.build import composite, group, pod
 
 
 def under(parent: str) -> dict[str, str]:

@@ -9,15 +9,15 @@ from pathlib import Path
 
 import pytest
 
-from cli_world import Ganger
-from creating import spec_of
 from ganger.cli import waiting
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings
 from ganger.cli.targets import AskedName
-from job_objects import NODE
-from real_api_server import needs_assets, real_api_server, wait_until
-from serving import serving
+from support.api_servers.real_api_server import needs_assets, real_api_server, wait_until
+from support.commands.cli_world import Ganger
+from support.commands.serving import serving
+from support.objects.job_objects import NODE
+from support.questions.creating import spec_of
 
 PODS = "/api/v1/namespaces/default/pods"
 JOBS = "/apis/batch/v1/namespaces/default/jobs"

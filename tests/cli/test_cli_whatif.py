@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from build import composite, group, node, pod
-from cli_world import Ganger, Golden, MemoryCluster
+from support.commands.cli_world import Ganger, Golden, MemoryCluster
+from support.objects.build import composite, group, node, pod
 
 NOW = "2026-01-01T00:01:30Z"
 

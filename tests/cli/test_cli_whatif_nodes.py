@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from build import group, node, pod
 from ganger.testing.manifests import budget
+from support.objects.build import group, node, pod
 
 WEB = {"app": "web"}
 

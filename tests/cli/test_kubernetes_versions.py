@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from changing_api_server import ChangingApiServer
 from ganger.domain.kube.kinds import NAMESPACE, kind_of
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
-from observed import added, observed
-from record_process import RecordProcess
-from scripted_api_server import write_kubeconfig
+from support.api_servers.changing_api_server import ChangingApiServer
+from support.api_servers.scripted_api_server import write_kubeconfig
+from support.commands.record_process import RecordProcess
+from support.running.observed import added, observed
 
 DUMPS = Path(__file__).parent / "versions"
 LACKS_A_GPU = "it needs 3 nodes with 1 nvidia.com/gpu free, 2 have that"

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from build import node, pod
 from ganger.store.engine import open_store
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
-from leasing import current_lease
-from rounds import rounds, sample
+from support.objects.build import node, pod
+from support.stores.leasing import current_lease
+from support.suite.rounds import rounds, sample
 
 HERE = Path(__file__).resolve().parent
 TIMEOUT_S = 120

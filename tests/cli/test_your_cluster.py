@@ -12,9 +12,9 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from golden import GoldenBlock
-from observed import RECORDINGS, as_listed, read_changes, recorded
-from scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
+from support.api_servers.scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
+from support.running.observed import RECORDINGS, as_listed, read_changes, recorded
+from support.suite.golden import GoldenBlock
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = ROOT / "docs" / "your-cluster.md"
@@ -50,7 +50,9 @@ FILES = {
 def _objects(name: str) -> dict[str, Any]:
     """What `kubectl get` would have printed of the cluster of an example."""
     if name == "kueue-lent":
-        text = gzip.decompress((ROOT / "tests/stages/quota/named/lent-no-reclaim/after.json.gz").read_bytes())
+        text = gzip.decompress(
+            (ROOT / "tests/saved_clusters/quota/named/lent-no-reclaim/after.json.gz").read_bytes()
+        )
         text = re.sub(rb"n04-([ab])\b", rb"team-\1", text).replace(b"n04-", b"")
         return json.loads(text.replace(b"n04", b"research"))
     if name in ("native", "one-more-node"):

@@ -2,9 +2,9 @@
 
 import sys
 
-from drafts import drafts
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
+from support.stores.drafts import drafts
 
 
 def main(location: str, stream: str) -> None:

@@ -12,12 +12,12 @@ from collections.abc import Callable
 import psycopg
 from sqlalchemy import Engine, Pool, event
 
-from drafts import draft, drafts
 from ganger.domain.log.envelope import Draft
 from ganger.store.append import EventBatch
 from ganger.store.engine import open_store
 from ganger.store.leases import acquire
 from ganger.store.log import EventLog
+from support.stores.drafts import draft, drafts
 
 BEFORE = 5
 """Events that are in the log, acknowledged, before the append that is killed."""

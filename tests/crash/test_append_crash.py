@@ -14,7 +14,7 @@ from ganger.domain.log.envelope import decode_line
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
-from rounds import rounds
+from support.suite.rounds import rounds
 
 pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork and SIGKILL")
 

@@ -9,8 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from books import missed_retries
-from build import START, Manifest, group, node, pod
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import PodBound
 from ganger.domain.log.upcasters import CURRENT
@@ -21,7 +19,9 @@ from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
-from rounds import rounds
+from support.objects.books import missed_retries
+from support.objects.build import START, Manifest, group, node, pod
+from support.suite.rounds import rounds
 
 pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork and SIGKILL")
 

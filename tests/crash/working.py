@@ -8,12 +8,12 @@ import os
 import signal
 import sys
 
-from build import START
 from crash.crashing import kill_at
 from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
+from support.objects.build import START
 
 
 def run(location: str, stream: str, step: int) -> None:

@@ -18,13 +18,13 @@ from typing import Any
 import httpx2
 import pytest
 
-from changing_api_server import ChangingApiServer
-from deployed import REPO, SQLITE, VARIANTS, arguments, containers, grants, mount_certificate
 from ganger.domain.kube.kinds import KINDS, POD
-from growing import wait_for
-from scripted_api_server import write_kubeconfig
-from serving import TIMEOUT_S
-from tokens import bearer, write_tokens
+from support.api_servers.changing_api_server import ChangingApiServer
+from support.api_servers.scripted_api_server import write_kubeconfig
+from support.commands.deployed import REPO, SQLITE, VARIANTS, arguments, containers, grants, mount_certificate
+from support.commands.serving import TIMEOUT_S
+from support.running.tokens import bearer, write_tokens
+from support.stores.growing import wait_for
 
 INSTRUCTIONS = re.findall(
     r"^([A-Z]+) (.*)", (REPO / "deploy/Containerfile").read_text().replace("\\\n", ""), re.MULTILINE

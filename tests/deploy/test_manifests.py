@@ -8,9 +8,18 @@ from typing import Any
 import click
 import pytest
 
-from deployed import REPO, SCHEDULER, SQLITE, VARIANTS, arguments, containers, deployed, mount_certificate
 from ganger.cli.main import ganger
 from ganger.domain.log.scheduler_version import VERSION
+from support.commands.deployed import (
+    REPO,
+    SCHEDULER,
+    SQLITE,
+    VARIANTS,
+    arguments,
+    containers,
+    deployed,
+    mount_certificate,
+)
 
 PAGE = (REPO / "docs" / "operate.md").read_text()
 OVERLAY = re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL)

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 from starlette.requests import Request
 
-from deployed import grants
 from ganger.api.auth.rights import PathRight, Right
 from ganger.api.auth.rules import QUESTIONS_BY_POST, READER_PATHS, access_rules
 from ganger.domain.kube.kinds import KINDS
 from ganger.live.recording.resources import RESOURCES
+from support.commands.deployed import grants
 
 
 def test_the_recorder_may_list_and_watch_what_it_asks_for() -> None:

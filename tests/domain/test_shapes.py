@@ -4,13 +4,13 @@ import msgspec
 import pytest
 from hypothesis import given
 
-from build import GPU, pod
-from clusters import Manifest, pods
 from ganger.domain.kube.host_ports import HostPort
 from ganger.domain.kube.node_selectors import Preference, Requirement, Term
 from ganger.domain.kube.pod_affinity import Peer, PodTerm, PodTerms
 from ganger.domain.kube.pod_shape import PodShape, shape_of
 from ganger.domain.kube.taints import Toleration
+from support.objects.build import GPU, pod
+from support.objects.clusters import Manifest, pods
 
 IN_A = {"matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}]}
 TERM_A = Term((Requirement("zone", "In", ("a",)),), ())

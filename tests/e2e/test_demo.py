@@ -6,7 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from rounds import IN_CI
+from support.suite.rounds import IN_CI
 
 ROOT = Path(__file__).parents[2]
 

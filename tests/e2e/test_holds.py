@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from api_world import PODS
-from build import node, pod
-from rounds import rounds
 from soak import kills, outages, pauses, poison, starve
 from soak.acknowledged import Acknowledged
 from soak.clients import watching, writing
 from soak.harness import Harness
+from support.objects.build import node, pod
+from support.running.api_world import PODS
+from support.suite.rounds import rounds
 
 
 @pytest.fixture

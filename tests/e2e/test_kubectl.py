@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from build import group, node, pod
-from claim_kinds import FILE
-from serving import TIMEOUT_S, Server, serving
+from support.commands.serving import TIMEOUT_S, Server, serving
+from support.objects.build import group, node, pod
+from support.objects.claim_kinds import FILE
 
 KUBECTL = Path(sys.executable).with_name("kubectl")
 

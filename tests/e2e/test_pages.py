@@ -2,7 +2,7 @@
 
 import pytest
 
-from walkthrough import ROOT, Told, walk
+from support.commands.walkthrough import ROOT, Told, walk
 
 DOCS = ROOT / "docs"
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from walkthrough import ROOT, Told, lacking, walk
+from support.commands.walkthrough import ROOT, Told, lacking, walk
 
 
 @pytest.fixture(scope="module")

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from examples.racks.nodes import nodes
-from walkthrough import ROOT, Told, lacking, walk
+from support.commands.walkthrough import ROOT, Told, lacking, walk
 
 
 @pytest.fixture(scope="module")

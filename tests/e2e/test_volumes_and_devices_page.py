@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from walkthrough import ROOT, lacking, walk
+from support.commands.walkthrough import ROOT, lacking, walk
 
 PAGE = ROOT / "docs" / "volumes-and-devices.md"
 

@@ -2,7 +2,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from scripted_api_server import ScriptedApiServer, serving_tls, small_cluster
+from support.api_servers.scripted_api_server import ScriptedApiServer, serving_tls, small_cluster
 
 
 @pytest.fixture

@@ -7,8 +7,6 @@ from typing import Any
 import msgspec
 import pytest
 
-from build import Manifest, group
-from claim_kinds import example, examples
 from ganger.domain.kube.kinds import CLAIM_KINDS, POD, Kind
 from ganger.domain.log.events import NotUnderstood, Payload
 from ganger.domain.volumes.objects import VOLUME_KIND_NAMES
@@ -17,8 +15,10 @@ from ganger.queries.disagreements.claim_manifests import volume_manifests
 from ganger.queries.tables.printer_columns import table_of
 from ganger.queries.tables.table_facts import Facts
 from ganger.testing.memory_cluster import MemoryCluster
-from observed import added, observed
-from record_writing import seen
+from support.objects.build import Manifest, group
+from support.objects.claim_kinds import example, examples
+from support.running.observed import added, observed
+from support.running.record_writing import seen
 
 
 def _told(*manifests: Manifest) -> list[Payload]:

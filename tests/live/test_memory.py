@@ -7,7 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from scripted_api_server import Reply, Request, ScriptedApiServer, made, recorded_body, write_kubeconfig
+from support.api_servers.scripted_api_server import (
+    Reply,
+    Request,
+    ScriptedApiServer,
+    made,
+    recorded_body,
+    write_kubeconfig,
+)
 
 PODS = 20_000
 PAGE = 500

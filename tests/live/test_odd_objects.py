@@ -4,8 +4,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from advising import Advising, refused
-from build import Manifest, node, pod
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.resources import amounts_of
 from ganger.domain.log.envelope import canonical
@@ -13,6 +11,8 @@ from ganger.domain.state import stored_manifests
 from ganger.queries.why.question import why
 from ganger.store.engine import Store
 from ganger.store.recorder_pages import RecorderPages
+from support.objects.build import Manifest, node, pod
+from support.running.advising import Advising, refused
 
 
 def _workload(name: str) -> Manifest:

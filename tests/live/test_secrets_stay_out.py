@@ -11,7 +11,6 @@ import pytest
 import zstandard
 from sqlalchemy import select
 
-from claim_kinds import example
 from ganger.domain.kube.kinds import CLAIM_KINDS, KINDS, POD
 from ganger.domain.log.events import Keep, NotUnderstood
 from ganger.live.foreign.registry import ADAPTERS
@@ -21,8 +20,9 @@ from ganger.store import tables
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
 from ganger.worker import cluster as clusters
-from observed import FOREIGN, RECORDINGS, added, read_changes
-from record_writing import cluster_of, listed_pod, observations_of, seen, told, writer_of
+from support.objects.claim_kinds import example
+from support.running.observed import FOREIGN, RECORDINGS, added, read_changes
+from support.running.record_writing import cluster_of, listed_pod, observations_of, seen, told, writer_of
 
 PLACES = ("annotation", "applied", "args", "command", "env", "probe", "volume", "claim")
 """Where a Pod or a template has a secret. Other objects have the first two."""

@@ -6,7 +6,6 @@ from unittest.mock import patch
 
 import pytest
 
-from claiming import random_changes
 from ganger.domain.kube.kinds import KINDS, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
@@ -23,7 +22,8 @@ from ganger.testing.actions import Apply, perform
 from ganger.testing.machine import ClusterMachine
 from ganger.testing.memory_cluster import MemoryCluster, missed_retries
 from ganger.worker.cluster import Cluster
-from rounds import rounds
+from support.objects.claiming import random_changes
+from support.suite.rounds import rounds
 
 PAUSES = (0, 11, 11, 11, 601)
 

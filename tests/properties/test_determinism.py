@@ -5,8 +5,6 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import given, settings
 
-from books import Lines, MemoryCluster, lines_of
-from build import group, node, pod
 from ganger.domain.log.events import Event
 from ganger.domain.state import reducer
 from ganger.domain.state.state import State
@@ -19,6 +17,8 @@ from ganger.testing.determinism import (
     assert_replays,
 )
 from ganger.testing.strategies import memory_clusters
+from support.objects.books import Lines, MemoryCluster, lines_of
+from support.objects.build import group, node, pod
 
 
 @pytest.fixture(scope="module")

@@ -8,15 +8,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from books import MemoryCluster, missed_retries
-from build import Manifest, group, node, pod
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import Decision, decide
 from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
-from promises import check_not_in_vain
+from support.comparing.promises import check_not_in_vain
+from support.objects.books import MemoryCluster, missed_retries
+from support.objects.build import Manifest, group, node, pod
 
 CLASSES = {"low": 10, "mid": 20, "high": 30}
 NODES = ("n0", "n1", "n2")

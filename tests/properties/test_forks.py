@@ -10,7 +10,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from build import Manifest
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.queries.times.moments import moment_of
@@ -23,7 +22,8 @@ from ganger.testing.actions import Action, Wait, perform
 from ganger.testing.strategies import CLASSES, actions, node_manifests, waits
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.object_views import as_stored, record_of
-from live_cluster import Live
+from support.objects.build import Manifest
+from support.running.live_cluster import Live
 
 
 class Asked:

@@ -12,7 +12,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from books import Lines, MemoryCluster, lines_of
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.log.events import GroupAttempted, PodBound
 from ganger.domain.log.upcasters import CURRENT
@@ -29,8 +28,9 @@ from ganger.store.log import EventLog
 from ganger.store.verify import verify
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from rounds import rounds
-from strategies import books
+from support.objects.books import Lines, MemoryCluster, lines_of
+from support.objects.strategies import books
+from support.suite.rounds import rounds
 
 NewLog = Callable[[], EventLog]
 ORIGINALS = re.compile(

@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from build import Manifest, MemoryLog, composite, node
 from ganger.domain.log.events import PodBound, SchedulerConfigured
 from ganger.domain.scheduling.cycle import decide
-from trees import inner, leaf
+from support.objects.build import Manifest, MemoryLog, composite, node
+from support.objects.trees import inner, leaf
 
 _CASES = settings().max_examples * 4
 

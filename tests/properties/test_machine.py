@@ -8,14 +8,14 @@ import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.stateful import rule, run_state_machine_as_test
 
-from beside import Beside
-from books import times_told
-from build import START
 from ganger.domain.log import events as ev
 from ganger.queries.past.kube_events import TTL_US, events_about, recent_events
 from ganger.store.engine import Store
 from ganger.testing.machine import ClusterMachine
-from strategies import actions
+from support.comparing.beside import Beside
+from support.objects.books import times_told
+from support.objects.build import START
+from support.objects.strategies import actions
 
 
 class BesideTheModel(ClusterMachine):

@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from beside import WatchedBook
-from build import Manifest, group, node, pod
 from ganger.domain.kube.times import rfc3339
+from support.comparing.beside import WatchedBook
+from support.objects.build import Manifest, group, node, pod
 
 CLASSES = {"low": 10, "mid": 20, "high": 30}
 NODES = ("n0", "n1", "n2", "n3")

@@ -11,10 +11,10 @@ from random import Random
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from beside import WatchedBook
-from books import MemoryCluster
 from ganger.domain.log import events as ev
-from small_clusters import play
+from support.comparing.beside import WatchedBook
+from support.objects.books import MemoryCluster
+from support.objects.small_clusters import play
 
 _CASES = settings().max_examples ** 2 // 16
 """625 in CI, and a few while one works."""

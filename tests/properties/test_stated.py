@@ -5,10 +5,10 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from books import MemoryCluster
-from build import START, node, pod
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.state.stored_manifests import RUN_SECONDS
+from support.objects.books import MemoryCluster
+from support.objects.build import START, node, pod
 
 PHASES = ("Pending", "Running", "Succeeded", "Failed", "Unknown")
 SECONDS = st.integers(-100, 100)

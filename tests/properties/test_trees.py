@@ -7,7 +7,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from build import START, Manifest, MemoryLog, composite, node, pod
 from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt, lean_could_help
 from ganger.domain.explaining.detail.node_verdicts import look
 from ganger.domain.explaining.recorded_attempt import RecordedAttempt
@@ -21,7 +20,8 @@ from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import GroupOutcome
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
-from trees import inner, leaf, within
+from support.objects.build import START, Manifest, MemoryLog, composite, node, pod
+from support.objects.trees import inner, leaf, within
 
 KEYS = ("zone", "rack")
 HOST_PORT = [{"containerPort": 80, "hostPort": 80}]

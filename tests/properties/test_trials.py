@@ -7,7 +7,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from build import group, node, pod
 from ganger.domain.counterfactuals.goal import goal_for
 from ganger.domain.counterfactuals.search_budget import CutOff, SearchBudget
 from ganger.domain.devices.cel.selector import compile_selector
@@ -20,9 +19,10 @@ from ganger.queries.why.trial.deadlines import interrupted_by
 from ganger.queries.why.trial.hopeless import HopelessEntities
 from ganger.queries.why.trial.trial import Trial
 from ganger.store.engine import open_store
-from live_cluster import Live
-from rounds import rounds
-from strategies import priority_class
+from support.objects.build import group, node, pod
+from support.objects.strategies import priority_class
+from support.running.live_cluster import Live
+from support.suite.rounds import rounds
 
 _streams = count()
 _RACK = {"schedulingConstraints": {"topology": [{"key": "rack"}]}}

@@ -9,12 +9,12 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
-from deployed import SCHEDULER, deployed
 from ganger.testing.manifests import Manifest, pod
-from real_api_server import TIMEOUT_S, RealApiServer, real_api_server, running, wait_until
 from real_cluster.gateway import Gateway, gateway
-from scripted_api_server import write_kubeconfig
-from serving import GANGER
+from support.api_servers.real_api_server import TIMEOUT_S, RealApiServer, real_api_server, running, wait_until
+from support.api_servers.scripted_api_server import write_kubeconfig
+from support.commands.deployed import SCHEDULER, deployed
+from support.commands.serving import GANGER
 
 NAME_LABEL = "pod-group.scheduling.sigs.k8s.io/name"
 MINIMUM_LABEL = "pod-group.scheduling.sigs.k8s.io/min-available"

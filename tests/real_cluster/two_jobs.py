@@ -7,7 +7,6 @@ from collections.abc import Callable
 from pathlib import Path
 
 from ganger.testing.manifests import Manifest, node, pod
-from real_api_server import HOW_TO_INSTALL, has_programs, wait_until
 from real_cluster.cluster import (
     RealCluster,
     gang_labels,
@@ -17,7 +16,8 @@ from real_cluster.cluster import (
     node_of,
     real_cluster,
 )
-from serving import GANGER
+from support.api_servers.real_api_server import HOW_TO_INSTALL, has_programs, wait_until
+from support.commands.serving import GANGER
 
 GPUS = 4
 HALF = GPUS // 2

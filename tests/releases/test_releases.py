@@ -13,8 +13,6 @@ from pkgutil import resolve_name
 
 import pytest
 
-from api_world import Api
-from cli_world import SETTINGS, Ganger
 from ganger.cli.main import ganger as command_line
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.live.journal import Journal
@@ -24,7 +22,9 @@ from ganger.store.errors import StoreError
 from ganger.store.health import check_readable
 from ganger.store.recorder_pages import RecorderPages
 from releases import surface
-from serving import serving
+from support.commands.cli_world import SETTINGS, Ganger
+from support.commands.serving import serving
+from support.running.api_world import Api
 
 HERE = Path(__file__).resolve().parent
 REPO = HERE.parents[1]

@@ -16,10 +16,10 @@ import httpx2
 from rich.console import Console
 from rich.table import Table
 
-from postgres import Postgres
-from real_api_server import HOW_TO_INSTALL, has_programs
 from soak.figures import Figures
 from soak.harness import Harness
+from support.api_servers.real_api_server import HOW_TO_INSTALL, has_programs
+from support.stores.postgres import Postgres
 
 SCENARIOS = (
     "kills",

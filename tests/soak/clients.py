@@ -13,8 +13,8 @@ from typing import Any, Final
 import httpx2
 
 from ganger.testing.manifests import Manifest, group, pod
-from serving import TIMEOUT_S, Server
 from soak.acknowledged import Acknowledged, Change
+from support.commands.serving import TIMEOUT_S, Server
 
 _UNAVAILABLE: Final = (429, 503)
 _PATCH: Final = {"Content-Type": "application/merge-patch+json"}

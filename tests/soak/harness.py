@@ -16,12 +16,12 @@ import httpx2
 import psutil
 
 from ganger.testing.manifests import Manifest, group, node, pod
-from postgres import Postgres
-from serving import GANGER, Server, serving
 from soak.acknowledged import Acknowledged, Change
 from soak.clients import groups, pods
 from soak.figures import Figures
 from soak.log_check import WrongLog, lost, read_events, wrong_decisions
+from support.commands.serving import GANGER, Server, serving
+from support.stores.postgres import Postgres
 
 PATIENCE_S: Final = 60
 """How long is waited for what should take seconds, before it counts as never."""

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Final
 
-from serving import Server
 from soak.acknowledged import Acknowledged
 from soak.clients import watching, writing
 from soak.harness import PATIENCE_S, Harness
+from support.commands.serving import Server
 
 MOST_S: Final = 30
 """Until a watch has told of all Pods, once the writers have stopped."""

@@ -4,10 +4,10 @@ import time
 from collections.abc import Callable
 from typing import Final, TypeAlias
 
-from postgres import Postgres
 from soak.acknowledged import Acknowledged
 from soak.clients import watching, writing
 from soak.harness import PATIENCE_S, Harness
+from support.stores.postgres import Postgres
 
 Outage: TypeAlias = Callable[[Postgres, float], None]
 """Takes something away for so many seconds."""

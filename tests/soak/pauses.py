@@ -7,11 +7,11 @@ from contextlib import contextmanager
 from typing import Final
 
 from ganger.testing.manifests import node
-from postgres import Postgres
-from serving import Server
 from soak.acknowledged import Acknowledged
 from soak.clients import writing
 from soak.harness import Harness, is_made
+from support.commands.serving import Server
+from support.stores.postgres import Postgres
 
 MOST_WRITE_S: Final = 15
 """Until another server has written."""

@@ -8,10 +8,10 @@ from typing import Any, Final
 import httpx2
 
 from ganger.testing.manifests import Manifest, group, node, pod
-from serving import TIMEOUT_S, Server
 from soak.acknowledged import Acknowledged
 from soak.clients import groups, pods, writing
 from soak.harness import PATIENCE_S, Harness
+from support.commands.serving import TIMEOUT_S, Server
 
 _POD: Final = pod(
     "",

@@ -10,8 +10,8 @@ from typing import Final
 import httpx2
 
 from ganger.testing.manifests import pod
-from serving import Server
 from soak.harness import PATIENCE_S, Harness
+from support.commands.serving import Server
 
 MOST_S: Final = 3
 """Until a probe is answered."""

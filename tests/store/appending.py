@@ -2,10 +2,10 @@
 
 import sys
 
-from drafts import draft
 from ganger.domain.errors import PositionConflict
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
+from support.stores.drafts import draft
 
 
 def main(location: str, stream: str, name: str, count: str) -> None:

@@ -5,7 +5,6 @@ from collections.abc import Callable
 import msgspec
 import pytest
 
-from drafts import draft, drafts
 from ganger.domain.errors import PositionConflict
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.hash_chain import GENESIS, chain
@@ -15,6 +14,7 @@ from ganger.store.errors import CommitConflict, IdempotencyMismatch, StaleEpoch
 from ganger.store.leases import acquire
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
+from support.stores.drafts import draft, drafts
 
 NewLog = Callable[[], EventLog]
 BULK = 300  # more than PostgreSQL writes in one statement

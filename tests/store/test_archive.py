@@ -15,7 +15,6 @@ import zstandard
 from hypothesis import given
 from hypothesis import strategies as st
 
-from drafts import any_drafts, draft, drafts
 from ganger.domain.log.envelope import Draft
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.store.errors import BadArchive, StoreError, StreamNotEmpty
@@ -24,6 +23,7 @@ from ganger.store.files.compression import open_archive
 from ganger.store.files.importing import import_log
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
+from support.stores.drafts import any_drafts, draft, drafts
 
 ROOT = Path(__file__).resolve().parents[2]
 NewLog = Callable[[], EventLog]

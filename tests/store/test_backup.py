@@ -15,7 +15,6 @@ import zstandard
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from drafts import any_drafts, draft, drafts
 from ganger.domain.log.envelope import Draft
 from ganger.store.chain import StoredEvent
 from ganger.store.engine import Store, open_store, upgrade_store
@@ -27,7 +26,8 @@ from ganger.store.fork_origins import Origin, read_origin
 from ganger.store.leases import acquire
 from ganger.store.log import EventLog, stream_names
 from ganger.store.verify import verify
-from rounds import rounds
+from support.stores.drafts import any_drafts, draft, drafts
+from support.suite.rounds import rounds
 
 TESTS = Path(__file__).resolve().parents[1]
 ENVIRONMENT = os.environ | {"PYTHONPATH": os.pathsep.join((str(TESTS.parent), str(TESTS)))}

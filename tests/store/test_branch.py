@@ -6,7 +6,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from drafts import SUBJECTS, TYPES, any_drafts, draft, drafts
 from ganger.domain.errors import PositionConflict
 from ganger.domain.log.envelope import Draft
 from ganger.store.append import EventBatch
@@ -14,6 +13,7 @@ from ganger.store.branch import Branch, BranchSnapshots
 from ganger.store.errors import CommitConflict, StoreError
 from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
+from support.stores.drafts import SUBJECTS, TYPES, any_drafts, draft, drafts
 
 
 def _append(log: EventLog, events: Sequence[Draft], start: int) -> None:

@@ -11,11 +11,11 @@ import psycopg
 import pytest
 from sqlalchemy import make_url
 
-from drafts import draft
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
-from growing import Heard, wait_for
-from postgres import Postgres
+from support.stores.drafts import draft
+from support.stores.growing import Heard, wait_for
+from support.stores.postgres import Postgres
 
 ROOT = Path(__file__).resolve().parents[2]
 NewLog = Callable[[], EventLog]

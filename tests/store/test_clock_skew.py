@@ -2,7 +2,6 @@
 
 import pytest
 
-from build import node
 from ganger.domain.kube.times import SECOND
 from ganger.store.clock_skew import EVERY_US, ClockSkew
 from ganger.store.engine import Store
@@ -10,6 +9,7 @@ from ganger.store.errors import ClockWrong
 from ganger.store.log import EventLog
 from ganger.worker.clocks import SystemClock, VirtualClock, steady_us, wall_us
 from ganger.worker.cluster import Cluster
+from support.objects.build import node
 
 MINUTE = 60 * SECOND
 DAY = 24 * 60 * MINUTE

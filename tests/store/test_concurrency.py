@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from drafts import draft
 from ganger.domain.errors import PositionConflict
 from ganger.domain.log.envelope import decode_line
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
+from support.stores.drafts import draft
 
 HERE = Path(__file__).resolve().parent
 ENVIRONMENT = os.environ | {"PYTHONPATH": os.pathsep.join((str(HERE.parents[1]), str(HERE.parent)))}

@@ -7,7 +7,6 @@ import msgspec
 import pytest
 from sqlalchemy import Table, select, update
 
-from build import START, group, node, pod
 from ganger.domain.errors import CorruptLog
 from ganger.replay.exporting.log_window import beginning_at
 from ganger.store import tables
@@ -20,7 +19,8 @@ from ganger.store.verify import verify
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
-from rounds import rounds
+from support.objects.build import START, group, node, pod
+from support.suite.rounds import rounds
 
 
 @pytest.fixture

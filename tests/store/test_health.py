@@ -9,7 +9,7 @@ from ganger.store.engine import Store
 from ganger.store.errors import StoreReadOnly, StoreUnavailable
 from ganger.store.health import Health, check_writable
 from ganger.store.log import EventLog
-from growing import wait_for
+from support.stores.growing import wait_for
 
 
 def test_a_store_that_can_be_written_is_left_as_it_is(store: Store) -> None:

@@ -5,7 +5,6 @@ from contextlib import suppress
 
 import pytest
 
-from drafts import draft
 from ganger.store.engine import Store
 from ganger.store.errors import LeaseHeld, StaleEpoch
 from ganger.store.leases import (
@@ -19,7 +18,8 @@ from ganger.store.leases import (
 )
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
-from leasing import current_lease
+from support.stores.drafts import draft
+from support.stores.leasing import current_lease
 
 
 def test_a_lease_is_held_until_it_is_given_back(log: EventLog) -> None:

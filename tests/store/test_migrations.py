@@ -13,12 +13,12 @@ from alembic.runtime.migration import MigrationContext
 from alembic.script import ScriptDirectory
 from sqlalchemy import create_engine, inspect
 
-from drafts import draft
 from ganger.store.engine import Store, open_store, upgrade_store
 from ganger.store.location import parse_location
 from ganger.store.log import EventLog
 from ganger.store.schema_revision import REVISION
 from ganger.store.tables import ATTEMPT, PLACEMENT, VERSION_TABLE, metadata
+from support.stores.drafts import draft
 
 ROOT = Path(__file__).resolve().parents[2]
 

@@ -10,7 +10,6 @@ import psycopg
 import pytest
 from sqlalchemy import text
 
-from drafts import draft, drafts
 from ganger.domain.errors import GangerError
 from ganger.store import errors
 from ganger.store.databases.sqlite import PAGE_SIZE
@@ -19,6 +18,7 @@ from ganger.store.log import EventLog
 from ganger.store.schema_revision import REVISION
 from ganger.store.tables import metadata
 from ganger.store.verify import verify
+from support.stores.drafts import draft, drafts
 
 
 def test_a_missing_file_is_made_only_to_be_written(tmp_path: Path) -> None:

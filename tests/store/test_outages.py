@@ -9,15 +9,15 @@ import psycopg
 import pytest
 from sqlalchemy import Connection, make_url
 
-from cutting import Cuttable
-from drafts import draft, drafts
 from ganger.store import errors
 from ganger.store.databases.postgres import POOLED, POOLED_SINGLE
 from ganger.store.engine import Store, open_store
 from ganger.store.log import PAGE, EventLog
 from ganger.store.verify import verify
-from growing import Heard
-from postgres import Postgres
+from support.stores.cutting import Cuttable
+from support.stores.drafts import draft, drafts
+from support.stores.growing import Heard
+from support.stores.postgres import Postgres
 
 MANY = 300
 """Events that are copied, not sent with the statement."""

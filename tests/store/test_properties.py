@@ -10,13 +10,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from drafts import SUBJECTS, TYPES, any_drafts, draft, drafts
 from ganger.domain.errors import GangerError
 from ganger.domain.log.envelope import Draft, decode_line
 from ganger.store.append import EventBatch
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
+from support.stores.drafts import SUBJECTS, TYPES, any_drafts, draft, drafts
 
 NewLog = Callable[[], EventLog]
 

@@ -10,7 +10,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 from sqlalchemy import Table, delete, event, func, select, update
 
-from drafts import SUBJECTS, any_draft, draft, drafts
 from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.log.envelope import decode_line
 from ganger.store import tables
@@ -25,7 +24,8 @@ from ganger.store.retention.pruning import cut, sweep
 from ganger.store.samples import Sample, Samples
 from ganger.store.snapshots import Snapshots
 from ganger.store.verify import verify, verify_up_to
-from migrating import down_and_up
+from support.stores.drafts import SUBJECTS, any_draft, draft, drafts
+from support.stores.migrating import down_and_up
 
 NewLog = Callable[[], EventLog]
 

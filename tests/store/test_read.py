@@ -7,13 +7,13 @@ from unittest.mock import Mock
 import pytest
 from sqlalchemy import event as sa_event
 
-from drafts import draft, drafts
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.store import tables
 from ganger.store.chain import EMPTY_HEAD
 from ganger.store.engine import Store
 from ganger.store.log import HISTORY_PAGE, PAGE, EventLog, stream_names
+from support.stores.drafts import draft, drafts
 
 NewLog = Callable[[], EventLog]
 

@@ -5,10 +5,10 @@ from typing import Any
 import pytest
 from sqlalchemy import select, update
 
-from drafts import drafts
 from ganger.store.log import EventLog
 from ganger.store.samples import Sample, Samples
 from ganger.store.tables import samples, streams
+from support.stores.drafts import drafts
 
 KEPT = [Sample(2, 5, 19, b"two"), Sample(4, 25, 29, b"four"), Sample(7, 40, 90, b"seven")]
 

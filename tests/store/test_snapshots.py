@@ -6,13 +6,13 @@ from typing import Any
 import pytest
 from sqlalchemy import select, update
 
-from drafts import drafts
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreError
 from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshot, Snapshots
 from ganger.store.tables import events, snapshots, streams
+from support.stores.drafts import drafts
 
 NewLog = Callable[[], EventLog]
 

@@ -9,7 +9,6 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 from sqlalchemy import select, update
 
-from drafts import any_draft, drafts
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import Draft, encode_line
 from ganger.store.engine import Store
@@ -18,7 +17,8 @@ from ganger.store.retention.stored_lines import DICTIONARY, plain_line
 from ganger.store.tables import events
 from ganger.store.verify import verify
 from ganger.worker.cluster import OBSERVER
-from migrating import down_and_up
+from support.stores.drafts import any_draft, drafts
+from support.stores.migrating import down_and_up
 
 
 def as_observed(draft: Draft) -> Draft:

@@ -9,13 +9,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 from sqlalchemy import Connection, delete, func, insert, select, update
 
-from drafts import any_drafts, draft, drafts
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.hash_chain import chain
 from ganger.store.log import EventLog
 from ganger.store.tables import events, objects, streams, subjects
 from ganger.store.verify import verify
+from support.stores.drafts import any_drafts, draft, drafts
 
 NewLog = Callable[[], EventLog]
 Tamper = Callable[[Connection, int], object]

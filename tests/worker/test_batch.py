@@ -4,13 +4,13 @@ from typing import Any
 
 import pytest
 
-from books import MemoryCluster
-from build import Manifest, composite, group, node, pod
 from ganger.domain.errors import Invalid, NotFound, Refused
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log import events as ev
 from ganger.worker.batch import Batch
-from strategies import priority_class
+from support.objects.books import MemoryCluster
+from support.objects.build import Manifest, composite, group, node, pod
+from support.objects.strategies import priority_class
 
 
 def kinds_of(payloads: list[ev.Payload]) -> list[str]:

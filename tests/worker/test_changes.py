@@ -3,8 +3,6 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from books import MemoryCluster
-from build import START, composite, group, node, pod
 from ganger.domain.kube.kinds import KINDS, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.state import State
@@ -14,6 +12,8 @@ from ganger.testing.strategies import memory_clusters
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import all_visible
+from support.objects.books import MemoryCluster
+from support.objects.build import START, composite, group, node, pod
 
 PARENT = {
     "parentCompositePodGroupName": "c",

@@ -4,8 +4,6 @@ from typing import Any
 
 import pytest
 
-from claiming import CLASSES, OWN_GPU, SLOW_DEVICE, disk_claim, mounting, using, volume_limit
-from devices import claim, device, gpus, holding, pool, request
 from ganger.domain.errors import CorruptLog
 from ganger.domain.explaining.proofs.feasibility import NOT_FOUND, feasibility
 from ganger.domain.explaining.queue_listing import list_queue
@@ -19,6 +17,8 @@ from ganger.testing.machine import ClusterMachine
 from ganger.testing.manifests import Manifest, configuration, group, leaf, node, pod
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.worker.object_views import as_shown
+from support.objects.claiming import CLASSES, OWN_GPU, SLOW_DEVICE, disk_claim, mounting, using, volume_limit
+from support.objects.devices import claim, device, gpus, holding, pool, request
 
 WAITING_GANG = (disk_claim("d", "never"), *leaf("g", 2, [4, 4], pods={"volumes": mounting("d")}))
 

@@ -6,12 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from build import START, node, pod
 from ganger.domain.kube.times import SECOND
 from ganger.store.engine import Store
 from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
+from support.objects.build import START, node, pod
 
 DAY = 86_400 * SECOND
 

@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 
-from build import START, group, node, pod
 from ganger.domain.errors import (
     AlreadyExists,
     CorruptLog,
@@ -33,6 +32,7 @@ from ganger.worker import cluster as cluster_module
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster, random_uid
+from support.objects.build import START, group, node, pod
 
 POD, NODE, GROUP = (kind_named(name) for name in ("pod", "node", "podgroup"))
 

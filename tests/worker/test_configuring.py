@@ -4,8 +4,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from books import Lines, MemoryCluster, lines_of, missed_retries
-from build import START, Manifest, node
 from ganger.domain.admission.configuration.write import configuration_of
 from ganger.domain.errors import Invalid
 from ganger.domain.kube.profile import Profile
@@ -15,7 +13,9 @@ from ganger.store.engine import Store
 from ganger.testing.profiles import profiles
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from strategies import Action, actions, books, perform
+from support.objects.books import Lines, MemoryCluster, lines_of, missed_retries
+from support.objects.build import START, Manifest, node
+from support.objects.strategies import Action, actions, books, perform
 
 
 @pytest.fixture

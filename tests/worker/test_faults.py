@@ -10,7 +10,6 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from build import START, node, pod
 from ganger.domain.errors import Unfoldable
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.log import events as ev
@@ -23,6 +22,7 @@ from ganger.worker.batch import Batch, RequestOutcome
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.requests import Answer, Requests
+from support.objects.build import START, node, pod
 
 TIMEOUT_S = 60
 

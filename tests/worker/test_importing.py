@@ -5,7 +5,6 @@ from typing import Any
 
 import pytest
 
-from build import Manifest, group, node, pod
 from ganger.domain.admission.groups import PROTECTION
 from ganger.domain.errors import Refused
 from ganger.domain.kube.kinds import POD, POD_GROUP
@@ -13,7 +12,8 @@ from ganger.domain.kube.times import parse_rfc3339
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from recorded_changes import Change, Observation, RecordedChange, facts_in, take
+from support.comparing.recorded_changes import Change, Observation, RecordedChange, facts_in, take
+from support.objects.build import Manifest, group, node, pod
 
 CREATED = "2026-11-30T04:12:41Z"
 BOUND = {"conditions": [{"type": "PodScheduled", "status": "True"}]}

@@ -2,13 +2,13 @@
 
 import pytest
 
-from books import MemoryCluster
-from build import START, Manifest, group, node, pod
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.testing.manifests import priority_class
 from ganger.worker.kubelet import Kubelet
+from support.objects.books import MemoryCluster
+from support.objects.build import START, Manifest, group, node, pod
 
 RUN = "ganger.dev/run-seconds"
 

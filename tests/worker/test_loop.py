@@ -8,8 +8,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from books import missed_retries
-from build import START, Manifest, group, node, pod
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
@@ -29,7 +27,9 @@ from ganger.worker import loop
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
-from strategies import CLASSES, Action, actions, perform
+from support.objects.books import missed_retries
+from support.objects.build import START, Manifest, group, node, pod
+from support.objects.strategies import CLASSES, Action, actions, perform
 
 _streams = count(1)
 

@@ -1,11 +1,11 @@
 """Objects as Kubernetes shows them. Source: kube-apiserver 1.37."""
 
-from books import MemoryCluster
-from build import group, node, pod
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.worker.object_views import as_shown, record_of, records_of
-from strategies import priority_class
+from support.objects.books import MemoryCluster
+from support.objects.build import group, node, pod
+from support.objects.strategies import priority_class
 
 NEW_YEAR = "2026-01-01T00:00:00Z"
 

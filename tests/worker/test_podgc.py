@@ -4,7 +4,6 @@ import io
 
 import pytest
 
-from build import Manifest, group, node, pod
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.replay.exporting.log_window import beginning_at
 from ganger.store.engine import Store
@@ -13,8 +12,9 @@ from ganger.store.files.importing import import_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
-from live_cluster import Live
-from recorded_changes import Observation, facts_in, take
+from support.comparing.recorded_changes import Observation, facts_in, take
+from support.objects.build import Manifest, group, node, pod
+from support.running.live_cluster import Live
 
 HELD = ["example.com/held"]
 

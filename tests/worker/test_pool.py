@@ -13,7 +13,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from build import START, Manifest, node, pod
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import Draft
@@ -29,7 +28,8 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
 from ganger.worker.peers import TTL_S, machine, own_name
 from ganger.worker.pool import BEAT_S, LINGER_S, LOOK_S, Pool
-from leasing import current_lease
+from support.objects.build import START, Manifest, node, pod
+from support.stores.leasing import current_lease
 
 TAKEN_OVER_S = int(TTL_S + 2 * LOOK_S + BEAT_S)
 """How long a cluster can be without a worker at most, after its process has gone."""

@@ -5,7 +5,6 @@ from typing import Any
 
 import pytest
 
-from build import START, node, pod
 from ganger.domain.errors import AlreadyExists, Conflict
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.log.envelope import decode_line
@@ -15,6 +14,7 @@ from ganger.store.errors import StoreFull, StoreUnavailable
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.requests import Answer, Requests
+from support.objects.build import START, node, pod
 
 TIMEOUT_S = 60
 

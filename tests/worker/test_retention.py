@@ -6,9 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from api_world import BOOK, PODS, Api
-from build import group, node, pod
-from cli_world import MemoryCluster, write_book
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.state.snapshots.codec import encode_state
@@ -17,7 +14,10 @@ from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
 from ganger.store.verify import verify
 from ganger.worker.cluster import Cluster
-from observed import FOREIGN, observed, read_changes
+from support.commands.cli_world import MemoryCluster, write_book
+from support.objects.build import group, node, pod
+from support.running.api_world import BOOK, PODS, Api
+from support.running.observed import FOREIGN, observed, read_changes
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.errors import Refused
 from ganger.domain.kube.quantities import canonical_amount
-from worlds import Manifest, Objects, a_class, a_composite, a_group, a_node, a_pod, a_workload
+from support.objects.worlds import Manifest, Objects, a_class, a_composite, a_group, a_node, a_pod, a_workload
 
 BUDGET: Manifest = {
     "apiVersion": "policy/v1",

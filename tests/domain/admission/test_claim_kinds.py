@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 import yaml
 
-from claim_kinds import example, examples
 from ganger.domain.errors import Invalid
-from worlds import Manifest, Objects
+from support.objects.claim_kinds import example, examples
+from support.objects.worlds import Manifest, Objects
 
 ROWS = yaml.safe_load(Path(__file__).with_name("claim_faults.yaml").read_text())
 CLAIM = "PersistentVolumeClaim"

@@ -8,7 +8,7 @@ import pytest
 
 from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.kube.kinds import KINDS, kind_named, kind_of
-from worlds import Manifest, Objects, a_class, a_group, a_node, a_pod, a_workload
+from support.objects.worlds import Manifest, Objects, a_class, a_group, a_node, a_pod, a_workload
 
 BUDGET: Manifest = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "b"}}
 

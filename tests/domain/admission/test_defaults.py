@@ -7,7 +7,7 @@ import pytest
 
 from ganger.domain.admission.admit import Admitted
 from ganger.domain.errors import BadRequest, Forbidden, Invalid
-from worlds import (
+from support.objects.worlds import (
     BORN,
     Manifest,
     Objects,

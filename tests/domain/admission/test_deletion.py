@@ -8,7 +8,7 @@ from ganger.domain.admission.deletion import ended, release
 from ganger.domain.errors import AlreadyExists, Forbidden, Invalid, NotFound
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.kube.times import SECOND
-from worlds import BORN, NOW, Manifest, Objects, a_class, a_composite, a_group, a_node, a_pod
+from support.objects.worlds import BORN, NOW, Manifest, Objects, a_class, a_composite, a_group, a_node, a_pod
 
 HOLD = "example.com/hold"
 MEMBER = {"schedulingGroup": {"podGroupName": "g"}}

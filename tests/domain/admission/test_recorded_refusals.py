@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from ganger.domain.errors import Refused
-from worlds import (
+from support.objects.worlds import (
     Manifest,
     Objects,
     a_class,

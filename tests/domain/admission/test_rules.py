@@ -13,7 +13,7 @@ from ganger.domain.admission import faults, names
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import Invalid
 from ganger.domain.kube.kinds import POD
-from worlds import Manifest, Objects, a_class, a_group, a_pod, a_pod_asking, a_workload
+from support.objects.worlds import Manifest, Objects, a_class, a_group, a_pod, a_pod_asking, a_workload
 
 ROWS = (Path(__file__).parent / "faults.yaml").read_text()
 LONG_TEXTS = {

@@ -6,7 +6,7 @@ import pytest
 
 from ganger.domain.admission.admit import update_status
 from ganger.domain.errors import Conflict, Invalid, NotFound
-from worlds import (
+from support.objects.worlds import (
     BORN,
     Manifest,
     Objects,

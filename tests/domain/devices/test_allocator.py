@@ -15,8 +15,7 @@ from ganger.domain.devices.results import allocation_for
 from ganger.domain.devices.shares import consumption
 from ganger.domain.devices.unallocatable import Unallocatable, why_unallocatable
 from ganger.domain.kube.taints import Taint
-from rounds import rounds
-from tests.devices import (
+from support.objects.devices import (
     COSTLY,
     DRIVER,
     N1,
@@ -33,6 +32,7 @@ from tests.devices import (
     resource,
     search,
 )
+from support.suite.rounds import rounds
 
 MODEL = f"{DRIVER}/model"
 TAINT = {"key": "broken", "effect": "NoSchedule"}

@@ -20,7 +20,7 @@ from ganger.domain.nodes.plugins.claims.dynamic_resources import (
 )
 from ganger.domain.nodes.plugins.claims.extended_resources import extended_devices
 from ganger.domain.volumes.objects import VolumeObjects
-from tests.devices import (
+from support.objects.devices import (
     DRIVER,
     N1,
     N2,

@@ -4,7 +4,7 @@ import pytest
 
 from ganger.domain.devices.cel.selector import compile_selector
 from ganger.domain.devices.equal_nodes import attributes_read, node_key
-from tests.devices import (
+from support.objects.devices import (
     DRIVER,
     N1,
     N2,

@@ -7,7 +7,7 @@ from pathlib import Path
 from ganger.domain.devices.allocator import AllocationError
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
-from tests.devices import Manifest, device_objects, holding, search
+from support.objects.devices import Manifest, device_objects, holding, search
 
 RECORDED = Path(__file__).parents[2] / "storage" / "recorded" / "allocations.jsonl.gz"
 KINDS = {"classes": "DeviceClass", "slices": "ResourceSlice", "claims": "ResourceClaim"}

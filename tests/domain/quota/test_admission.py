@@ -8,7 +8,7 @@ from ganger.domain.quota.admission import admit
 from ganger.domain.quota.answers import BindingLimit, Protected, QueueStop, QuotaEviction
 from ganger.domain.quota.objects import Cohort, PairQuota, QuotaNode, ResourceFlavor
 from ganger.domain.quota.settle import settle
-from tests.quota_trees import GPU, objects, queue, running, waiting
+from support.objects.quota_trees import GPU, objects, queue, running, waiting
 
 TRAIN = waiting("train", "a", 4, created_us=50)
 STRICT = {"queueing_strategy": "StrictFIFO"}

@@ -10,7 +10,7 @@ from ganger.domain.quota.admission import admit
 from ganger.domain.quota.objects import Cohort, PairQuota
 from ganger.domain.quota.settle import settle
 from ganger.domain.quota.tree import QuotaTree
-from tests.quota_trees import GPU, objects, queue, waiting
+from support.objects.quota_trees import GPU, objects, queue, waiting
 
 
 @st.composite

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from asking import case_of
 from ganger.domain.quota.admission import admit
 from ganger.domain.quota.settle import settle
 from ganger.live.queues.kueue.reading import quota_objects
+from support.questions.asking import case_of
 
 RECORDED = json.loads(gzip.decompress(Path(__file__).with_name("recorded_decisions.json.gz").read_bytes()))
 # The victims queued again before Kueue retried their preemptor, and took the quota back: a race.

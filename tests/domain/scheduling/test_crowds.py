@@ -8,7 +8,6 @@ from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 from msgspec import structs
 
-from clusters import LIVING, NAMES, NEIGHBOURS, Cluster, Manifest, crowded_clusters, the_peer
 from ganger.domain.kube.pod_shape import PodShape, shape_of
 from ganger.domain.kube.profile import Profile
 from ganger.domain.nodes.filter import evaluate, feasible, fits
@@ -16,11 +15,12 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
 from ganger.domain.nodes.score import score
 from ganger.testing.profiles import profiles
-from placing import check_filters, check_scores, hosts_of, place_by_the_rules, place_plainly
 from reference.filters import OTHER_NODE, Refusal, pinned_nodes
 from reference.placed_pods import score_inter_pod_affinity
 from reference.trials import place as place_all_by_the_rules
 from reference.trials import refuse_among
+from support.comparing.placing import check_filters, check_scores, hosts_of, place_by_the_rules, place_plainly
+from support.objects.clusters import LIVING, NAMES, NEIGHBOURS, Cluster, Manifest, crowded_clusters, the_peer
 
 MANY = settings(max_examples=4 * settings().max_examples)
 

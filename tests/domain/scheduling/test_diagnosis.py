@@ -1,7 +1,7 @@
-from build import GPU, node, pod
-from clusters import Cluster
 from ganger.domain.log.events import NodeReason, ResourceFinding
 from ganger.domain.scheduling.diagnosis import diagnose
+from support.objects.build import GPU, node, pod
+from support.objects.clusters import Cluster
 
 TAINT = {"key": "k", "value": "", "effect": "NoSchedule"}
 

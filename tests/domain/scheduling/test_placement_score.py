@@ -10,16 +10,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from build import GPU, Manifest, node, pod
-from clusters import ZONE, Cluster, clusters
 from ganger.domain.kube.pod_shape import shape_of
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile, ScoredResource, Weights
 from ganger.domain.nodes.node_columns import Whole
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.placement_score import best_domain, percent_used
 from ganger.testing.profiles import profiles
-from placing import hosts_of
 from reference.placements import fullness
+from support.comparing.placing import hosts_of
+from support.objects.build import GPU, Manifest, node, pod
+from support.objects.clusters import ZONE, Cluster, clusters
 
 
 def taken_by(usage: NodeUsage, pods: Sequence[Manifest]) -> Whole:

@@ -4,15 +4,15 @@ from typing import Any
 
 import pytest
 
-from books import MemoryCluster
-from build import Manifest, composite, group, node, pod
 from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.commit_check import still_holds
 from ganger.domain.scheduling.cycle import Decision, decide
 from ganger.domain.state.queue import LastOutcome
 from ganger.worker.object_views import as_shown
-from trees import inner, leaf
+from support.objects.books import MemoryCluster
+from support.objects.build import Manifest, composite, group, node, pod
+from support.objects.trees import inner, leaf
 
 FOUND = ", pod group preemption: found a placement for podgroup, preempting"
 HELD = "example.com/hold"

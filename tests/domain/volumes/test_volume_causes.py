@@ -2,12 +2,12 @@
 
 import pytest
 
-from books import MemoryCluster
 from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.volumes.facts import SELECTED_NODE
 from ganger.domain.volumes.topology import ZONE
 from ganger.testing.manifests import Manifest, group, pod, priority_class, within
-from volumes import (
+from support.objects.books import MemoryCluster
+from support.objects.volumes import (
     DRIVER,
     claim,
     disk,

@@ -5,7 +5,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from books import MemoryCluster
 from ganger.domain.kube.node_facts import node_facts
 from ganger.domain.kube.node_selectors import Requirement, Term
 from ganger.domain.nodes.node_columns import NodeColumns
@@ -15,7 +14,8 @@ from ganger.domain.volumes.facts import claim_facts
 from ganger.domain.volumes.supply import DelayedClaim, VolumeSource, capacity_score
 from ganger.domain.volumes.topology import HOSTNAME, REGION, ZONE, Reach, ReachIndex, reaches
 from ganger.testing.manifests import Manifest, node, pod, priority_class
-from volumes import (
+from support.objects.books import MemoryCluster
+from support.objects.volumes import (
     DRIVER,
     attachment,
     claim,

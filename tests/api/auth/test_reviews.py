@@ -1,0 +1,132 @@
+"""Kubernetes is asked for exactly the right that a request needs. Without its answer, nothing is allowed."""
+
+import json
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from ganger.api.auth.access import AccessPolicy
+from ganger.api.auth.recent_answers import RecentAnswers
+from ganger.api.auth.reviews import ACCESS_REVIEWS, KEEP_US, TOKEN_REVIEWS, Reviews
+from ganger.api.auth.securing import open_policy
+from ganger.api.auth.server_options import ServerOptions
+from ganger.live.api_server.errors import ClusterError
+from ganger.live.api_server.opening import find_access
+from support.api_servers.scripted_api_server import Reply, ScriptedApiServer, made, write_kubeconfig
+from support.running.api_world import BOOK, CORE, NODES, PODS, SCHEDULING, Api
+from support.running.tokens import bearer, token_of
+
+ADA = {"uid": "7", "groups": ["research"], "extra": {"scopes": ["read"]}}
+
+
+def _status(**fields: Any) -> Reply:
+    return made({"status": fields}, "201 Created")
+
+
+@pytest.fixture
+def kubernetes(api: Api, tmp_path: Path) -> Iterator[ScriptedApiServer]:
+    """The API server that `api` asks. At first it allows everything to the user ada."""
+    with ScriptedApiServer().running() as server:
+        server.answer(TOKEN_REVIEWS, _status(authenticated=True, user={"username": "ada", **ADA}))
+        server.answer(ACCESS_REVIEWS, _status(allowed=True))
+        access = find_access(kubeconfig=write_kubeconfig(tmp_path, server.url))
+        with closing(Reviews(access, "default", api.clock.now)) as reviews:
+            api.app.state.policy = AccessPolicy(reviews)
+            api.client.headers.update(bearer("ada"))
+            yield server
+
+
+@pytest.mark.parametrize(
+    ("asked", "attributes"),
+    [
+        (f"GET {PODS}", "verb=list resource=pods namespace=default"),
+        (f"GET {NODES}?watch=0&watch=YES", "verb=watch resource=nodes"),
+        (f"GET {NODES}?watch=1&watch=0", "verb=list resource=nodes"),
+        (f"POST {PODS}", "verb=create resource=pods namespace=default"),
+        (f"DELETE {NODES}", "verb=deletecollection resource=nodes"),
+        (f"PUT {NODES}/a/status", "verb=update resource=nodes subresource=status name=a"),
+        (f"DELETE {CORE}/namespaces/a", "verb=delete resource=namespaces namespace=a name=a"),
+        (f"GET {CORE}/namespaces/a/events", "verb=list resource=events namespace=a"),
+        (
+            f"PATCH {SCHEDULING}/namespaces/a/podgroups/b",
+            "verb=patch resource=podgroups group=scheduling.k8s.io namespace=a name=b",
+        ),
+        (
+            f"GET /clusters/default{BOOK}/namespaces/%61/PG%2Fb/why/",
+            "verb=get resource=podgroups group=scheduling.k8s.io subresource=why namespace=a name=b",
+        ),
+        (f"GET {BOOK}/no/a/history", "verb=get resource=nodes subresource=history name=a"),
+        (f"POST {BOOK}/whatif", "verb=create resource=pods subresource=whatif"),
+        (f"GET {BOOK}/log/3", f"verb=get path={BOOK}/log"),
+        (f"GET {BOOK}/state%0A", f"verb=get path={BOOK}/state"),
+        (f"PUT {BOOK}/config", f"verb=put path={BOOK}/config"),
+    ],
+)
+def test_what_is_asked(api: Api, kubernetes: ScriptedApiServer, asked: str, attributes: str) -> None:
+    kubernetes.answer(ACCESS_REVIEWS, _status(allowed=False))
+    assert api.refused(*asked.split())[0] == 403
+    token, *_, right = (json.loads(each.body)["spec"] for each in kubernetes.requests)
+    field = "nonResourceAttributes" if "path=" in attributes else "resourceAttributes"
+    assert token == {"token": token_of("ada")}
+    assert right == {"user": "ada", **ADA, field: dict(each.split("=") for each in attributes.split())}
+
+
+@pytest.mark.parametrize(
+    ("review", "reply", "code"),
+    [
+        pytest.param(TOKEN_REVIEWS, _status(error="expired"), 401, id="expired"),
+        pytest.param(ACCESS_REVIEWS, _status(evaluationError="no role"), 403, id="revoked"),
+        pytest.param(TOKEN_REVIEWS, made({}, "429 Too Many Requests"), 503, id="busy"),
+        pytest.param(ACCESS_REVIEWS, made(b"<html>"), 503, id="not Kubernetes"),
+        pytest.param(ACCESS_REVIEWS, Reply(b"", ends=True), 503, id="no answer"),
+        pytest.param(ACCESS_REVIEWS, Reply(_status(allowed=True).content[:-1], ends=True), 503, id="cut"),
+    ],
+)
+def test_a_yes_holds_only_for_seconds(
+    api: Api, kubernetes: ScriptedApiServer, review: str, reply: Reply, code: int
+) -> None:
+    api.get(PODS)
+    kubernetes.answer(review, reply)
+    api.get(PODS)
+    api.clock.advance_to(api.clock.now() + KEEP_US)
+    assert api.refused("GET", PODS)[0] == code
+
+
+def test_a_yes_is_not_for_the_same_name_with_other_groups(api: Api, kubernetes: ScriptedApiServer) -> None:
+    api.get(PODS)
+    kubernetes.answer(TOKEN_REVIEWS, _status(authenticated=True, user={"username": "ada"}))
+    kubernetes.answer(ACCESS_REVIEWS, _status(allowed=False))
+    assert api.refused("GET", PODS, headers=bearer("other"))[0] == 403
+
+
+@pytest.mark.usefixtures("kubernetes")
+def test_all_rights_in_one_kubernetes_open_no_other_cluster(api: Api) -> None:
+    assert api.refused("GET", f"/clusters/other{PODS}")[0] == 403
+
+
+def test_a_server_which_may_not_review_names_the_role(api: Api, kubernetes: ScriptedApiServer) -> None:
+    kubernetes.forbid("subjectaccessreviews")
+    with pytest.raises(ClusterError, match="system:auth-delegator"):
+        api.app.state.policy.authority.check()
+
+
+def test_only_the_newest_answers_are_kept() -> None:
+    recent, numbers = RecentAnswers[int](2, 1, lambda: 0), iter(range(9))
+    assert [recent.answer(question, lambda: next(numbers)) for question in "abacba"] == [0, 1, 0, 2, 1, 3]
+
+
+@pytest.mark.parametrize(("audiences", "code"), [(["ganger"], 200), (["other"], 401), ([], 401)])
+def test_a_token_must_be_for_the_audience(api, kubernetes, tmp_path, audiences, code) -> None:
+    user = {"username": "ada"}
+    kubernetes.answer(TOKEN_REVIEWS, _status(authenticated=True, user=user, audiences=audiences))
+    kubeconfig = write_kubeconfig(tmp_path, kubernetes.url)
+    options = ServerOptions(
+        host="", port=0, auth="kubernetes", kubeconfig=kubeconfig, token_audiences=("ganger",)
+    )
+    with open_policy(options, "default") as api.app.state.policy:
+        assert api.client.get(PODS).status_code == code
+    reviews = [json.loads(each.body)["spec"] for each in kubernetes.requests]
+    assert {"token": token_of("ada"), "audiences": ["ganger"]} in reviews

@@ -1,0 +1,145 @@
+from types import SimpleNamespace
+
+import pytest
+from prometheus_client.parser import text_string_to_metric_families
+
+from ganger.domain.errors import CorruptLog
+from ganger.store.errors import StoreFull, StoreUnavailable
+from support.objects.build import group, node, pod
+from support.running.api_world import CORE, GROUPS, NODES, PODS, Api
+
+
+@pytest.mark.parametrize("path", ["/livez", "/readyz", "/healthz"])
+def test_all_is_well(api: Api, path: str) -> None:
+    reply = api.client.get(path)
+    assert (reply.status_code, reply.text) == (200, "ok")
+    probe = api.client.head(path)
+    assert (probe.status_code, probe.headers["content-length"]) == (200, "2")
+
+
+def test_a_store_that_cannot_be_used_is_told(api: Api) -> None:
+    health = api.clusters.health
+    api.clusters.health = SimpleNamespace(failure=StoreUnavailable("the store x cannot be reached"))
+    reply = api.client.get("/readyz")
+    api.clusters.health = health
+    assert (reply.status_code, reply.text) == (
+        503,
+        "[-]the store cannot be used: the store x cannot be reached",
+    )
+    assert api.client.get("/livez").status_code == 200
+
+
+def test_workers_that_pause_or_have_ended_are_told(api: Api) -> None:
+    paused, ended = {"a": StoreFull("the disk is full")}, {"b": CorruptLog("wrong hash", position=7)}
+    api.clusters.workers = SimpleNamespace(paused=paused, ended=ended, stop=lambda: None)
+    reply = api.client.get("/livez")
+    gone = f"[-]the scheduler of cluster 'b' has ended: {ended['b']}"
+    assert (reply.status_code, reply.text) == (500, gone)
+    reply = api.client.get("/readyz")
+    assert (reply.status_code, reply.text) == (
+        503,
+        f"{gone}\n[-]the scheduler of cluster 'a' pauses: the disk is full",
+    )
+    ended.clear()
+    assert api.client.get("/livez").status_code == 200
+
+
+def test_a_store_that_cannot_be_followed_is_told(api: Api) -> None:
+    api.clusters.store.change_feed.failure = StoreUnavailable("the store x cannot be reached")
+    reply = api.client.get("/readyz")
+    assert (reply.status_code, reply.text) == (
+        503,
+        "[-]what other processes append is not noticed: the store x cannot be reached",
+    )
+
+
+def _samples(api: Api) -> dict[str, float]:
+    """Every sample that is not zero, by name and labels, those of the server's own cluster."""
+    reply = api.client.get("/metrics")
+    assert reply.headers["content-type"].startswith("text/plain")
+    found = {}
+    for family in text_string_to_metric_families(reply.text):
+        for sample in family.samples:
+            labels = {
+                name: value for name, value in sample.labels.items() if name not in ("cluster", "profile")
+            }
+            if sample.value:
+                found[" ".join((sample.name, *labels.values()))] = sample.value
+    return found
+
+
+def test_attempts_are_counted_and_what_waits_is_measured(api: Api) -> None:
+    api.post(NODES, node("n", cpu="2"))
+    api.post(GROUPS, group("g", min_count=2), group("fits", min_count=1))
+    api.post(
+        PODS, pod("a", cpu="2", group="g"), pod("b", cpu="2", group="g"), pod("c", cpu="1", group="fits")
+    )
+    api.post(PODS, pod("single", cpu="9"), pod("gated", gates=["example.com/hold"]))
+    api.settle()
+    api.post(f"{CORE}/namespaces/team/pods", pod("early", namespace="team", group="late"))
+    assert _samples(api) == {
+        "scheduler_podgroup_schedule_attempts_total unschedulable": 1,
+        "scheduler_podgroup_schedule_attempts_total scheduled": 1,
+        "scheduler_schedule_attempts_total unschedulable": 1,
+        "scheduler_pending_pods backoff": 2,
+        "scheduler_pending_pods unschedulable": 1,
+        "scheduler_pending_pods gated": 1,
+        "scheduler_pending_pods incomplete": 1,
+        "scheduler_queued_entities backoff podgroup": 1,
+        "scheduler_queued_entities unschedulable pod": 1,
+        "scheduler_queued_entities gated pod": 1,
+        "scheduler_queued_entities incomplete podgroup": 1,
+        "scheduler_pending_entities backoff podgroup": 1,
+        "scheduler_pending_entities unschedulable pod": 1,
+        "scheduler_pending_entities gated pod": 1,
+        "scheduler_pending_entities incomplete podgroup": 1,
+        "scheduler_cache_size nodes": 1,
+        "scheduler_cache_size pods": 6,
+        "ganger_log_position": api.served.cluster.log.head().position,
+        "ganger_build_info 0.2.0": 1,
+    }
+
+
+def test_a_pod_that_waits_for_victims_is_unschedulable_and_a_group_says_so(api: Api) -> None:
+    """As in kube-scheduler 1.37, which has a result of its own for groups alone."""
+    api.post("/apis/scheduling.k8s.io/v1/priorityclasses", {"metadata": {"name": "high"}, "value": 9})
+    api.post(NODES, node("a", cpu="1", labels={"for": "pod"}), node("b", cpu="1", labels={"for": "group"}))
+    for place in ("pod", "group"):
+        api.post(PODS, pod(f"low-{place}", cpu="1", nodeSelector={"for": place}))
+    api.settle()
+    high = {"cpu": "1", "priorityClassName": "high"}
+    api.post(GROUPS, group("g", min_count=1, priorityClassName="high"))
+    api.post(PODS, pod("p", nodeSelector={"for": "pod"}, **high))
+    api.post(PODS, pod("g-0", group="g", nodeSelector={"for": "group"}, **high))
+    api.settle()
+    assert {name for name in _samples(api) if "attempts_total" in name} == {
+        "scheduler_schedule_attempts_total scheduled",
+        "scheduler_schedule_attempts_total unschedulable",
+        "scheduler_podgroup_schedule_attempts_total waiting_on_preemption",
+        "scheduler_podgroup_schedule_attempts_total scheduled",
+    }
+
+
+def test_metrics_are_at_hand_while_a_cluster_is_busy(api: Api) -> None:
+    """They are those of the last time then; the first time there are none."""
+    api.clusters.metrics.patience_s = 0
+    with api.served.cluster.lock:
+        assert api.refused("GET", "/metrics")[:2] == (503, "ServiceUnavailable")
+    api.clusters.metrics.patience_s = 60
+    before = api.client.get("/metrics").text
+    with api.served.cluster.lock:
+        api.served.cluster.apply([node("n")])
+        api.clusters.metrics.patience_s = 0
+        assert api.client.get("/metrics").text == before
+    api.clusters.metrics.patience_s = 60
+    api.client.get("/metrics")
+    assert 'ganger_log_position{cluster="default"} 1.0' in api.client.get("/metrics").text
+
+
+def test_metrics_are_told_while_the_store_is_away(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+    def gone(*_: object) -> None:
+        raise StoreUnavailable("the store x cannot be reached")
+
+    api.post(NODES, node("n"))
+    monkeypatch.setattr(type(api.served.cluster), "refresh", gone)
+    assert _samples(api)["scheduler_cache_size nodes"] == 1

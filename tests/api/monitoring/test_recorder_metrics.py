@@ -1,0 +1,195 @@
+"""The metrics and probes of a recorder, and the dashboard and alerts that use them."""
+
+import json
+import re
+import shutil
+import subprocess
+import sys
+from functools import cache
+from pathlib import Path
+
+import pytest
+import yaml
+from prometheus_client.parser import text_string_to_metric_families
+from prometheus_client.samples import Sample
+from starlette.testclient import TestClient
+
+from ganger.api.monitoring.job_metrics import JobMetrics
+from ganger.api.monitoring.metrics_port import metrics_app
+from ganger.live.recording.progress import KindFigures, RecorderProgress
+from ganger.live.scheduling.figures import SchedulerFigures
+from ganger.queries.why.checks.outlook import Outlook
+from support.paths import REPO
+from support.questions.asking import case_of, report
+
+DASHBOARD = json.loads((REPO / "examples/monitoring/dashboard.json").read_text())
+ALERTS = yaml.safe_load((REPO / "examples/monitoring/alerts.yaml").read_text())["groups"][0]["rules"]
+QUERIES = {
+    **{rule["alert"]: (rule["expr"], rule["annotations"]["summary"]) for rule in ALERTS},
+    **{
+        f"{panel['title']} {target['refId']}": (target["expr"], target["legendFormat"])
+        for panel in DASHBOARD["panels"]
+        for target in panel["targets"]
+    },
+    **{
+        each["name"]: (each["query"], "")
+        for each in DASHBOARD["templating"]["list"]
+        if each["type"] == "query"
+    },
+}
+"""Each query, with the text that shows its labels."""
+PODS = KindFigures(objects=2, behind_s=3, watched=True, lists=4, expired=5, silent_connections=6)
+
+
+def _client(pods: KindFigures | None = PODS, age_s: float = 0) -> TestClient:
+    progress = RecorderProgress()
+    with progress.changing() as figures:
+        figures.counted_at = 1000
+        figures.events, figures.bytes_read, figures.not_understood = 7, 8, 9
+        figures.agreements["differs"] = 10
+        if pods is not None:
+            figures.kinds["pods"] = pods
+    return TestClient(metrics_app("prod", progress, lambda: 1000 + age_s))
+
+
+def _samples(age_s: float = 0) -> list[Sample]:
+    text = _client(age_s=age_s).get("/metrics").text
+    return [sample for family in text_string_to_metric_families(text) for sample in family.samples]
+
+
+def _values(age_s: float = 0) -> dict[str, float]:
+    return {
+        " ".join([each.name.removeprefix("ganger_recorder_"), *each.labels.values()]): each.value
+        for each in _samples(age_s)
+        if not each.name.startswith("process_")
+    }
+
+
+def test_each_figure_is_a_metric() -> None:
+    assert _values() == {
+        "watched prod pods": 1,
+        "objects prod pods": 2,
+        "behind_seconds prod pods": 3,
+        "lists_total prod pods": 4,
+        "expired_versions_total prod pods": 5,
+        "silent_connections_total prod pods": 6,
+        "events_total prod": 7,
+        "read_bytes_total prod": 8,
+        "not_understood_total prod": 9,
+        "advice_total differs prod": 10,
+        "advice_total agrees prod": 0,
+        "advice_total notJudged prod": 0,
+    }
+
+
+def test_a_recorder_that_hangs_falls_behind() -> None:
+    assert _values(age_s=100)["behind_seconds prod pods"] == 103
+
+
+@pytest.mark.parametrize(
+    ("pods", "age_s", "live", "ready"),
+    [
+        pytest.param(PODS, 0, 200, (200, "ok"), id="records"),
+        pytest.param(None, 0, 200, (503, "[-]no kind is listed yet"), id="starts"),
+        pytest.param(KindFigures(behind_s=900), 0, 200, (503, "[-]pods are not watched"), id="no API server"),
+        pytest.param(
+            KindFigures(behind_s=900, watched=True), 0, 200, (503, "[-]pods are 900s behind"), id="no store"
+        ),
+        pytest.param(PODS, 600, 200, (503, "[-]pods are 603s behind"), id="a long step"),
+        pytest.param(PODS, 601, 500, (503, "[-]pods are 604s behind"), id="hangs"),
+    ],
+)
+def test_probes(pods: KindFigures | None, age_s: float, live: int, ready: tuple[int, str]) -> None:
+    client = _client(pods, age_s)
+    reply = client.get("/readyz")
+    assert (reply.status_code, reply.text) == ready
+    assert client.get("/livez").status_code == live
+
+
+@cache
+def _about_jobs() -> list[Sample]:
+    """What `ganger schedule` adds about jobs and gangs, in a cluster where one job is stuck."""
+    with case_of(report("taint"), "Job/any/tune") as case:
+        jobs = JobMetrics([case.cluster])
+        jobs.patience_s = 60
+        app = metrics_app("prod", RecorderProgress(), scheduler=SchedulerFigures(case.cluster), jobs=jobs)
+        families = text_string_to_metric_families(TestClient(app).get("/metrics").text)
+    return [each for family in families for each in family.samples if re.search("unstarted|short", each.name)]
+
+
+def _not_exported(query: str, text: str) -> set[str]:
+    """The metrics, labels and values of labels that `query` and `text` use, and a scheduler lacks."""
+    samples = _samples() + _about_jobs()
+    bare = re.sub(r'"[^"]*"|\[.*?\]', "", query)
+    words = set(re.findall(r"\b[a-z_]\w*\b(?! ?\()", bare)) - {"and", "or", "unless", "offset"}
+    metrics = words & {each.name for each in samples}
+    shown = set(re.findall(r"\{\{ ?(?:with )?(?:\$labels\.)?(\w+)", text)) - {"end"}
+    missing = set() if metrics else set(words)
+    for metric in metrics:
+        pairs = {pair for each in samples if each.name == metric for pair in each.labels.items()}
+        if not pairs:
+            continue  # of the process, which has only the labels that Prometheus adds
+        known = {"job", "instance", "sum", "max", *metrics, *dict(pairs)}
+        missing |= (words | shown) - known
+        missing |= {value for _, value in set(re.findall(r'(\w+)!?="(\w+)"', query)) - pairs}
+    for kept in re.findall(r" by \((.*?)\)", query):
+        missing |= shown - set(kept.split(", "))
+    return missing
+
+
+@pytest.mark.parametrize("name", QUERIES)
+def test_a_query_uses_only_what_is_exported(name: str) -> None:
+    query, text = QUERIES[name]
+    if "process_" in query and sys.platform != "linux":
+        pytest.skip("the metrics of a process come from /proc")
+    assert _not_exported(query, text) == set()
+
+
+@pytest.mark.parametrize(
+    ("query", "text", "missing"),
+    [
+        ("rate(ganger_lists[1h])", "", "ganger_lists"),
+        ("ganger_recorder_objects / ganger_lists", "", "ganger_lists"),
+        ("sum by (resource) (ganger_recorder_events_total)", "", "resource"),
+        ('ganger_recorder_advice_total{agreement="same"}', "", "same"),
+        ("ganger_recorder_objects", "{{kind}}", "kind"),
+        ("sum by (cluster) (ganger_recorder_objects)", "{{ $labels.resource }}", "resource"),
+    ],
+)
+def test_what_is_not_exported_is_seen(query: str, text: str, missing: str) -> None:
+    assert _not_exported(query, text) == {missing}
+
+
+@pytest.mark.parametrize("path", ["docs/operate.md", "examples/monitoring/dashboard.json"])
+def test_every_metric_is_in(path: str) -> None:
+    named = set(re.findall(r"ganger_recorder_\w+", (REPO / path).read_text()))
+    assert named == {each.name for each in _samples() if each.name.startswith("ganger_")}
+
+
+def test_the_docs_have_every_metric_about_jobs() -> None:
+    named = set(re.findall(r"ganger_\w+", (REPO / "docs/operate.md").read_text()))
+    assert {each.name for each in _about_jobs()} <= named
+
+
+def test_the_queries_name_only_outlooks_that_exist() -> None:
+    patterns = re.findall(r'outlook[!=]~?"(.*?)"', " ".join(query for query, _ in QUERIES.values()))
+    assert {each for pattern in patterns for each in pattern.split("|")} == set(Outlook)
+
+
+def test_the_alerts_fire_in_prometheus() -> None:
+    if (promtool := shutil.which("promtool")) is None:
+        pytest.skip("promtool is not installed")
+    cases = Path(__file__).with_name("alert_cases.yaml")
+    done = subprocess.run([promtool, "test", "rules", cases], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_the_docs_say_what_to_do_about_every_alert() -> None:
+    rows = re.findall(r"^\| `(Ganger\w+)` \|", (REPO / "docs/operate.md").read_text(), re.MULTILINE)
+    assert rows == [rule["alert"] for rule in ALERTS]
+
+
+def test_the_line_a_minute_counts_the_time_in_which_the_loop_hangs() -> None:
+    figures = RecorderProgress().figures()
+    figures.kinds["pods"] = PODS
+    assert figures.line(figures, 60, figures.counted_at + 40).endswith("43.0s behind")

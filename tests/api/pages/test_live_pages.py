@@ -1,0 +1,178 @@
+"""An open page follows the log. The server is another process than the writer."""
+
+import time
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from urllib.parse import urlsplit
+from uuid import uuid4
+
+import pytest
+from playwright.sync_api import Browser, Page, Request, Route, expect
+
+from ganger.api.pages.live import followed_subjects
+from ganger.domain.kube.kinds import POD
+from ganger.store.engine import open_store
+from ganger.testing.manifests import leaf
+from ganger.worker.clocks import SystemClock
+from ganger.worker.cluster import Cluster
+from support.commands.serving import TIMEOUT_S, serving
+from support.objects.build import composite, group, node, pod
+from support.running.api_world import Api
+
+GANG = "/namespaces/default/podgroups/g"
+
+SHOWN_PARTS = """() => [...document.querySelectorAll("[slot]")]
+    .filter(each => each.assignedSlot).map(each => each.slot).sort().join()"""
+HIDE = """hidden => {
+    Object.defineProperty(document, "hidden", {value: hidden, configurable: true});
+    document.dispatchEvent(new Event("visibilitychange"));
+}"""
+
+expect.set_options(timeout=TIMEOUT_S * 1000 / 2)
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return tmp_path_factory.mktemp("live")
+
+
+@pytest.fixture(scope="module")
+def url(folder: Path) -> Iterator[str]:
+    with serving(folder) as server:
+        yield server.url
+
+
+@pytest.fixture
+def cluster(folder: Path, url: str) -> Iterator[Cluster]:
+    """A new cluster with a gang of two, and room for one."""
+    with closing(open_store(str(folder / "ganger.db"), create=False)) as store:
+        opened = Cluster.open(store, uuid4().hex, clock=SystemClock())
+        members = [pod(name, cpu="1", group="g") for name in "ab"]
+        opened.apply([node("n1", cpu="1"), group("g", min_count=2), *members])
+        yield opened
+
+
+@pytest.fixture
+def page(chromium: Browser, url: str) -> Iterator[Page]:
+    errors: list[str] = []
+    with chromium.new_context(base_url=url, viewport={"width": 900, "height": 300}) as context:
+        opened = context.new_page()
+        opened.on("pageerror", lambda error: errors.append(str(error)))
+        yield opened
+    assert errors == []
+
+
+def _open(page: Page, cluster: Cluster, path: str) -> None:
+    page.goto(f"/clusters/{cluster.log.stream}/ui{path}")
+    expect(page.locator("#live")).to_have_text("live")
+
+
+def _is_answer(request: Request) -> bool:
+    return "prefer" in request.headers
+
+
+def test_a_gang_starts_on_its_open_page_before_the_slow_parts_come(page: Page, cluster: Cluster) -> None:
+    _open(page, cluster, GANG)
+    held: list[Route] = []
+    page.route(page.url, lambda route: route.continue_() if _is_answer(route.request) else held.append(route))
+    cluster.apply([node("n2", cpu="1")])
+    expect(page.locator("h1")).to_contain_text("Scheduled")
+    expect(page.locator("[slot=help]")).to_have_count(0)
+    expect(page.locator("[slot=chart]")).to_be_visible()
+    page.unroute(page.url)
+    loaded = page.context.new_page()
+    loaded.goto(page.url)
+    page.wait_for_function(f"parts => ({SHOWN_PARTS})() == parts", arg=loaded.evaluate(SHOWN_PARTS))
+
+
+def test_a_page_turns_within_a_second_of_the_commit(page: Page, cluster: Cluster) -> None:
+    """One of ten changes is enough, since other tests can keep the machine busy."""
+
+    def seconds_until_shown(name: str) -> float:
+        _open(page, cluster, GANG)
+        cluster.apply([pod(name, cpu="1", group="g")])
+        committed = time.monotonic()
+        page.wait_for_function("name => document.body.textContent.includes(name)", arg=name)
+        return time.monotonic() - committed
+
+    assert any(seconds_until_shown(f"newcomer-{number}") < 1 for number in range(10))
+
+
+def test_a_gang_which_waits_again_gets_its_slow_parts(page: Page, cluster: Cluster) -> None:
+    cluster.apply([node("n2", cpu="1")])
+    _open(page, cluster, GANG)
+    expect(page.locator("[slot=help]")).to_have_count(0)
+    cluster.apply([pod("c", cpu="1", group="g")])
+    expect(page.locator("[slot=help]")).to_be_visible()
+
+
+def test_an_update_keeps_what_the_user_did(page: Page, cluster: Cluster) -> None:
+    _open(page, cluster, GANG)
+    history = page.locator("details", has=page.locator("summary", has_text="History"))
+    history.locator("summary").first.click()
+    field = page.locator(".moment [name=at]")
+    field.fill("yester")
+    page.evaluate("scrollTo(0, 20)")
+    cluster.apply([pod("newcomer", cpu="1", group="g")])
+    expect(page.locator("main")).to_contain_text("newcomer")
+    expect(field).to_be_focused()
+    assert (field.input_value(), history.get_attribute("open")) == ("yester", "")
+    assert page.evaluate("scrollY") == 20
+
+
+def test_a_burst_causes_few_updates_and_a_row_keeps_focus(page: Page, cluster: Cluster) -> None:
+    _open(page, cluster, "/nodes")
+    link = page.get_by_role("link", name="n1", exact=True)
+    link.focus()
+    requests: list[Request] = []
+    page.on("request", lambda request: requests.append(request))  # noqa: PLW0108 — Playwright marks handlers
+    names = [f"m{number:02}" for number in range(60)]
+    for name in names:
+        cluster.apply([node(name)])
+    expect(page.locator("tbody td:first-child")).to_have_text([*names, "n1"])
+    expect(link).to_be_focused()
+    assert sum(map(_is_answer, requests)) < len(names) / 3
+
+
+def test_a_hidden_tab_closes_its_stream_and_catches_up(page: Page) -> None:
+    page.goto("/ui/nodes")
+    expect(page.locator("#live")).to_have_text("live")
+    with page.expect_event("requestfailed", lambda request: request.resource_type == "eventsource"):
+        page.evaluate(HIDE, arg=True)
+    assert page.request.post("/api/v1/nodes", data=node("meanwhile")).ok
+    page.evaluate(HIDE, arg=False)
+    expect(page.locator("main")).to_contain_text("meanwhile")
+
+
+def test_a_page_reconnects_even_to_a_shorter_log(page: Page, tmp_path: Path) -> None:
+    with serving(tmp_path, "--no-worker") as first:
+        first.post("/api/v1/nodes", node("a"), node("b"))
+        page.goto(f"{first.url}/ui/nodes")
+        expect(page.locator("#live")).to_have_text("live")
+    expect(page.locator("#live")).to_have_text("reconnecting")
+    with serving(tmp_path, "--no-worker", "--port", str(urlsplit(first.url).port), store="new.db") as second:
+        expect(page.locator("#live")).to_have_text("live")
+        second.post("/api/v1/nodes", node("restarted"))
+        expect(page.locator("tbody td:first-child")).to_have_text(["restarted"])
+
+
+@pytest.mark.parametrize("path", ["", "/decisions", "/nodes", "/nodes/n", GANG])
+def test_only_a_page_of_the_present_is_live(api: Api, path: str) -> None:
+    api.served.cluster.apply([node("n"), group("g", min_count=1)])
+    assert 'data-stream="/ganger/v1/log?after=2' in api.client.get(f"/ui{path}").text
+    assert "data-stream" not in api.client.get(f"/ui{path}?at=2").text
+
+
+def test_a_pod_follows_the_groups_above_it_even_a_missing_one(api: Api) -> None:
+    middle = composite("middle", parentCompositePodGroupName="root")
+    tree = [middle, *leaf("g", cpus=[], min_count=1, parent="middle")]
+    api.served.cluster.apply([*tree, pod("a", group="g"), pod("b", group="none")])
+    state = api.served.cluster.state
+    assert followed_subjects(state, POD, "default/a") == (
+        "Pod/default/a",
+        "PodGroup/default/g",
+        "CompositePodGroup/default/middle",
+        "CompositePodGroup/default/root",
+    )
+    assert followed_subjects(state, POD, "default/b") == ("Pod/default/b", "PodGroup/default/none")

@@ -1,0 +1,58 @@
+"""The map of nodes as JSON and on the page."""
+
+import gzip
+import hashlib
+import re
+
+import pytest
+from starlette.requests import Request
+
+from ganger.api.pages.links import Links
+from ganger.api.pages.node_map import map_values
+from ganger.api.pages.templating import part
+from ganger.domain.explaining.node_map.mapping import node_map
+from support.objects.build import MemoryLog, group, node, pod
+from support.running.api_world import CORE, GROUPS, PODS, Api
+
+GANG = "/namespaces/default/podgroups/g"
+
+
+def test_the_map_follows_a_gang_from_waiting_to_its_end(api: Api) -> None:
+    api.post(f"{CORE}/nodes", node("a", gpu=8), node("b", gpu=8))
+    api.post(GROUPS, group("g", 2))
+    api.post(PODS, pod("other", node="a", gpu=1), pod("g0", group="g", gpu=8), pod("g1", group="g", gpu=8))
+    api.settle()
+    waiting = api.get(f"/ganger/v1{GANG}/map")
+    then = waiting["at"]["position"]
+    assert (waiting["fit"], waiting["needed"], waiting["asked"]) == (1, 2, "8")
+
+    api.client.delete(f"{PODS}/other?gracePeriodSeconds=0")
+    api.settle()
+    assert "2 with its Pods" in api.client.get(f"/ui{GANG}").text
+    assert api.get(f"/ganger/v1{GANG}/map?at={then}")["domains"] == waiting["domains"]
+    past = api.client.get(f"/ui{GANG}?at={then}").text
+    assert re.search(rf'href="/ui/nodes/a\?at={then}".*too full.*7 of 8 GPUs free.*held by other', past)
+
+    for name in ("g0", "g1"):
+        api.client.delete(f"{PODS}/{name}?gracePeriodSeconds=0")
+    assert api.get(f"/ganger/v1{GANG}/map")["domains"] == []
+    assert re.search(r'<section slot="map"[^>]*>\s*</section>', api.client.get(f"/ui{GANG}").text)
+
+
+def test_an_unknown_gang_has_no_map(api: Api) -> None:
+    api.post(f"{CORE}/nodes", node("a"))
+    assert api.refused("GET", f"/ganger/v1{GANG}/map")[0] == 404
+
+
+@pytest.mark.parametrize(("per_rack", "opened", "drawn"), [(2, 16, 400), (8, 64, 1000), (1200, 160, 1000)])
+def test_a_large_cluster_is_folded_and_small(per_rack: int, opened: int, drawn: int) -> None:
+    names = [hashlib.sha256(str(index).encode()).hexdigest()[:17] for index in range(1200)]
+    nodes = [node(name, labels={"rack": f"r{index // per_rack}"}) for index, name in enumerate(names)]
+    log = MemoryLog(*nodes, pod("p", cpu="9"))
+    values = map_values(node_map(log.state, log.why("Pod/default/p")))
+    text = part("map.html", values | {"error": "", "links": Links(Request({"type": "http"}), None)})
+    assert text.partition("<details>")[0].count("/ui/nodes/") == opened
+    assert len(set(re.findall(r"/ui/nodes/\w+", text))) == drawn
+    assert "1200 too small" in text
+    assert f"Not drawn: {1200 - drawn} nodes" in text
+    assert len(gzip.compress(text.encode())) < 35_000

@@ -1,0 +1,190 @@
+"""The story on a page: the headline, the large numbers, the jobs that had the nodes, and the overview."""
+
+import re
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from ganger.api.pages.bars import BarChart, BarRow, Period
+from ganger.api.pages.words import length_of_time, with_gpus, with_times
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.times import SECOND
+from support.objects.build import group, node, pod
+from support.pages.html_pages import Page
+from support.running.api_world import GROUPS, NODES, PODS, Api
+
+GANG = "/ui/namespaces/default/podgroups/g"
+HOUR = 3_600 * SECOND
+
+
+def _text(api: Api, path: str = GANG) -> str:
+    reply = api.client.get(path)
+    assert reply.status_code == 200
+    return Page(reply.text).text
+
+
+def _bars(api: Api, path: str = GANG) -> dict[str, str]:
+    """What a screen reader says of each row of the Gantt chart, without the dates."""
+    rows = re.findall(
+        r'>([\w-]+)</a> <span[^\n]*\n<svg role="img" aria-label="([^"]*)', api.client.get(path).text
+    )
+    return {name: re.sub(r" (from|since) [^,]*", "", said) for name, said in rows}
+
+
+def _later(api: Api, hours: int) -> None:
+    api.clock.advance_to((api.clock.now() // HOUR + hours) * HOUR)
+
+
+def _end(api: Api, **phases: str) -> None:
+    for name, phase in phases.items():
+        body = api.get(f"{PODS}/{name}") | {"status": {"phase": phase}}
+        assert api.client.put(f"{PODS}/{name}/status", json=body).status_code == 200
+    api.settle()
+
+
+def _delete_gang(api: Api) -> None:
+    for path in (f"{PODS}/a", f"{PODS}/b", f"{GROUPS}/g"):
+        assert api.client.delete(path).status_code == 200
+    api.settle()
+
+
+@pytest.fixture
+def waiting(api: Api) -> Api:
+    """A gang has waited five hours. `early` had a node before it came, and `late` took the other one."""
+    _later(api, 1)
+    api.post(NODES, node("n1", cpu="1"), node("n2", cpu="1"))
+    api.post(PODS, pod("early", cpu="1"))
+    api.settle()
+    _later(api, 1)
+    api.post(GROUPS, group("g", min_count=2))
+    api.post(PODS, pod("a", cpu="1", group="g"), pod("b", cpu="1", group="g"))
+    api.settle()
+    _later(api, 2)
+    api.post(PODS, pod("late", cpu="1"))
+    api.settle()
+    _later(api, 3)
+    return api
+
+
+@pytest.fixture
+def started(waiting: Api) -> Api:
+    """The same gang has run for four hours."""
+    _end(waiting, early="Succeeded", late="Succeeded")
+    _later(waiting, 4)
+    return waiting
+
+
+def test_a_waiting_gang_has_its_numbers(waiting: Api) -> None:
+    text = _text(waiting)
+    for said in (
+        "2 Pods · 2 cpu",
+        "5 hours waiting",
+        "2 jobs hold cpu",
+        "1 job came later and started first",
+    ):
+        assert said in text
+    assert _bars(waiting) == {"g": "waits", "early": "runs", "late": "runs"}
+
+
+def test_the_whole_wait_is_drawn_at_each_of_its_moments_and_afterwards(waiting: Api) -> None:
+    during = waiting.served.cluster.position
+    _end(waiting, early="Succeeded", late="Succeeded")
+    whole = {"g": "waited for 5 hours", "early": "ran for 6 hours", "late": "ran for 3 hours"}
+    assert _bars(waiting, f"{GANG}?at={during}") == _bars(waiting) == whole
+
+
+def test_a_gang_that_was_deleted_while_it_waited_shows_which_jobs_had_the_nodes(waiting: Api) -> None:
+    _delete_gang(waiting)
+    _later(waiting, 9)
+    assert _bars(waiting) == {"g": "waited for 5 hours", "early": "runs", "late": "runs"}
+
+
+def test_a_running_gang_says_how_long_it_waited(started: Api) -> None:
+    text = _text(started)
+    for said in (
+        "Started: 2 members running",
+        "5 hours waited",
+        "1 of these jobs came later",
+        "4 hours on 2 nodes so far",
+    ):
+        assert said in text
+
+
+@pytest.mark.sampled(every=6)
+@pytest.mark.parametrize("deleted", [False, True], ids=["kept", "deleted"])
+@pytest.mark.parametrize(
+    ("a", "b", "said"),
+    [
+        ("Succeeded", "Succeeded", "Finished: all 2 Pods succeeded"),
+        ("Succeeded", "Failed", "Ended: 1 of 2 Pods failed"),
+        ("Failed", "Failed", "Ended: all 2 Pods failed"),
+    ],
+)
+def test_only_a_gang_that_ended_well_is_a_success(
+    started: Api, a: str, b: str, said: str, deleted: bool
+) -> None:
+    _end(started, a=a, b=b)
+    _later(started, 7)
+    assert "4 hours ran on 2 nodes" in _text(started)
+    if deleted:
+        _delete_gang(started)
+    assert said in _text(started)
+
+
+def test_the_first_page_says_which_jobs_wait_longest_and_why(waiting: Api) -> None:
+    waiting.post(PODS, pod("orphan", cpu="1", group="absent"))
+    text = _text(waiting, "/ui")
+    assert "2 jobs wait" in text
+    assert re.search(r"default/g 5 hours 2 Cannot start: .* default/absent 0 seconds 1 Held back: ", text)
+
+
+def test_the_first_page_says_what_happened_if_nothing_waits(started: Api) -> None:
+    text = _text(started, "/ui")
+    for said in ("Nothing waits.", "default/g 5 hours 2 Pods, 2 cpu", "Scheduled, 2 placed"):
+        assert said in text
+
+
+@pytest.mark.parametrize(
+    ("seconds", "text"),
+    [(-1, "0 seconds"), (1, "1 second"), (119, "119 seconds"), (150, "2.5 minutes"), (848_665, "9.8 days")],
+)
+def test_length_of_time(seconds: int, text: str) -> None:
+    assert length_of_time(seconds * SECOND) == text
+
+
+def test_only_whole_gpus_of_one_maker_are_shortened() -> None:
+    others = "2 nvidia.com/gpu.shared, 3 nvidia.com/gpumem, 4 amd.com/gpu"
+    assert with_gpus(f"1 nvidia.com/gpu, 11 nvidia.com/gpu. {others}") == f"1 GPU, 11 GPUs. {others}"
+
+
+def test_a_text_that_only_looks_like_a_time_stays() -> None:
+    assert with_times("at 2026-13-45T00:00:00Z").striptags() == "at 2026-13-45T00:00:00Z"
+
+
+@given(st.integers(-50, 150), st.none() | st.integers(0, 200), st.integers(0, 100))
+def test_a_bar_can_be_seen_and_stays_on_its_axis(begin: int, length: int | None, end: int) -> None:
+    row = BarRow("job", "", "", [Period("runs", begin, None if length is None else begin + length)])
+    for bar in BarChart([row], 0, end).bars(row):
+        assert 0 <= bar.left < bar.left + bar.width <= 100.01
+
+
+def test_a_page_says_when_its_log_has_had_no_event_for_long(waiting: Api) -> None:
+    said = "The log has had no event since"
+    assert said not in _text(waiting)
+    _later(waiting, 48)
+    assert said in _text(waiting)
+    assert said not in _text(waiting, f"{GANG}?at={waiting.served.cluster.position}")
+
+
+def test_the_headline_and_the_map_tell_of_the_same_moment(api: Api) -> None:
+    """A node has become free since the last attempt."""
+    nodes = [node(f"n{index}", gpu=8) for index in range(4)]
+    holders = [pod(f"holder-{index}", gpu=8, node=f"n{index}") for index in range(2)]
+    members = [pod(f"m{index}", gpu=8, group="g") for index in range(4)]
+    api.served.cluster.apply([*nodes, *holders, group("g", 4), *members])
+    api.settle()
+    api.served.cluster.delete([(POD, "default/holder-0")], grace=0)
+    text = _text(api)
+    assert "Cannot start: it needs 4 nodes with 8 GPUs free, 3 have that" in text
+    assert "There is room for 3." in text

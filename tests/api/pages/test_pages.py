@@ -1,0 +1,432 @@
+"""The web page, as a browser without scripts meets it."""
+
+import asyncio
+import json
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from itertools import product
+from pathlib import Path
+from unittest.mock import Mock
+from urllib.parse import parse_qs, urlsplit
+
+import pytest
+from starlette.types import Message
+
+from ganger.api.errors import TooManyRequests
+from ganger.api.pages import frame
+from ganger.api.pages.routes import ROWS
+from ganger.api.pages.words import short_time, with_gpus, with_times
+from ganger.domain.explaining.figures import title
+from ganger.domain.kube.readable_amounts import readable_quantity
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import SchedulerConfigured
+from ganger.live.files import Tally, opened_source
+from ganger.live.following import follow
+from ganger.store.files.importing import import_log
+from ganger.testing.manifests import priority_class
+from ganger.worker.loop import Worker
+from support.objects.build import group, node, pod
+from support.pages.html_pages import Page
+from support.paths import REPO
+from support.running.api_world import BOOK, GROUPS, NODES, PODS, Api
+from support.running.observed import recorded
+from support.suite.rounds import rounds, sample
+
+LONG_S = 50
+HOST = (b"host", b"localhost")
+INCIDENTS = REPO / "examples" / "incidents"
+NAMES = sorted(path.stem for path in INCIDENTS.glob("*.jsonl"))
+
+
+def _page(api: Api, path: str, code: int = 200) -> Page:
+    reply = api.client.get(path, follow_redirects=False)
+    assert reply.status_code == code, (path, reply.text)
+    assert reply.headers["content-type"] == "text/html; charset=utf-8"
+    assert "script-src 'self';" in reply.headers["content-security-policy"]
+    assert "default-src 'none'" in reply.headers["content-security-policy"]
+    return Page(reply.text)
+
+
+def _crawl(api: Api, start: str) -> dict[str, Page]:
+    """Every page of the same moment that links lead to from `start`, but for other levels and charts."""
+    pages: dict[str, Page] = {}
+    left = [start]
+    while left:
+        path = left.pop()
+        if path not in pages:
+            pages[path] = _page(api, path)
+            left += [link for link in pages[path].links if _same_moment(link, start)]
+    return pages
+
+
+def _same_moment(link: str, start: str) -> bool:
+    asked, meant = parse_qs(urlsplit(link).query), parse_qs(urlsplit(start).query)
+    is_page = "/ui" in urlsplit(link).path and not link.endswith((".css", ".svg", "/ui/clusters"))
+    return (
+        is_page
+        and asked.get("at") == meant.get("at")
+        and not asked.keys() & {"level", "from", "resource", "change"}
+    )
+
+
+def _incident(api: Api, name: str) -> str:
+    """Where the pages of an incident are."""
+    with (INCIDENTS / f"{name}.jsonl").open("rb") as log:
+        import_log(api.clusters.store, name, log)
+    return f"/clusters/{name}/ui"
+
+
+@pytest.mark.parametrize("name", sample(NAMES, every=6))
+def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) -> None:
+    root = _incident(api, name)
+    pages = _crawl(api, root)
+    assert all(link.startswith(f"/clusters/{name}/") for page in pages.values() for link in page.links)
+    state = api.clusters.open(name).cluster.state
+    for plural, keys in (
+        ("podgroups", state.groups),
+        ("compositepodgroups", state.composites),
+        ("pods", state.pods),
+    ):
+        for key in keys:
+            namespace, _, own = key.partition("/")
+            assert f"{root}/namespaces/{namespace}/{plural}/{own}" in pages
+    assert {f"{root}/nodes/{key}" for key in state.node_records} <= pages.keys()
+
+
+@pytest.mark.sampled(every=5)
+@pytest.mark.parametrize(
+    ("name", "gang", "said"),
+    [
+        ("too-few-gpus", "research/podgroups/llama-pretrain", "it requests 8 GPUs, the best node has 7 free"),
+        (
+            "full-rack",
+            "vision/podgroups/allreduce",
+            "4 GPUs in one rack, and the best that it may use, rack-1",
+        ),
+        ("part-too-big", "agents/podgroups/ray-head", "Cannot start because of ray-learner:"),
+        ("forgotten-gate", "speech/podgroups/finetune", "scheduling gate of Pod finetune-1"),
+        ("slow-to-end", "prod/podgroups/chat-serving", "it waits for Pod batch/backfill-1 to end"),
+    ],
+)
+def test_the_cause_of_an_incident_is_at_the_top(api: Api, name: str, gang: str, said: str) -> None:
+    text = _page(api, f"{_incident(api, name)}/namespaces/{gang}").text
+    assert text.index(said) < text.index("waiting, since")
+    assert ("ray-learner decided it" in text) == (name == "part-too-big")
+
+
+def test_a_past_moment_is_kept_from_page_to_page(api: Api) -> None:
+    root = _incident(api, "part-too-big")
+    pages = _crawl(api, f"{root}?at=12")
+    assert len(pages) > 10
+    assert all("position 12," in page.text for page in pages.values())
+
+
+@pytest.mark.parametrize("at", sample(["", "?at=12", "?at=-1s"], every=3))
+def test_nothing_on_a_page_leads_to_another_cluster(api: Api, at: str) -> None:
+    root = _incident(api, "part-too-big")
+    pages = {each.partition("?")[0]: page for each, page in _crawl(api, f"{root}{at}").items()}
+    pages["an error"] = _page(api, f"{root}/services{at}", 404)
+    for path, page in pages.items():
+        assert page.forms
+        assert [
+            to for to in page.links + page.forms if not to.startswith(f"{root}/".removesuffix("ui/"))
+        ] == []
+        assert not at or path == "an error" or path in page.links, "the same page, now"
+
+
+@pytest.fixture
+def rejected(api: Api) -> Api:
+    """A gang of two, tried and refused since there is room for one only."""
+    api.post(NODES, node("n1", cpu="1"))
+    api.post(GROUPS, group("g", min_count=2))
+    api.post(PODS, pod("a", cpu="1", group="g"), pod("b", cpu="1", group="g"))
+    api.settle()
+    api.clock.advance_to(api.clock.now() + 10_000_000)
+    return api
+
+
+GANG = "/namespaces/default/podgroups/g"
+
+
+def test_a_page_says_what_why_and_history_say(rejected: Api) -> None:
+    told = rejected.get(f"{BOOK}{GANG}/why?deadline={LONG_S}")
+    page = _page(rejected, f"/ui{GANG}")
+    assert told["wouldHelp"]
+    (shape,) = told["shapes"]
+    said = [
+        told["verdict"],
+        f"Cannot start: {told['cause']['text']}",
+        told["summary"],
+        told["note"],
+        told["proofBy"],
+        shape["message"],
+        *(f"{each['count']} {each['reason']} {each['filter']}" for each in shape["nodes"]),
+        *(each["change"] for each in told["wouldHelp"]),
+        "created: gang, minCount 2",
+        "Pod a created and 1 more at this time",
+    ]
+    for text in said:
+        assert " ".join(text.split()) in page.text
+
+
+LEFT_OUT = frozenset(
+    {
+        *("apiVersion", "uid", "namespace", "name", "kind"),  # said by the title
+        *("lane", "phase", "hold", "wokenBy", "time", "nextTry"),  # said by the note, or in another form
+        "outlook",  # the headline, as one word for scripts
+        *("outcome", "proof", "plugin", "preemptionMayHelp", "subjects", "from", "to", "evicts"),
+        *("pods", "resource", "domain", "topologyKey", "objects"),  # of a cause, whose text says them
+    }
+)
+"""Fields that the page says in other words, or that others say."""
+
+
+def _said_in(told: object) -> Iterator[str]:
+    """The texts of an explanation that its page has to show."""
+    if isinstance(told, str):
+        yield told
+    elif isinstance(told, list):
+        for each in told:
+            yield from _said_in(each)
+    elif isinstance(told, dict):
+        for name, each in told.items():
+            if name not in LEFT_OUT and not (name == "message" and "children" in told):
+                yield from _said_in(each)
+
+
+def _missing(told: object, page: Page) -> list[str]:
+    """The texts of an explanation that its page shows neither above nor below the history."""
+    above, _, history = page.text.partition(" History position time what happened ")
+    assert history
+    shown = f"{above} {history.rpartition(' JSON ')[2]}".replace("; ", " ")
+    return [text for text in dict.fromkeys(_said_in(told)) if not _is_on(shown, text)]
+
+
+def _is_on(shown: str, text: str) -> bool:
+    """Whether a page shows `text`, as it is or as people write a subject, a time or an amount.
+
+    Its clauses may have lines of their own.
+    """
+    forms = [text, title(text), short_time(text), with_times(text).striptags(), with_gpus(text)]
+    forms += [text.rpartition("/")[2]] if re.fullmatch(r"\w*PodGroup/[^ /]+/[^ /]+", text) else []
+    with suppress(ValueError):
+        forms += [readable_quantity(resource, text) for resource in ("cpu", "memory")]
+    return any(" ".join(form.replace("; ", " ").split()) in shown for form in forms)
+
+
+def _show_all(api: Api, prefix: str, level: int) -> None:
+    """Look whether every object's page in the cluster at `prefix` shows all that `why` says."""
+    subjects = [each for each in _crawl(api, f"{prefix}/ui") if "/ui/namespaces/" in each]
+    assert subjects
+    for subject in subjects:
+        told = api.get(
+            f"{prefix}/ganger/v1{subject.removeprefix(f'{prefix}/ui')}/why?level={level}&deadline={LONG_S}"
+        )
+        assert _missing(told, _page(api, f"{subject}?level={level}")) == [], subject
+
+
+@pytest.mark.parametrize(
+    ("name", "level"),
+    sample(product(NAMES, [1, 2, 3]), every=15),
+)
+def test_a_page_shows_all_that_why_says(api: Api, name: str, level: int) -> None:
+    _incident(api, name)
+    _show_all(api, f"/clusters/{name}", level)
+
+
+@pytest.mark.parametrize("level", rounds([3], ci=[1, 2, 3]))
+def test_a_page_shows_obstacles_and_whom_a_preemption_could_have_chosen(api: Api, level: int) -> None:
+    tainted = [{"key": "dedicated", "value": "search", "effect": "NoSchedule"}]
+    apply = api.served.cluster.apply
+    apply(
+        [
+            priority_class("high", 100),
+            node("n0", cpu="9", taints=tainted),
+            *(node(name, cpu="2") for name in "ab"),
+        ]
+    )
+    apply([pod("cheap", cpu="2"), pod("dear", cpu="2")])
+    api.settle()
+    apply([pod("urgent", cpu="2", priorityClassName="high")])
+    apply([group("g", min_count=5), *(pod(f"g-{number}", cpu="3", group="g") for number in range(5))])
+    api.settle()
+    gang = api.get(f"{BOOK}{GANG}/why?level={level}")
+    assert any("dedicated" in each for shape in gang["shapes"] for each in shape["obstacles"])
+    urgent = "/namespaces/default/pods/urgent"
+    events = [each["event"] for each in api.get(f"{BOOK}{urgent}/history")["items"]]
+    refused = next(each["position"] for each in events if each["type"] == "GroupAttempted")
+    told = api.get(f"{BOOK}{urgent}/why?level={level}&at={refused}&deadline={LONG_S}")
+    assert level == 1 or len(told["preemption"]["candidates"]) == 2
+    assert _missing(told, _page(api, f"/ui{urgent}?level={level}&at={refused}")) == []
+    _show_all(api, "", level)
+
+
+def test_a_gang_that_has_finished_lacks_nothing(rejected: Api) -> None:
+    rejected.post(NODES, node("n2", cpu="1"))
+    rejected.settle()
+    for name in "ab":
+        body = rejected.get(f"{PODS}/{name}") | {"status": {"phase": "Succeeded"}}
+        assert rejected.client.put(f"{PODS}/{name}/status", json=body).status_code == 200
+    page = _page(rejected, f"/ui{GANG}")
+    assert "Finished: all 2 Pods succeeded" in page.text
+    assert "Missing" not in page.text
+
+
+def test_both_voices_of_an_observed_cluster_are_on_the_page(api: Api, tmp_path: Path) -> None:
+    file = tmp_path / "observed.json"
+    file.write_text("\n".join(map(json.dumps, recorded("coscheduling/gang-lacks-gpus")[:208])))
+    with opened_source(file, file.name, Tally()) as source:
+        assert follow(api.served.cluster, api.clock, [source]) == []
+    gang = "/namespaces/default/podgroups/train"
+    told = api.get(f"{BOOK}{gang}/why")
+    page = _page(api, f"/ui{gang}")
+    assert f"Said by {told['scheduler']['name']}, since " in page.text
+    assert "ganger agrees" in page.text
+    assert _missing(told, page) == []
+
+
+async def _forever(*_: object, **__: object) -> None:
+    await asyncio.Event().wait()
+
+
+async def _first_part(api: Api, path: str) -> str:
+    """What a browser has of a page while the rest is not there yet."""
+    parts: asyncio.Queue[bytes] = asyncio.Queue()
+
+    async def send(message: Message) -> None:
+        if message["type"] == "http.response.body":
+            parts.put_nowait(message["body"])
+
+    scope = {"type": "http", "method": "GET", "path": path, "query_string": b"", "headers": [HOST]}
+    answering = asyncio.ensure_future(api.app(scope, _forever, send))
+    first = await parts.get()
+    answering.cancel()
+    return first.decode()
+
+
+def test_the_search_for_help_holds_nothing_back(rejected: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(frame, "run_in_threadpool", _forever)
+    first = asyncio.run(_first_part(rejected, f"/ui{GANG}"))
+    for text in ("minCount (2) cannot be satisfied", "Looking for what would help", "Pod a created"):
+        assert text in first
+    assert "</html>" not in first
+
+
+def test_a_page_is_whole_when_the_search_for_help_is_refused(
+    rejected: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(frame, "run_in_threadpool", Mock(side_effect=TooManyRequests("the server is busy")))
+    assert "This is not known: the server is busy" in _page(rejected, f"/ui{GANG}").text
+
+
+@pytest.mark.parametrize("level", [2, 3])
+def test_a_deeper_level_tells_of_nodes(rejected: Api, level: int) -> None:
+    page = _page(rejected, f"/ui{GANG}?level={level}")
+    assert "among 1 nodes" in page.text
+    assert f"/ganger/v1{GANG}/why" in page.links
+
+
+def test_the_queue_and_the_decisions(rejected: Api) -> None:
+    queue, decisions = _page(rejected, "/ui"), _page(rejected, "/ui/decisions")
+    assert "unschedulable 1 PodGroup default/g 0 2 1" in queue.text
+    assert "attempt 1: Unschedulable" in decisions.text
+    assert f"/ui{GANG}?at=5" in decisions.links
+
+
+def test_findings_that_many_decisions_share_are_read_once(
+    rejected: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster = rejected.served.cluster
+    cluster.append([SchedulerConfigured(retry="byClock")], actor="test")
+    Worker(cluster).advance(rejected.clock, rejected.clock.now() + 60 * SECOND)
+    event = Mock(side_effect=cluster.event)
+    monkeypatch.setattr(cluster, "event", event)
+
+    page = _page(rejected, "/ui/decisions")
+
+    assert page.text.count(": Unschedulable") > 3
+    assert event.call_count == 1
+
+
+def test_an_empty_cluster_has_pages(api: Api) -> None:
+    assert "The queue is empty." in _page(api, "/ui").text
+    assert "There are no decisions yet." in _page(api, "/ui/decisions").text
+    assert "There are none." in _page(api, "/ui/pods").text
+
+
+def test_the_server_leads_browsers_to_the_page(api: Api) -> None:
+    for root in ("", "/clusters/default"):
+        reply = api.client.get(f"{root}/", follow_redirects=False)
+        assert (reply.status_code, reply.headers["location"]) == (307, f"{root}/ui")
+    assert (
+        api.client.get("/clusters/default", follow_redirects=False).headers["location"]
+        == "/clusters/default/ui"
+    )
+
+
+def test_an_object_is_found_by_its_name(rejected: Api) -> None:
+    reply = rejected.client.get("/ui/find?object=pg/g&at=4", follow_redirects=False)
+    assert (reply.status_code, reply.headers["location"]) == (307, f"/ui{GANG}?at=4")
+
+
+def test_a_long_list_goes_on(api: Api) -> None:
+    names = [f"p{number:03}" for number in range(ROWS + 1)]
+    api.served.cluster.apply([pod(name, cpu="1") for name in names])
+    first = _page(api, "/ui/pods")
+    (more,) = [link for link in first.links if "after=" in link]
+    assert f"/ui/namespaces/default/pods/{names[-1]}" not in first.links
+    second = _page(api, more)
+    assert [link for link in second.links if "/namespaces/" in link] == [
+        f"/ui/namespaces/default/pods/{names[-1]}"
+    ]
+
+
+def test_a_long_queue_goes_on(api: Api) -> None:
+    api.served.cluster.apply([pod(f"p{number:03}", cpu="1") for number in range(ROWS + 1)])
+    first = _page(api, "/ui")
+    assert f"{ROWS + 1} in the queue." in first.text
+    (more,) = [link for link in first.links if "after=" in link]
+    assert [link for link in _page(api, more).links if "/namespaces/" in link] == [
+        f"/ui/namespaces/default/pods/p{ROWS}"
+    ]
+
+
+def test_a_long_history_goes_on(api: Api) -> None:
+    api.post(NODES, node("n1", cpu="1"))
+    for number in range(ROWS):
+        api.served.cluster.apply([node("n1", cpu=str(number + 2))])
+    (more,) = [link for link in _page(api, "/ui/nodes/n1").links if "after=" in link]
+    rest = _page(api, more)
+    assert f"/ui/nodes/n1?at={ROWS + 1}" in rest.links
+    assert f"/ui/nodes/n1?at={ROWS}" not in rest.links
+
+
+@pytest.mark.parametrize(
+    ("path", "code", "said"),
+    [
+        pytest.param("/ui/pods/p", 404, "pods are in namespaces", id="namespace missing"),
+        pytest.param("/ui/namespaces/default/pods/p", 404, 'pods "p" not found', id="no such object"),
+        pytest.param("/ui/services", 404, "there is no list of services", id="no such list"),
+        pytest.param("/ui/nodes/n?level=9", 400, "level: Invalid value: 9", id="level"),
+        pytest.param("/ui/nodes/n?level=x", 400, "level: Invalid value", id="no number"),
+        pytest.param("/ui?at=soon", 400, 'at: Invalid value: "soon"', id="no moment"),
+        pytest.param("/ui?at=9", 410, "position 9 is in the future", id="future"),
+        pytest.param("/ui/find?object=g+31+Feb", 400, 'at: Invalid value: "31 Feb"', id="no such day"),
+        pytest.param("/clusters/nobody/ui", 404, 'clusters "nobody" not found', id="no such cluster"),
+    ],
+)
+def test_what_cannot_be_shown_is_said_on_a_page(api: Api, path: str, code: int, said: str) -> None:
+    assert said in _page(api, path, code).text
+
+
+@pytest.mark.parametrize(
+    "path",
+    ["/ui/<script>alert(1)</script>", "/ui?at=<b>", "/ui/find?object=<img src=x>/y", '/ui/nodes/"><b>n</b>'],
+)
+def test_nothing_of_a_request_becomes_markup(api: Api, path: str) -> None:
+    reply = api.client.get(path)
+    assert reply.status_code in ((200,) if "find" in path else (400, 404))
+    assert not Page(reply.text).tags & {"b", "img"}
+    assert "<script>" not in reply.text
+    assert all(' src="/ui/scripts/' in tag for tag in re.findall("<script[^>]*>", reply.text, re.IGNORECASE))

@@ -1,0 +1,180 @@
+"""Every kind of page in a real browser: on a desk and on a phone, dark and light."""
+
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Literal, NamedTuple
+
+import pytest
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import Browser, Page
+
+from ganger.live.files import Tally, opened_source
+from ganger.live.following import follow
+from ganger.store.engine import open_store
+from ganger.store.files.importing import import_log
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from support.commands.serving import serving
+from support.paths import REPO
+from support.running.tokens import token_of, write_tokens
+from support.suite.rounds import sample
+
+INCIDENTS = REPO / "examples" / "incidents"
+TREE, GANG = "part-too-big", "too-few-gpus"
+
+QUEUES = INCIDENTS.parent / "clusters" / "kueue-lent.json"
+PAGES = [
+    f"/clusters/{TREE}/ui",
+    f"/clusters/{TREE}/ui/decisions",
+    f"/clusters/{TREE}/ui/podgroups",
+    f"/clusters/{TREE}/ui/nodes",
+    f"/clusters/{TREE}/ui/namespaces/agents/compositepodgroups/ray-ppo",
+    f"/clusters/{GANG}/ui/namespaces/research/podgroups/llama-pretrain",
+    f"/clusters/{GANG}/ui/namespaces/research/podgroups/llama-pretrain?level=3&at=-1s",
+    f"/clusters/{GANG}/ui/namespaces/search/podgroups/embeddings",
+    f"/clusters/{GANG}/ui/nodes/a100-1",
+    f"/clusters/{GANG}/ui/services",
+    f"/clusters/{GANG}/ui/find?object=e",
+    f"/clusters/{GANG}/ui/find?object=lama-pretain",
+    "/ui/clusters",
+    f"/clusters/{GANG}/ui?at=2026-03-02T10:00:00Z",
+    f"/clusters/{GANG}/ui/namespaces/research/pods/llama-pretrain-0",
+    f"/clusters/{GANG}/ui/namespaces/research/podgroups/llama-pretrain/whatif?change=delete",
+    "/clusters/queues/ui/quota",
+    "/clusters/queues/ui/why",
+]
+WAITING = PAGES[5]
+
+
+class Screen(NamedTuple):
+    width: int
+    height: int
+    mode: Literal["dark", "light"]
+
+
+SCREENS = [Screen(*size, mode) for size in ((1440, 900), (390, 844)) for mode in ("dark", "light")]
+
+UNFOLD = """() => document.querySelectorAll("details").forEach(each => each.open = true)"""
+
+CUT_OFF = """() => [...document.querySelectorAll("body *")]
+    .filter(each => each.scrollWidth > each.clientWidth + 1 && getComputedStyle(each).overflowX != "visible")
+    .map(each => each.outerHTML.slice(0, 200))"""
+"""The elements that do not show all of their width. An input may: its text is the user's."""
+
+
+@pytest.fixture(scope="module")
+def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    """A server with two incidents, each as a cluster, and a cluster with queues."""
+    folder = tmp_path_factory.mktemp("served")
+    with closing(open_store(str(folder / "ganger.db"), create=True)) as store:
+        for name in (TREE, GANG):
+            with (INCIDENTS / f"{name}.jsonl").open("rb") as log:
+                import_log(store, name, log)
+        clock = VirtualClock(0)
+        with opened_source(QUEUES, QUEUES.name, Tally()) as source:
+            assert follow(Cluster.open(store, "queues", clock=clock), clock, [source]) == []
+    with serving(folder, "--no-worker") as server:
+        yield server.url
+
+
+@pytest.mark.parametrize(
+    "screen", sample(SCREENS, every=4), ids=lambda screen: f"{screen.width}-{screen.mode}"
+)
+def test_every_kind_of_page_can_be_read(chromium: Browser, url: str, screen: Screen) -> None:
+    size = {"width": screen.width, "height": screen.height}
+    wrong: dict[str, object] = {}
+    with chromium.new_context(viewport=size, color_scheme=screen.mode, base_url=url) as context:
+        page = context.new_page()
+        said: list[str] = []
+        page.on("console", lambda message: said.append(message.text))
+        page.on("pageerror", lambda error: said.append(str(error)))
+        for path in sample(PAGES, every=4):
+            reply = page.goto(path)
+            assert reply is not None
+            page.evaluate(UNFOLD)
+            found = [*said[not reply.ok :], *page.evaluate(CUT_OFF), *_findings(page)]
+            said.clear()
+            if page.evaluate("document.documentElement.scrollWidth") > screen.width:
+                found.append("it scrolls sideways")
+            if found:
+                wrong[path] = found
+    assert wrong == {}
+
+
+def test_every_kind_of_page_is_whole_without_scripts_at_twice_the_size(chromium: Browser, url: str) -> None:
+    size = {"width": 721, "height": 450}  # a desk at 200 %, just too wide for the layout of a phone
+    with chromium.new_context(viewport=size, java_script_enabled=False, base_url=url) as context:
+        page = context.new_page()
+        for path in sample(PAGES, every=5):
+            page.goto(path)
+            page.evaluate(UNFOLD)
+            assert page.evaluate(
+                "[...document.querySelectorAll('[slot]')].every(each => each.checkVisibility())"
+            ), path
+            assert page.evaluate(CUT_OFF) == [], path
+            assert page.evaluate("document.documentElement.scrollWidth") <= size["width"], path
+
+
+@pytest.mark.parametrize("is_secure", [True, False], ids=["https", "http"])
+def test_a_button_copies_the_commands(chromium: Browser, url: str, is_secure: bool) -> None:
+    with chromium.new_context(base_url=url, permissions=["clipboard-read", "clipboard-write"]) as context:
+        page = context.new_page()
+        page.goto(WAITING)
+        page.evaluate("() => { window.kept = navigator.clipboard; }")
+        if not is_secure:
+            page.evaluate("() => { delete Navigator.prototype.clipboard; }")
+        first = page.locator(".commands").first
+        first.get_by_role("button", name="Copy").click()
+        first.get_by_role("button", name="Copied").wait_for()
+        copied = page.evaluate("() => kept.readText()")
+        assert copied.startswith("kubectl ")
+        assert copied == first.locator("pre").text_content()
+
+
+def test_commands_show_without_scripts(chromium: Browser, url: str) -> None:
+    with chromium.new_context(java_script_enabled=False, base_url=url) as context:
+        page = context.new_page()
+        page.goto(WAITING)
+        assert page.locator(".commands pre").first.is_visible()
+        assert not page.locator(".commands button").first.is_visible()
+
+
+def test_signing_in_and_out(chromium: Browser, tmp_path: Path) -> None:
+    tokens = write_tokens(tmp_path, ada={"namespaces": ["a"]})
+    with serving(tmp_path, "--auth", str(tokens)) as server, chromium.new_context() as context:
+        page, wanted = context.new_page(), f"{server.url}/ui/pods?after=a"
+        page.goto(wanted)
+        for user in ("unknown", "ada"):
+            assert _findings(page) == []
+            page.get_by_label("token").fill(token_of(user))
+            with page.expect_navigation():
+                page.get_by_role("button", name="Sign in").click()
+        assert (page.url, page.evaluate("document.cookie")) == (wanted, "")
+        page.locator("#live[data-state=live]").wait_for()
+        for role in ("link", "button"):
+            assert _findings(page) == []
+            with page.expect_navigation():
+                page.get_by_role(role, name="Sign out").click()
+        assert context.cookies() == []
+
+
+def _findings(page: Page) -> list[str]:
+    """What axe finds against WCAG and good practice."""
+    found = Axe().run(page).response["violations"]
+    return [f"{each['id']}: {node['html'][:200]}" for each in found for node in each["nodes"][:2]]
+
+
+def test_on_a_phone_the_reason_comes_first_then_what_would_help_without_scripts(
+    chromium: Browser, url: str
+) -> None:
+    size = {"width": 390, "height": 844}
+    with chromium.new_context(viewport=size, java_script_enabled=False, base_url=url) as context:
+        page = context.new_page()
+        page.goto(WAITING)
+        assert not page.get_by_text("Looking for what would help").is_visible()
+        parts = [page.locator(each).first.bounding_box() for each in (".verdict", "dl", "section", "details")]
+        tops = [part["y"] for part in parts if part is not None]
+        assert len(tops) == len(parts)
+        assert tops == sorted(tops)
+        assert tops[1] < size["height"]

@@ -1,0 +1,100 @@
+"""What a tenant reads of the stages of its jobs, and that this tells nothing of another tenant."""
+
+import json
+import re
+
+import pytest
+
+from ganger.api.tenants.common_words import WORD, is_common
+from ganger.live.files import Tally, opened_source
+from ganger.live.following import follow
+from support.pages.html_pages import Page
+from support.questions.asking import REPORTS, report
+from support.running.api_world import BOOK
+from support.running.tokens import bearer, require_tokens
+from support.suite.rounds import sample
+
+READER, ADMIN = bearer("ada"), bearer("root")
+CASES = {each.parent.name: json.loads(each.read_text()) for each in sorted(REPORTS.glob("*/case.json"))}
+SECRET = re.compile(r"\bzz[a-z]+")
+
+
+def _serve(api, tmp_path, objects, namespace):
+    require_tokens(api, tmp_path, ada={"namespaces": [namespace]}, root={"namespaces": ["*"]})
+    file = tmp_path / "cluster.json"
+    file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    with opened_source(file, file.name, Tally()) as source:
+        assert follow(api.served.cluster, api.clock, [source]) == []
+
+
+def _of_another_tenant(objects, namespace):
+    """The objects of `namespace` once more, with other names and uids."""
+    text = json.dumps([each for each in objects if each["metadata"].get("namespace") == namespace])
+    text = re.sub(
+        r"\b(tune|rival|team-cap|run-conf|runner|tiny)\b", r"zz\1", text.replace(namespace, "zzteam")
+    )
+    return json.loads(re.sub(r'"uid": "', '"uid": "zzuid', text))
+
+
+@pytest.mark.parametrize("name", sample(list(CASES), every=28))
+def test_a_tenant_reads_its_cause_and_nothing_of_the_other_tenant(api, tmp_path, name):
+    (job, _, namespace), objects = CASES[name]["ask"], report(name)
+    _serve(api, tmp_path, [*objects, *_of_another_tenant(objects, namespace)], namespace)
+    path = f"/namespaces/{namespace}/{job.replace('/', 's/')}"
+    urls = (f"{BOOK}{path}/why", f"{BOOK}{path}/why?at={api.served.cluster.position}", f"/ui{path}")
+    for url in (*urls, f"{BOOK}/log?limit=1000", f"{BOOK}/queue", "/ui", "/ui/find?object=tun"):
+        reply = api.client.get(url, headers=READER)
+        assert reply.status_code == 200, (url, reply.text)
+        assert not SECRET.findall(reply.text), url
+    assert SECRET.search(api.client.get(f"{BOOK}/log?limit=1000", headers=ADMIN).text)
+    whole, shown = (api.get(urls[0], **user)["findings"] for user in (ADMIN, READER))
+    assert [each["code"] for each in shown] == [each["code"] for each in whole]
+    if name != "webhook-down":  # the name of a webhook can be that of another tenant
+        own = [
+            (one["text"], other["text"])
+            for one, other in zip(whole, shown, strict=True)
+            if not SECRET.search(one["text"])
+        ]
+        assert all(one == other for one, other in own), own
+    if CASES[name]["exit"]:
+        page = api.client.get(urls[2], headers=READER).text
+        marked = re.findall(r'aria-current="step"><b>(\w+)', page)
+        assert marked == [shown[0]["stage"].capitalize()]
+        assert "Would help" in Page(page).text
+
+
+def test_the_configuration_of_a_webhook_is_only_for_those_who_see_all(api, tmp_path):
+    webhook = {
+        "name": "zzhook.example.com",
+        "clientConfig": {"service": {"namespace": "zzteam", "name": "zzs"}},
+    }
+    configuration = {
+        "apiVersion": "admissionregistration.k8s.io/v1",
+        "kind": "ValidatingWebhookConfiguration",
+        "metadata": {"name": "zzhooks", "uid": "1"},
+        "webhooks": [webhook],
+    }
+    _serve(api, tmp_path, [*report("suspended"), configuration], "team-ba")
+    assert "zzhook.example.com" in api.client.get(f"{BOOK}/log?limit=1000", headers=ADMIN).text
+    assert not SECRET.findall(api.client.get(f"{BOOK}/log?limit=1000", headers=READER).text)
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        "Error creating: pods is forbidden: exceeded quota, requested: limits.cpu=2, used: 8, limited: 8",
+        "error looking up service account: serviceaccount not found",
+        "violates PodSecurity baseline:latest: host namespaces (hostPID=true)",
+        "Internal error occurred: failed calling webhook: dial tcp: connect: connection refused",
+        "admission webhook denied the request",
+        "Back-off pulling image",
+        "Back-off restarting failed container",
+        "Failed to create pod sandbox: rpc error: code = Unknown desc = failed to setup network",
+        "Unable to attach or mount volumes: unmounted volumes: timed out waiting for the condition",
+        "pod didn't trigger scale-up: 1 max node group size reached",
+        "pod triggered scale-up",
+        "Failed to schedule pod, incompatible with nodepool, no instance type satisfied resources",
+    ],
+)
+def test_the_fixed_words_of_a_message_are_common(message):
+    assert [word for word in WORD.findall(message) if not is_common(word)] == []

@@ -1,0 +1,57 @@
+"""A message of a cluster cannot pass for lines of ganger, control the terminal or turn the text around."""
+
+import json
+
+import pytest
+import yaml
+
+from ganger.cli.console import note
+from ganger.domain.admission.documents import read_documents
+from ganger.queries.tables.dumping import dump
+from support.objects.build import node, pod
+
+UNSAFE = "\u202e\u2067\u200f\u2028\x9b\x85\x7f\x1b\r"
+MESSAGE = f"no room\n\nforged line {UNSAFE}"
+
+
+@pytest.fixture
+def saved(tmp_path):
+    condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": MESSAGE}
+    items = [node("n1", cpu="1"), pod("p", cpu="2") | {"status": {"conditions": [condition]}}]
+    path = tmp_path / "cluster.json"
+    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    return str(path)
+
+
+@pytest.mark.sampled(every=5)
+@pytest.mark.parametrize(
+    "command",
+    [
+        "why pod/p",
+        "why pod/p -o json",
+        "describe pod p",
+        "get pod p -o json",
+        "get pod p -o yaml",
+        "history pod/p",
+        "history pod/p -o json",
+    ],
+)
+def test_a_message_stays_a_message(ganger, saved, command):
+    ganger("log", "import", saved)
+    out = ganger(*command.split()).out
+    assert "no room" in out
+    assert not set(UNSAFE) & set(out)
+    assert not any(line.lstrip().startswith("forged") for line in out.splitlines())
+
+
+def test_further_lines_of_a_note_are_marked(capsys):
+    note("a\nerror: b\u202e")
+    assert capsys.readouterr().err == "a\n  | error: b\ufffd\n"
+
+
+@pytest.mark.parametrize("output", ["json", "yaml"])
+@pytest.mark.parametrize("text", [MESSAGE, "\\\u202e", "a\u2028b", "y", "N", "1e3", "0o17", "12e4567"])
+def test_what_is_printed_is_read_back(output, text):
+    printed = dump({text: text}, output)
+    assert not set(UNSAFE) & set(printed)
+    assert read_documents(printed, "f")[0].value == yaml.safe_load(printed) == {text: text}

@@ -1,0 +1,49 @@
+"""What `ganger replay` says of decisions that come out otherwise, or should not have been committed."""
+
+from ganger.cli.text.replay import result_lines
+from ganger.domain.log.events import GroupAttempted
+from ganger.replay.repeating.decide_again import LoggedAttempt
+from ganger.replay.replay import BadSnapshot, ReplayResult, diverged
+from support.commands.cli_world import Golden
+
+ATTEMPT = LoggedAttempt(
+    7,
+    GroupAttempted(
+        at=0, entity="PodGroup/team/train", number=1, outcome="scheduled", scheduler="0.1.0", snapshot=5
+    ),
+)
+
+
+def test_a_decision_that_was_overtaken_says_by_what() -> None:
+    late = diverged(7, b'{"a":1}', None, ATTEMPT, overtaken=6)
+    result = ReplayResult(same=False, events=6, attempts=1, head_hash="", divergence=late)
+    assert result_lines(result)[1:] == [
+        (
+            "diverged at position 7, in the attempt at position 7 of PodGroup/team/train:"
+            " it conflicts with the event at position 6"
+        ),
+        "To see more:",
+        "  ganger why PodGroup train -n team --at 7",
+        "  ganger get nodes,pods -A --at 5",
+    ]
+
+
+def test_both_sides_of_a_difference_and_a_bad_snapshot(golden: Golden) -> None:
+    recorded = b'{"entity":"PodGroup/team/train","outcome":"scheduled","shapes":[]}'
+    decided = (
+        b'{"entity":"PodGroup/team/train","outcome":"unschedulable",'
+        b'"shapes":[{"message":"0/2 nodes are available: 2 Insufficient nvidia.com/gpu.","total":2}]}'
+    )
+    bad = BadSnapshot(position=4, fault="it differs from the state computed from the log")
+    result = ReplayResult(
+        same=False,
+        events=6,
+        attempts=1,
+        elsewhere=2,
+        head_hash="",
+        divergence=diverged(7, recorded, decided, ATTEMPT),
+        versions=("0.0.9",),
+        snapshots=3,
+        bad_snapshots=(bad,),
+    )
+    golden("replay-diverged", "\n".join(result_lines(result)) + "\n")

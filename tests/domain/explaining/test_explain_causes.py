@@ -1,0 +1,352 @@
+"""What an explanation says decided: by name, in one sentence, whatever Kubernetes' text leaves out."""
+
+from collections.abc import Callable
+from typing import Any
+
+import msgspec
+import pytest
+
+from ganger.domain.log import events as ev
+from ganger.domain.log.envelope import canonical
+from ganger.testing.manifests import priority_class
+from support.objects.books import MemoryCluster
+from support.objects.build import START, MemoryLog, composite, group, node, pod
+from support.objects.trees import leaf, within
+
+GANG = "PodGroup/default/g"
+ENDED = msgspec.Raw(canonical({"phase": "Succeeded"}))
+
+
+def members(count: int, *, first: int = 0, **spec: Any) -> list[dict[str, Any]]:
+    return [pod(f"g-{index}", group="g", **{"cpu": "1", **spec}) for index in range(first, first + count)]
+
+
+def because(story: MemoryLog, subject: str = GANG) -> str:
+    cause = story.why(subject).cause
+    assert cause is not None
+    return cause.text
+
+
+def required(kind: str, role: str) -> dict[str, Any]:
+    term = {"labelSelector": {"matchLabels": {"role": role}}, "topologyKey": "kubernetes.io/hostname"}
+    return {kind: {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+
+
+def tainted() -> MemoryLog:
+    taint = {"key": "gpu", "value": "yes", "effect": "NoSchedule"}
+    return MemoryLog(
+        node("n1", gpu=8, taints=[taint]),
+        node("n2", gpu=8, taints=[taint]),
+        node("c1"),
+        group("g", 2),
+        *members(2, gpu=8),
+    ).decide()
+
+
+def in_use() -> MemoryLog:
+    """Most nodes have another label. What counts is that the others are in use."""
+    return MemoryLog(
+        node("n1", gpu=8, labels={"pool": "h100"}),
+        *(node(f"c{number}", gpu=8, labels={"pool": "a100"}, cpu="1") for number in range(3)),
+        pod("other", node="n1", gpu=8),
+        group("g", 1),
+        *members(1, gpu=8, cpu="2", nodeSelector={"pool": "h100"}),
+    ).decide()
+
+
+def selected() -> MemoryLog:
+    return MemoryLog(
+        node("n1", labels={"pool": "a100"}),
+        node("n2", labels={"pool": "h100"}),
+        group("g", 1),
+        *members(1, nodeSelector={"pool": "a-100"}),
+    ).decide()
+
+
+def two_reasons() -> MemoryLog:
+    rule = required("podAntiAffinity", "train")
+    return MemoryLog(
+        node("n1"),
+        node("n2", cpu="1"),
+        pod("svc", node="n1", affinity=rule),
+        group("g", 2),
+        *members(2, labels={"role": "train"}),
+    ).decide()
+
+
+def ports() -> MemoryLog:
+    wanted = [{"containerPort": 80, "hostPort": 8080}]
+    return MemoryLog(node("n1"), group("g", 2), *members(2, ports=wanted)).decide()
+
+
+def leader_last() -> MemoryLog:
+    followers = members(2, affinity=required("podAffinity", "leader"))
+    return MemoryLog(
+        node("n1"), group("g", 3), *followers, pod("l", group="g", labels={"role": "leader"})
+    ).decide()
+
+
+def spread() -> MemoryLog:
+    rule = {
+        "maxSkew": 1,
+        "topologyKey": "zone",
+        "whenUnsatisfiable": "DoNotSchedule",
+        "labelSelector": {"matchLabels": {"app": "s"}},
+    }
+    return MemoryLog(
+        node("a", labels={"zone": "a"}),
+        node("b", cpu="1", labels={"zone": "b"}),
+        group("g", 4),
+        *members(4, labels={"app": "s"}, topologySpreadConstraints=[rule]),
+    ).decide()
+
+
+def beyond_the_minimum() -> MemoryLog:
+    return MemoryLog(node("n1", cpu="2"), group("g", 2), *members(3)).decide().decide()
+
+
+def unlabelled() -> MemoryLog:
+    return MemoryLog(node("n1"), group("g", 1, **within("rack")), *members(1)).decide()
+
+
+def one_is_leaving() -> MemoryLog:
+    story = MemoryLog(node("n1"), group("g", 2), *members(2))
+    deletion = ev.Deletion(at=story.now, grace=30)
+    story.append(ev.PodUpdated(key="default/g-1", group="default/g", deletion=deletion))
+    return story.decide()
+
+
+@pytest.mark.parametrize(
+    ("story", "text"),
+    [
+        pytest.param(
+            lambda: MemoryLog(node("n1", cpu="5"), group("g", 3), *members(3, cpu="2")).decide(),
+            "2 of the 3 Pods it needs fit, g-2 does not: it requests 2 cpu, the best node has 1 free",
+            id="an amount",
+        ),
+        pytest.param(
+            tainted,
+            "it needs 2 Pods, g-0 does not fit: n[1-2] have the taint gpu=yes:NoSchedule",
+            id="a taint",
+        ),
+        pytest.param(
+            in_use,
+            "it needs 1 Pod, g-0 does not fit: it requests 8 nvidia.com/gpu, the best node has 0 free",
+            id="the nodes that it may use",
+        ),
+        pytest.param(
+            selected,
+            "it needs 1 Pod, g-0 does not fit: it needs a node with pool=a-100; label pool: "
+            "1 node has a100, 1 node has h100",
+            id="a label",
+        ),
+        pytest.param(
+            two_reasons,
+            "1 of the 2 Pods it needs fits, g-1 does not: n2 has less than 1 cpu free; "
+            "Pod default/svc on n1 must not run in the same kubernetes.io/hostname as Pods with role=train",
+            id="no amount is lacking where another rule decides",
+        ),
+        pytest.param(
+            ports,
+            "1 of the 2 Pods it needs fits, g-1 does not: it needs the host port TCP 8080",
+            id="a host port",
+        ),
+        pytest.param(
+            leader_last,
+            "it needs 3 Pods, g-0 does not fit: it must run in the same kubernetes.io/hostname "
+            "as Pods with role=leader",
+            id="company",
+        ),
+        pytest.param(
+            spread,
+            "3 of the 4 Pods it needs fit, g-3 does not: b has less than 1 cpu free; "
+            "the number of Pods with app=s may differ by at most 1 between the values of zone",
+            id="spreading",
+        ),
+        pytest.param(
+            beyond_the_minimum,
+            "it has the 2 Pods it needs, g-2 does not fit: it requests 1 cpu, the best node has 0 free",
+            id="beyond the minimum",
+        ),
+        pytest.param(unlabelled, "no node has the label rack", id="no domain at all"),
+        pytest.param(
+            one_is_leaving,
+            "only 1 of the 2 Pods it needs can be tried; Pod g-1 is being deleted and cannot be scheduled",
+            id="a member that is being deleted",
+        ),
+    ],
+)
+def test_why_a_group_was_refused(story: Callable[[], MemoryLog], text: str) -> None:
+    assert because(story()) == text
+
+
+def test_why_a_single_pod_was_refused() -> None:
+    taint = {"key": "gpu", "effect": "NoSchedule"}
+    nodes = [node("n1", cpu="2"), node("n2", taints=[taint]), node("n3", taints=[taint])]
+    assert because(MemoryLog(*nodes, pod("solo", cpu="3")).decide(), "Pod/default/solo") == (
+        "it requests 3 cpu, the largest node it may use has only 2 in total; "
+        "n[2-3] have the taint gpu:NoSchedule"
+    )
+
+
+def test_where_there_are_no_nodes_nobody_says_why() -> None:
+    assert MemoryLog(pod("solo")).decide().why("Pod/default/solo").cause is None
+
+
+def two_racks() -> MemoryLog:
+    racks = [node(name, cpu="2", labels={"rack": rack}) for name, rack in (("n1", "a"), ("n2", "b"))]
+    placed = [pod(f"g-{index}", group="g", node=f"n{index + 1}") for index in range(2)]
+    return MemoryLog(*racks, group("g", 2, **within("rack")), *placed, *members(1, first=2)).decide()
+
+
+def no_rack() -> MemoryLog:
+    placed = pod("g-0", group="g", node="n1")
+    return MemoryLog(node("n1"), group("g", 1, **within("rack")), placed, *members(1, first=1)).decide()
+
+
+def other_scheduler() -> MemoryLog:
+    placed = pod("x", group="g", node="n1", schedulerName="volcano")
+    return MemoryLog(node("n1"), group("g", 2), placed, *members(2)).decide()
+
+
+def dying_with_another_priority() -> MemoryLog:
+    odd = pod("odd", group="g", priorityClassName="high")
+    odd["metadata"]["finalizers"] = ["example.com/keep"]
+    book = MemoryCluster(node("n1"), priority_class("high", 7), group("g", 1), *members(1), odd)
+    book.delete("Pod", "default/odd")
+    return book.decide()
+
+
+@pytest.mark.parametrize(
+    ("story", "text"),
+    [
+        pytest.param(
+            dying_with_another_priority,
+            "Pod odd has priority 7 (PriorityClass high), PodGroup g has 0",
+            id="priority of one that is being deleted",
+        ),
+        pytest.param(
+            lambda: MemoryLog(node("n1"), group("g", 2, priority=7), *members(2)).decide(),
+            "2 Pods (g-0, g-1) have priority 0, PodGroup g has 7",
+            id="priority",
+        ),
+        pytest.param(
+            lambda: MemoryLog(node("n1"), group("g", 1, preemptionPolicy="Never"), *members(1)).decide(),
+            "Pod g-0 has preemption policy PreemptLowerPriority, PodGroup g has Never",
+            id="preemption policy",
+        ),
+        pytest.param(
+            other_scheduler,
+            "Pod x on n1 has scheduler volcano, g-0 has default-scheduler",
+            id="scheduler",
+        ),
+        pytest.param(
+            two_racks,
+            "all members must run in one rack, but there are Pod g-0 in a, Pod g-1 in b",
+            id="two domains",
+        ),
+        pytest.param(no_rack, "Pod g-0 runs on n1, which has no label rack", id="no domain"),
+    ],
+)
+def test_who_makes_an_attempt_an_error(story: Callable[[], MemoryLog], text: str) -> None:
+    assert because(story()) == text
+
+
+def test_a_group_that_differs_from_the_root_of_its_tree_is_marked() -> None:
+    story = MemoryLog(
+        node("n1"),
+        composite("top", 2, priority=7),
+        *leaf("one", 1, [1], parent="top", priority=7, pods={"priority": 7}),
+        *leaf("two", 1, [1], parent="top", pods={"priority": 7}),
+    ).decide()
+    cause = story.why("PodGroup/default/one").cause
+    assert cause is not None
+    assert cause.path == ("CompositePodGroup/default/top", "PodGroup/default/two")
+    assert cause.text == "PodGroup two has priority 0, the root top has 7"
+
+
+def test_what_was_an_error_and_is_mended_has_no_cause() -> None:
+    story = MemoryLog(node("n1"), group("g", 1, priority=7), *members(1)).decide()
+    story.append(ev.PodDeleted(key="default/g-0", uid="uid-of-g-0", group="default/g"))
+    story.add(*members(1, first=1, priority=7))
+    assert story.why(GANG).cause is None
+
+
+def with_foreign() -> MemoryLog:
+    foreign = [pod(f"v-{index}", group="g", schedulerName="volcano") for index in range(2)]
+    return MemoryLog(node("n1"), group("g", 4), *members(2), *foreign)
+
+
+def with_ended() -> MemoryLog:
+    story = MemoryLog(node("n1"), group("g", 2), *members(2)).decide()
+    story.append(ev.PodUpdated(key="default/g-0", group="default/g", node="n1", status=ENDED))
+    story.append(ev.PodDeleted(key="default/g-1", uid="uid-of-g-1", group="default/g", node="n1"))
+    return story.add(*members(1, first=2))
+
+
+@pytest.mark.parametrize(
+    ("story", "note"),
+    [
+        pytest.param(
+            with_foreign,
+            "2 of 4 members exist; 2 Pods (v-0, v-1) use the scheduler volcano and do not count",
+            id="another scheduler's",
+        ),
+        pytest.param(
+            with_ended, "1 of 2 members exist; Pod g-0 has ended and does not count", id="one that has ended"
+        ),
+    ],
+)
+def test_who_does_not_count(story: Callable[[], MemoryLog], note: str) -> None:
+    assert story().why(GANG).note == note
+
+
+def test_members_of_a_group_that_is_given_up_had_a_place() -> None:
+    story = MemoryLog(
+        node("n1", cpu="2"),
+        composite("top", 2),
+        *leaf("one", 2, [1, 1], parent="top"),
+        *leaf("two", 1, [1], parent="top"),
+    ).decide()
+    told = story.why("PodGroup/default/one")
+    assert (told.fitted, told.untried) == (("one-0", "one-1"), ())
+    assert story.why("Pod/default/one-0").note.startswith("it fits, but its group was not scheduled")
+
+
+def test_a_member_that_is_being_deleted_is_still_there() -> None:
+    story = MemoryLog(node("n1", cpu="2"), group("g", 2), *members(2)).decide()
+    story.append(
+        ev.PodUpdated(
+            key="default/g-1", group="default/g", node="n1", deletion=ev.Deletion(at=START, grace=9)
+        )
+    )
+    gone = "Pod g-1 is being deleted"
+    assert story.why(GANG).note == f"2 members running, none pending; {gone}"
+    assert story.add(*members(1, first=2)).decide().why(GANG).note.split("; ")[:2] == [
+        "2 members running, 1 pending",
+        gone,
+    ]
+
+
+def test_of_a_tree_the_group_is_named_that_is_in_two_domains() -> None:
+    racks = [node(name, labels={"rack": rack}) for name, rack in (("n1", "a"), ("n2", "b"))]
+    apart = [pod(f"two-{index + 8}", group="two", node=f"n{index + 1}") for index in range(2)]
+    story = MemoryLog(
+        *racks,
+        composite("top", 1),
+        *leaf("one", 1, [1], parent="top", **within("rack")),
+        *leaf("two", 1, [1], parent="top", **within("rack")),
+        *apart,
+    ).decide()
+    cause = story.why("Pod/default/one-0").cause
+    assert cause is not None
+    assert cause.path[-1] == "PodGroup/default/two"
+    assert cause.text == "all members must run in one rack, but there are Pod two-8 in a, Pod two-9 in b"
+
+
+def test_who_does_not_count_in_the_part_that_holds_a_tree() -> None:
+    foreign = pod("v", group="one", schedulerName="volcano")
+    story = MemoryLog(node("n1"), composite("top", 1), *leaf("one", 2, [1], parent="top"), foreign)
+    assert because(story, "CompositePodGroup/default/top") == (
+        "lacks 1 Pod; Pod v uses the scheduler volcano and does not count"
+    )

@@ -1,0 +1,321 @@
+"""Every type of event in one line of plain English, as seen from one of its subjects."""
+
+from typing import Any
+
+import msgspec
+import pytest
+
+from ganger.domain.explaining.changed_fields import changed_fields
+from ganger.domain.explaining.event_summaries import summary_of
+from ganger.domain.kube.kinds import CLAIM_KINDS
+from ganger.domain.log import events as ev
+from ganger.domain.log.envelope import canonical
+from support.objects.build import START, Manifest, MemoryLog, fact, group, node, pod
+from support.objects.claim_kinds import example
+
+POD = "Pod/default/a"
+GROUP = "PodGroup/default/trainer"
+NODE = "Node/n1"
+DELETION = ev.Deletion(at=START, grace=30)
+
+
+def raw(value: Any) -> msgspec.Raw:
+    return msgspec.Raw(canonical(value))
+
+
+def updated(manifest: Manifest) -> ev.Payload:
+    return fact(manifest, "Updated")
+
+
+def attempt(number: int = 1, outcome: str = "unschedulable", **fields: Any) -> ev.GroupAttempted:
+    return ev.GroupAttempted(
+        at=START, entity=GROUP, number=number, outcome=outcome, scheduler="ganger", snapshot=1, **fields
+    )
+
+
+def finding(**fields: Any) -> ev.GroupFinding:
+    return ev.GroupFinding(created=3, group=GROUP, minimum=3, policy="gang", status="Unschedulable", **fields)
+
+
+def refused(subject: str) -> ev.VerdictObserved:
+    return ev.VerdictObserved(
+        condition="PodScheduled",
+        message="no room",
+        reason="Unschedulable",
+        scheduler="volcano",
+        since=START,
+        subject=subject,
+        uid="u",
+    )
+
+
+def kept(kind: str, name: str = "x") -> Manifest:
+    return {"kind": kind, "metadata": {"name": name}}
+
+
+TAINTS = [{"key": "gpu", "effect": "NoSchedule"}]
+
+UNBOUND = {
+    "PersistentVolume": ": phase Pending",
+    "PersistentVolumeClaim": ": phase Pending",
+    "ResourceClaim": ": devices none",
+}
+
+CASES = [
+    pytest.param(fact(pod("a")), POD, "created", id="PodAdded"),
+    pytest.param(fact(pod("a", node="n1")), POD, "created on n1", id="PodAdded on a node"),
+    pytest.param(fact(pod("a", group="trainer")), GROUP, "Pod a created", id="PodAdded to its group"),
+    pytest.param(fact(pod("a", node="n1")), NODE, "Pod default/a created on n1", id="PodAdded to its node"),
+    pytest.param(updated(pod("a")), POD, "changed", id="PodUpdated"),
+    pytest.param(
+        ev.PodUpdated(key="default/a", status=raw({"phase": "Running"})),
+        POD,
+        "is Running",
+        id="PodUpdated, status",
+    ),
+    pytest.param(
+        ev.PodUpdated(key="default/a", deletion=DELETION),
+        POD,
+        "is being deleted, grace period 30s",
+        id="PodUpdated, deletion",
+    ),
+    pytest.param(ev.PodDeleted(key="default/a", uid="u"), POD, "deleted", id="PodDeleted"),
+    pytest.param(
+        ev.PodDeleted(key="default/a", uid="u", node="n1"),
+        NODE,
+        "Pod default/a deleted from n1",
+        id="PodDeleted, bound",
+    ),
+    pytest.param(ev.PodBound(pod="default/a", uid="u", node="n1"), POD, "bound to n1", id="PodBound"),
+    pytest.param(
+        ev.PodNominated(pod="default/a", uid="u", node="n1"), POD, "nominated to n1", id="PodNominated"
+    ),
+    pytest.param(
+        ev.PodNominated(pod="default/a", uid="u"),
+        POD,
+        "no longer nominated to a node",
+        id="PodNominated, no more",
+    ),
+    pytest.param(
+        ev.PodEvicted(
+            at=START, grace=0, message="preempted", node="n1", pod="default/a", preemptor="default/b", uid="u"
+        ),
+        POD,
+        "preempted on n1 by default/b: preempted",
+        id="PodEvicted",
+    ),
+    pytest.param(
+        ev.BindingFailed(message="no", node="n1", pod="default/a", uid="u"),
+        POD,
+        "binding to n1 failed: no",
+        id="BindingFailed",
+    ),
+    pytest.param(
+        ev.PodAssumed(pod="default/a", uid="u", node="n1"),
+        POD,
+        "has room on n1, waits for its volumes or devices",
+        id="PodAssumed",
+    ),
+    pytest.param(
+        ev.BindingCompleted(pod="default/a", uid="u", node="n1"), POD, "bound to n1", id="completed"
+    ),
+    pytest.param(
+        ev.VolumeChosen(claim="default/c", node="n1"),
+        "PersistentVolumeClaim/default/c",
+        "gets a new volume for n1",
+        id="VolumeChosen",
+    ),
+    *(
+        pytest.param(event, "ResourceClaim/default/c", text, id=type(event).__name__)
+        for event, text in [
+            (
+                ev.DevicesAllocated(
+                    claim="default/c",
+                    allocation=msgspec.Raw(
+                        b'{"devices":{"results":[{"device":"d","driver":"g","pool":"p"}]}}'
+                    ),
+                ),
+                "allocated: g/p/d",
+            ),
+            (ev.ClaimReserved(claim="default/c", consumer=POD, uid="u"), f"reserved for {POD}"),
+            (ev.DevicesDeallocated(claim="default/c"), "deallocated"),
+        ]
+    ),
+    pytest.param(ev.PodPlaced(pod="default/a", uid="u", node="n1"), POD, "bound to n1", id="PodPlaced"),
+    pytest.param(refused(POD), POD, "volcano says: Unschedulable: no room", id="VerdictObserved"),
+    pytest.param(
+        refused(POD),
+        GROUP,
+        "volcano says of Pod a: Unschedulable: no room",
+        id="VerdictObserved, of a member",
+    ),
+    pytest.param(
+        ev.ClusterObserved(source="watch"),
+        "Scheduler",
+        "the log begins to follow a cluster",
+        id="ClusterObserved",
+    ),
+    pytest.param(
+        ev.NotUnderstood(kind="Pod", key="default/a", error="no name"),
+        POD,
+        "cannot be read: no name",
+        id="NotUnderstood",
+    ),
+    pytest.param(
+        ev.NotWatched(cause="stopped", kinds=("nodes", "pods"), since=0),
+        POD,
+        "pods, nodes have not been watched since 1970-01-01T00:00:00Z: the recorder did not run",
+        id="NotWatched",
+    ),
+    *(
+        pytest.param(
+            ev.ObjectObserved(kind=kind, key="default/a", uid="u", object=msgspec.Raw(body)),
+            POD,
+            text,
+            id=kind,
+        )
+        for kind, body, text in [
+            ("Job.batch", b"{}", "Job a created or changed"),
+            ("PodStatus", b'{"status":{"phase":"Failed","reason":"OutOfcpu"}}', "is Failed: OutOfcpu"),
+            (
+                "Event",
+                (
+                    b'{"about":{"kind":"Pod","name":"a"},"by":"kubelet","message":"no","reason":"FailedMount",'
+                    b'"metadata":{"namespace":"default"}}'
+                ),
+                "kubelet says: FailedMount: no",
+            ),
+        ]
+    ),
+    pytest.param(ev.ObjectGone(kind="Job.batch", key="default/a", uid="u"), POD, "Job a deleted", id="Gone"),
+    pytest.param(ev.KindListed(kind="CSINode"), POD, "each CSINode of the cluster was read", id="KindListed"),
+    pytest.param(
+        ev.Advised(
+            agreement=ev.DIFFERS,
+            at=0,
+            entity=POD,
+            outcome=ev.WOULD_START,
+            places=(ev.PodAndNode(node="n1", pod="default/a"),),
+            scheduler="1",
+            snapshot=1,
+            uid="u",
+        ),
+        POD,
+        "ganger finds: 1 Pod fits on n1 (its scheduler decided otherwise)",
+        id="Advised",
+    ),
+    pytest.param(fact(group("trainer", 3)), GROUP, "created: gang, minCount 3", id="PodGroupAdded"),
+    pytest.param(fact(group("trainer")), GROUP, "created: basic", id="PodGroupAdded, basic"),
+    pytest.param(updated(group("trainer", 2)), GROUP, "changed: gang, minCount 2", id="PodGroupUpdated"),
+    pytest.param(
+        ev.PodGroupUpdated(key="default/trainer", deletion=DELETION),
+        GROUP,
+        "is being deleted",
+        id="PodGroupUpdated, deletion",
+    ),
+    pytest.param(ev.PodGroupDeleted(key="default/trainer", uid="u"), GROUP, "deleted", id="PodGroupDeleted"),
+    pytest.param(
+        fact(node("n1", gpu=8)),
+        NODE,
+        "created: cpu 8, memory 32Gi, nvidia.com/gpu 8, pods 110",
+        id="NodeAdded",
+    ),
+    pytest.param(
+        updated(node("n1", unschedulable=True, taints=TAINTS)),
+        NODE,
+        "changed: cpu 8, memory 32Gi, pods 110, cordoned, tainted gpu:NoSchedule",
+        id="NodeUpdated",
+    ),
+    pytest.param(ev.NodeDeleted(key="n1", uid="u"), NODE, "deleted", id="NodeDeleted"),
+    pytest.param(
+        ev.SchedulerConfigured(), "Scheduler", "the scheduler was configured", id="SchedulerConfigured"
+    ),
+    *(
+        pytest.param(fact(kept(kind), change), f"{kind}/x", summary, id=f"{kind}{change}")
+        for kind in ("CompositePodGroup", "Workload", "PriorityClass", "PodDisruptionBudget", "Namespace")
+        for change, summary in (("Added", "created"), ("Updated", "changed"))
+    ),
+    *(
+        pytest.param(
+            ev.PAYLOADS[f"{kind}Deleted"](key="x", uid="u"), f"{kind}/x", "deleted", id=f"{kind}Deleted"
+        )
+        for kind in (
+            "CompositePodGroup",
+            "Workload",
+            "PriorityClass",
+            "PodDisruptionBudget",
+            "Namespace",
+            *(each.name for each in CLAIM_KINDS),
+        )
+    ),
+    *(
+        pytest.param(
+            ev.PAYLOADS[kind.name + change](
+                key="x", object=msgspec.Raw(msgspec.json.encode(example(kind.name)))
+            ),
+            f"{kind.name}/x",
+            summary + UNBOUND.get(kind.name, ""),
+            id=kind.name + change,
+        )
+        for kind in CLAIM_KINDS
+        for change, summary in (("Added", "created"), ("Updated", "changed"))
+    ),
+    pytest.param(
+        attempt(groups=(finding(message="too few, and so on", text="too few"),)),
+        GROUP,
+        "attempt 1: Unschedulable: too few, and so on",
+        id="GroupAttempted, refused",
+    ),
+    pytest.param(
+        attempt(groups=(finding(message="too few", fitted=("default/a",)),)),
+        POD,
+        "attempt 1: Unschedulable: too few; it fits, but its group was not scheduled",
+        id="GroupAttempted, to a member that fitted",
+    ),
+    pytest.param(
+        attempt(2, "scheduled", groups=(finding(placed=3),)),
+        GROUP,
+        "attempt 2: Scheduled, 3 placed",
+        id="GroupAttempted",
+    ),
+    pytest.param(
+        attempt(outcome="scheduled"), POD, "attempt 1: Scheduled", id="GroupAttempted, a single Pod"
+    ),
+    pytest.param(
+        attempt(outcome="error", groups=(finding(message="they differ"),)),
+        POD,
+        "attempt 1: SchedulerError: they differ",
+        id="GroupAttempted, error",
+    ),
+]
+
+
+@pytest.mark.parametrize(("payload", "subject", "expected"), CASES)
+def test_summary(payload: ev.Payload, subject: str, expected: str) -> None:
+    assert summary_of(payload, subject) == expected
+
+
+def test_the_fields_that_changed() -> None:
+    before = pod("a", schedulingGates=[{"name": "quota"}], priority=1)
+    after = pod("a", priority=2, nodeName="n1")
+    after["metadata"]["resourceVersion"] = "7"
+    changed = list(changed_fields(raw(before), raw(after)))
+    assert changed == ["spec.nodeName added", "spec.priority changed", "spec.schedulingGates removed"]
+
+
+def test_every_type_of_event_has_a_case() -> None:
+    assert {type(case.values[0]).__name__ for case in CASES} == set(ev.PAYLOADS)
+
+
+def test_an_attempt_that_found_nothing_new_tells_what_was_found_before() -> None:
+    first = attempt(groups=(finding(message="too few"),))
+    assert summary_of(attempt(2, same_as=7), GROUP, first) == (
+        "attempt 2: Unschedulable: too few (same result as at position 7)"
+    )
+
+
+def test_a_single_pod_tells_what_kept_it_off() -> None:
+    story = MemoryLog(node("n1", cpu="1"), pod("a", cpu=2000)).decide()
+    assert summary_of(story.events[-1].payload, POD).startswith(
+        "attempt 1: Unschedulable: 0/1 nodes are available: 1 Insufficient cpu."
+    )

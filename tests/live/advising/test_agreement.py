@@ -1,0 +1,80 @@
+"""Whenever a scheduler refuses something in a recording, ganger refuses it on what there was, too."""
+
+from pathlib import Path
+
+import pytest
+
+from ganger.domain.kube.kinds import POD, kind_named
+from ganger.domain.log.events import VerdictObserved
+from ganger.live.advising.same_cause import causes_in
+from ganger.queries.why.question import why
+from ganger.store.engine import Store
+from ganger.worker.cluster import Cluster
+from support.objects.build import group, node, pod
+from support.running.advising import Advising, refused
+from support.running.observed import FOREIGN, NATIVE, RECORDINGS, first_refusals, observed, read_changes
+from support.suite.rounds import sample
+
+ALL = sorted([*NATIVE, *FOREIGN.glob("*/*")])
+
+
+def _refusals(cluster: Cluster) -> list[tuple[int, VerdictObserved]]:
+    """What was refused for the first time, and where."""
+    events = (cluster.event(position) for position in range(1, cluster.state.position + 1))
+    return [
+        (event.position, event.payload)
+        for event in events
+        if isinstance(event.payload, VerdictObserved)
+        and event.payload.status == "False"
+        and event.payload.attempts < 2
+    ]
+
+
+@pytest.mark.parametrize(
+    "path", sample(ALL, every=21), ids=lambda path: path.relative_to(RECORDINGS).as_posix()
+)
+def test_ganger_refuses_what_the_scheduler_refuses(path: Path, tmp_path: Path) -> None:
+    disagreements = []
+    with observed(tmp_path, read_changes(path)) as cluster:
+        for position, said in _refusals(cluster):
+            kind, _, key = said.subject.partition("/")
+            told = why(cluster, kind_named(kind), key, position=position, level=0)
+            if told.agrees is False:
+                disagreements.append((position, said.message, told.finding))
+    assert disagreements == []
+
+
+def test_why_has_both_opinions_of_every_refused_pod(tmp_path: Path) -> None:
+    count = agreed = 0
+    for path in NATIVE:
+        changes = read_changes(path)
+        for real in first_refusals(changes):
+            with observed(tmp_path, changes[: real.changes]) as cluster:
+                told = why(cluster, POD, real.pod, level=0)
+            assert told.scheduler is not None
+            assert told.scheduler.message == real.message
+            assert told.finding, real
+            assert told.agrees or (told.agrees is None and not causes_in([real.message])), real
+            agreed += bool(told.agrees)
+            count += 1
+    assert (count, agreed) == (47, 43)
+
+
+@pytest.mark.parametrize(
+    ("seconds", "agrees"),
+    [
+        pytest.param("a b node no-a no-b", True, id="room came during the attempt"),
+        pytest.param("a b, no-a, node, no-b", True, id="room came between its verdicts"),
+        pytest.param("a b, node, no-a no-b", False, id="room came before the attempt"),
+        pytest.param("a b, no-a no-b, node, again-b", False, id="room came before the next attempt"),
+        pytest.param("a b, no-a, node, , , no-b", False, id="the verdicts are far apart"),
+    ],
+)
+def test_a_refusal_is_judged_on_what_its_attempt_saw(sqlite_store: Store, seconds: str, agrees: bool) -> None:
+    a, b = (pod(name, cpu="1", group="g") for name in "ab")
+    seen = {"a": a, "b": b, "node": node("n2"), "no-a": refused(a), "no-b": refused(b)}
+    seen["again-b"] = refused(b, "0/2 nodes are available: 2 Insufficient cpu.")
+    record = Advising(sqlite_store, node("n1", cpu="1"), group("g", 2))
+    for second in seconds.split(","):
+        record.see(*(seen[word] for word in second.split()))
+    assert why(record.cluster, POD, "default/b").agrees is agrees

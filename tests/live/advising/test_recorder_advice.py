@@ -1,0 +1,61 @@
+"""A recorder gives advice only while its log has the whole cluster."""
+
+from collections.abc import Sequence
+
+import pytest
+
+from ganger.domain.state.state import State
+from ganger.live.observer import Observation
+from ganger.live.recording.advising import PAUSE_AFTER_ERROR_US, RecorderAdvice
+from ganger.live.recording.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBroke
+from ganger.live.recording.gaps import Gaps
+from ganger.store.engine import Store
+from support.objects.build import node, pod
+from support.running.advising import Advising, refused
+
+NODES, EVENTS = Scope("nodes", "Node"), Scope("events", "Event")
+GROUPS = Scope("podgroups.scheduling.k8s.io", "PodGroup")
+LISTED = [ListEnded(NODES, "1"), ListEnded(GROUPS, "1")]
+
+
+@pytest.fixture
+def record(sqlite_store: Store) -> Advising:
+    """A log with a refusal that has no advice yet."""
+    record = Advising(sqlite_store, node("n1"))
+    record.writer.write([Observation("ADDED", "", "Pod", refused(pod("a", cpu="9")))], {})
+    return record
+
+
+@pytest.mark.parametrize(
+    ("arrivals", "expected"),
+    [
+        pytest.param(LISTED[:1], 0, id="a kind is missing"),
+        pytest.param([*LISTED, ListPart(EVENTS, (), 0)], 1, id="Events are not waited for"),
+        pytest.param([*LISTED, ListPart(GROUPS, (), 0)], 0, id="listed again"),
+        pytest.param(
+            [LISTED[0], WatchBroke(GROUPS, 1, "forbidden", "no rule")], 1, id="groups are forbidden"
+        ),
+        pytest.param([LISTED[1], WatchBroke(NODES, 1, "forbidden", "no rule")], 0, id="nodes are forbidden"),
+        pytest.param([*LISTED, WatchBroke(NODES, 1, "unreachable", "cut")], 0, id="nodes are not watched"),
+        pytest.param([*LISTED, WatchBroke(NODES, 1, "unreachable")], 1, id="between two watches"),
+    ],
+)
+def test_when_there_is_advice(record: Advising, arrivals: Sequence[Arrival], expected: int) -> None:
+    gaps = Gaps()
+    advice = RecorderAdvice(record.cluster, gaps, [NODES, GROUPS, EVENTS])
+    for arrival in arrivals:
+        advice.note(arrival)
+        if isinstance(arrival, WatchBroke):
+            gaps.broke(arrival)
+    assert len(advice.due()) == expected
+
+
+def test_an_error_is_said_and_advice_comes_later(record: Advising, caplog: pytest.LogCaptureFixture) -> None:
+    advice = RecorderAdvice(record.cluster, Gaps(), ())
+    with pytest.MonkeyPatch.context() as patch:
+        patch.delattr(State, "pending_of")
+        assert advice.due() == []
+    assert "pending_of" in caplog.text
+    assert advice.due() == []
+    record.clock.advance_to(record.clock.now() + PAUSE_AFTER_ERROR_US)
+    assert len(advice.due()) == 1

@@ -1,0 +1,156 @@
+"""How an API server and its client prove who they are, with certificates made for the test."""
+
+import socket
+import ssl
+import threading
+from base64 import b64encode
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+import trustme
+
+from ganger.live.api_server.client import ApiClient
+from ganger.live.api_server.errors import BadKubeconfig, ClusterError, CredentialsFailed
+from ganger.live.api_server.opening import find_access, open_cluster
+from ganger.live.api_server.tls import tls_context
+from support.api_servers.scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
+
+ALL = 8
+"""The objects of the small cluster."""
+
+
+@pytest.fixture(scope="module")
+def authority() -> trustme.CA:
+    return trustme.CA()
+
+
+def _serving(certificate: trustme.LeafCert, clients_of: trustme.CA | None = None) -> ScriptedApiServer:
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    certificate.configure_cert(context)
+    if clients_of is not None:
+        clients_of.configure_trust(context)
+        context.verify_mode = ssl.CERT_REQUIRED
+    return small_cluster(ScriptedApiServer(context))
+
+
+def _data(*blobs: trustme.Blob) -> str:
+    return b64encode(b"".join(blob.bytes() for blob in blobs)).decode()
+
+
+@pytest.fixture
+def secured(authority: trustme.CA) -> Iterator[ScriptedApiServer]:
+    """A server that has a certificate for 127.0.0.1."""
+    with _serving(authority.issue_cert("127.0.0.1")).running() as server:
+        yield server
+
+
+def _read(folder: Path, server: ScriptedApiServer, user: dict[str, Any] | None = None, **cluster: Any) -> int:
+    """How many objects `server` tells of."""
+    entries = {name.replace("_", "-"): value for name, value in cluster.items()}
+    with open_cluster(kubeconfig=write_kubeconfig(folder, server.url, cluster=entries, user=user)) as source:
+        return len(list(source.moments))
+
+
+def test_the_authorities_of_this_machine_are_read_once(secured: ScriptedApiServer, tmp_path: Path) -> None:
+    cluster = find_access(None, write_kubeconfig(tmp_path, secured.url)).cluster
+
+    assert tls_context(cluster, None) is tls_context(cluster, None)
+
+
+@pytest.mark.parametrize("says", ["certificate_authority", "certificate_authority_data", "insecure"])
+def test_a_kubeconfig_says_what_is_trusted(
+    secured: ScriptedApiServer, authority: trustme.CA, tmp_path: Path, says: str
+) -> None:
+    authority.cert_pem.write_to_path(tmp_path / "ca.crt")
+    entries = {
+        "certificate_authority": {"certificate_authority": "ca.crt"},
+        "certificate_authority_data": {"certificate_authority_data": _data(authority.cert_pem)},
+        "insecure": {"insecure_skip_tls_verify": True},
+    }
+    assert _read(tmp_path, secured, **entries[says]) == ALL
+
+
+def test_an_intermediate_authority_can_be_trusted_alone(authority: trustme.CA, tmp_path: Path) -> None:
+    intermediate = authority.create_child_ca()
+    with _serving(intermediate.issue_cert("127.0.0.1")).running() as server:
+        assert _read(tmp_path, server, certificate_authority_data=_data(intermediate.cert_pem)) == ALL
+
+
+def test_a_server_can_have_another_name_than_its_url(authority: trustme.CA, tmp_path: Path) -> None:
+    trusted = {"certificate_authority_data": _data(authority.cert_pem)}
+    with _serving(authority.issue_cert("kube.example.com")).running() as server:
+        assert _read(tmp_path, server, tls_server_name="kube.example.com", **trusted) == ALL
+        with pytest.raises(ClusterError, match="other addresses: set tls-server-name"):
+            _read(tmp_path, server, **trusted)
+        with pytest.raises(ClusterError, match="other names: set tls-server-name"):
+            _read(tmp_path, server, tls_server_name="other.example.com", **trusted)
+
+
+def test_a_foreign_certificate_is_refused(secured: ScriptedApiServer, tmp_path: Path) -> None:
+    other = _data(trustme.CA().cert_pem)
+    with pytest.raises(ClusterError, match="of an authority that the kubeconfig does not trust"):
+        _read(tmp_path, secured, certificate_authority_data=other)
+
+
+def test_a_client_shows_its_certificate(authority: trustme.CA, tmp_path: Path) -> None:
+    alice = authority.issue_cert("alice.example.com")
+    user = {
+        "client-certificate-data": _data(*alice.cert_chain_pems),
+        "client-key-data": _data(alice.private_key_pem),
+    }
+    trusted = {"certificate_authority_data": _data(authority.cert_pem)}
+    with _serving(authority.issue_cert("127.0.0.1"), clients_of=authority).running() as server:
+        assert _read(tmp_path, server, user, **trusted) == ALL
+        with pytest.raises(ClusterError):
+            _read(tmp_path, server, **trusted)
+
+
+@pytest.mark.parametrize(
+    ("user", "text"),
+    [
+        pytest.param({"client-certificate-data": "eA==", "client-key-data": "eA=="}, "not in PEM", id="PEM"),
+        pytest.param({"client-certificate-data": "x", "client-key-data": "x"}, "no base64", id="base64"),
+    ],
+)
+def test_a_damaged_certificate_is_told(
+    secured: ScriptedApiServer, tmp_path: Path, user: dict[str, str], text: str
+) -> None:
+    with pytest.raises(BadKubeconfig, match=text):
+        _read(tmp_path, secured, user)
+
+
+def test_a_missing_file_is_named(secured: ScriptedApiServer, tmp_path: Path) -> None:
+    with pytest.raises(CredentialsFailed, match=r"gone\.crt, which the kubeconfig names: No such file"):
+        _read(tmp_path, secured, certificate_authority="gone.crt")
+
+
+def test_a_port_that_does_not_speak_tls_is_told(tmp_path: Path) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        answering = threading.Thread(target=_answer_in_plain_text, args=(listener,))
+        answering.start()
+        opened = open_cluster(
+            kubeconfig=write_kubeconfig(tmp_path, f"https://127.0.0.1:{listener.getsockname()[1]}")
+        )
+        with pytest.raises(ClusterError, match="cannot be asked by TLS"), opened:
+            pass
+        answering.join()
+
+
+def _answer_in_plain_text(listener: socket.socket) -> None:
+    connection, _ = listener.accept()
+    with connection:
+        connection.recv(10_000)
+        connection.sendall(b"HTTP/1.1 400 Bad Request\r\n\r\n")
+
+
+def test_a_review_is_sent_again_if_the_server_has_closed_the_idle_connection(
+    secured: ScriptedApiServer, authority: trustme.CA, tmp_path: Path
+) -> None:
+    secured.answer("/review", made(True)._replace(ends=True))
+    trust = {"certificate-authority-data": _data(authority.cert_pem)}
+    access = find_access(kubeconfig=write_kubeconfig(tmp_path, secured.url, cluster=trust))
+    with closing(ApiClient(access)) as client:
+        assert all(client.review("/review", b"{}", bool) for _ in range(5))

@@ -1,0 +1,63 @@
+"""What the log keeps of Kueue's objects is enough for its model, and no more."""
+
+import gzip
+import json
+
+import pytest
+
+from ganger.live.queues.kueue.reading import kueue_reading
+from ganger.live.read_kinds.keeping import picked
+from ganger.live.read_kinds.kueue import CLUSTER_QUEUE
+from support.paths import TESTS
+from support.questions.asking import case_of
+
+NAMED = TESTS / "saved_clusters" / "quota" / "named"
+GPU = "nvidia.com/gpu"
+
+
+def recorded(case):
+    return json.loads(gzip.decompress((NAMED / case / "after.json.gz").read_bytes()))["items"]
+
+
+def named(objects, kind, part):
+    return next(each for each in objects if each["kind"] == kind and part in each["metadata"]["name"])
+
+
+def read(objects, part):
+    with case_of(objects, "Job/any/train") as case:
+        return next(one for key, one in kueue_reading(case.state).objects.workloads.items() if part in key)
+
+
+def test_the_figures_of_a_queue_change_nothing_in_the_log():
+    queue = named(recorded("own-queue-full"), "ClusterQueue", "-a")
+
+    def with_figures(number):
+        figures = {
+            "pendingWorkloads": number,
+            "flavorsUsage": [number],
+            "fairSharing": {"weightedShare": number},
+        }
+        return picked(CLUSTER_QUEUE, {**queue, "status": queue["status"] | figures})
+
+    assert with_figures(1) == with_figures(2)
+
+
+@pytest.mark.parametrize(
+    ("case", "resources"),
+    [("limitrange-default", {"cpu", "memory", GPU}), ("excluded-resource", {"cpu", GPU})],
+)
+def test_requests_are_known_before_kueue_has_written_them(case, resources):
+    objects = recorded(case)
+    said = read(objects, "train").pod_sets
+    del named(objects, "Workload", "train")["status"]["resourceRequests"]
+    assert read(objects, "train").pod_sets == said
+    assert said[0].requests.keys() == resources
+
+
+def test_reclaimable_pods_hold_no_quota():
+    objects = recorded("own-queue-full")
+    before = read(objects, "old")
+    count = before.pod_sets[0].count
+    named(objects, "Workload", "old")["status"]["reclaimablePods"] = [{"name": "main", "count": 1}]
+    left = {pair: amount // count * (count - 1) for pair, amount in before.reservation.usage.items()}
+    assert read(objects, "old").reservation.usage == left

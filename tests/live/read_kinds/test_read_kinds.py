@@ -1,0 +1,213 @@
+"""What the log keeps of declared kinds, of the trouble of Pods, and of Events."""
+
+import gzip
+import json
+import re
+from io import BytesIO
+
+import pytest
+
+from ganger.domain.errors import CorruptLog
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.log.events import NotUnderstood, ObjectGone, ObjectObserved
+from ganger.domain.state.snapshots.codec import encode_state
+from ganger.live.journal import Journal
+from ganger.live.observer import Observation, Observer
+from ganger.live.read_kinds.checking import check_read_object
+from ganger.live.read_kinds.events import SLOTS, events_about
+from ganger.live.read_kinds.pod_status import trouble_of
+from ganger.queries.lookup.jobs import all_jobs
+from ganger.queries.why.question import why_job
+from ganger.replay.exporting.redact import redact_log
+from ganger.replay.exporting.retention import prune
+from ganger.store.files.importing import import_log
+from ganger.worker.cluster import Cluster
+from support.paths import TESTS
+from support.running.observed import added, observed
+
+REPORTS = sorted((TESTS / "saved_clusters" / "reports").glob("*/cluster.json*"))
+CONTAINER = {"name": "zzmain", "image": "zzrepo/zzimage:zztag", "env": [{"value": "hush"}], "args": ["hush"]}
+
+
+def meta(name, owner=None):
+    owners = (
+        [{"apiVersion": "batch/v1", "kind": owner[0], "name": owner[1], "uid": owner[1]}] if owner else []
+    )
+    return {"name": name, "namespace": "zzteam", "uid": name, "ownerReferences": owners}
+
+
+def job(spec=None, version="v1", **status):
+    volumes = [{"name": "zzdata", "hostPath": {"path": "/hush"}}]
+    pod_spec = {"containers": [CONTAINER], "serviceAccountName": "zzrobot", "volumes": volumes}
+    template = {"metadata": {"labels": {"zzkey": "zzvalue"}}, "spec": spec or pod_spec}
+    return {
+        "apiVersion": f"batch/{version}",
+        "kind": "Job",
+        "metadata": meta("zzjob", ("CronJob", "zzcron")),
+        "spec": {"template": template},
+        "status": status,
+    }
+
+
+def pod(phase="Pending", field="containerStatuses", **state):
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": meta("zzpod", ("Job", "zzjob")),
+        "spec": {"nodeName": "zznode", "containers": [CONTAINER]},
+        "status": {"phase": phase, field: [{"name": "zzmain", "state": state}]},
+    }
+
+
+def event(name="zzevent", reason="FailedMount", at=0, namespace="zzteam", **fields):
+    return {
+        "apiVersion": "v1",
+        "kind": "Event",
+        "metadata": {"name": name, "namespace": namespace, "uid": name},
+        "involvedObject": {"apiVersion": "v1", "kind": "Pod", **meta("zzpod")},
+        "type": "Warning",
+        "reason": reason,
+        "message": 'secret "zzsecret" not found on zznode at 10.9.8.7 by ZzCorp',
+        "firstTimestamp": rfc3339(0),
+        "lastTimestamp": rfc3339(at * SECOND),
+        **fields,
+    }
+
+
+def told(*objects, observer=None):
+    observer = observer or Observer()
+    seen = (
+        Observation("MODIFIED", each["apiVersion"].rpartition("/")[0], each["kind"], each) for each in objects
+    )
+    payloads = [payload for each in seen for payload in observer.observe(each, 0)]
+    return [each for each in payloads if isinstance(each, ObjectObserved | ObjectGone | NotUnderstood)]
+
+
+def shared(cluster):
+    file = BytesIO()
+    redact_log(cluster.log, file, codes={}, spool=BytesIO)
+    file.seek(0)
+    import_log(cluster.log.store, "shared", file)
+    return Cluster.open(cluster.log.store, "shared", clock=cluster.clock)
+
+
+def test_nothing_that_a_container_runs_or_prints_is_kept():
+    ended = pod("Failed", terminated={"exitCode": 1, "message": "hush"})
+    kept = told(job(), ended, event(message='unable to start: exec: "hush": not found'))
+    assert [each.kind for each in kept] == ["Job.batch", "PodStatus", "Event"]
+    assert not any(b"hush" in bytes(each.object) for each in kept)
+
+
+def test_the_history_of_an_owner_has_what_is_said_of_its_pods():
+    *_, status, said = told(job(), pod(waiting={"reason": "ErrImagePull"}), event())
+    assert status.about == said.about == ("Pod/zzteam/zzpod", "Job/zzteam/zzjob", "CronJob/zzteam/zzcron")
+
+
+def test_fields_that_are_not_kept_cause_no_event():
+    assert len(told(*(job(active=number, ready=number) for number in range(20)))) == 1
+
+
+def test_an_unknown_version_and_an_invalid_template_are_read():
+    (seen,) = told(job({"containers": "hush", "priority": "high"}, "v9"))
+    assert json.loads(bytes(seen.object))["spec"]["template"]["spec"] == {
+        "containers": "",
+        "priority": "high",
+    }
+
+
+def test_a_huge_object_is_not_understood():
+    (refused,) = told(job({"nodeSelector": {"a": "b" * 300_000}}))
+    assert "at most 256 KiB" in refused.error
+
+
+@pytest.mark.parametrize(
+    ("manifest", "is_trouble"),
+    [
+        pytest.param(pod(waiting={"reason": "ContainerCreating"}), False, id="creating"),
+        pytest.param(pod("Running", running={}), False, id="running"),
+        pytest.param(pod("Running", terminated={"exitCode": 0}), False, id="a container is done"),
+        pytest.param(pod("Running", waiting={"reason": "CrashLoopBackOff"}), True, id="crashing"),
+        pytest.param(pod(field="initContainerStatuses", running={}), True, id="an init container runs"),
+        pytest.param(pod("Failed"), True, id="failed"),
+    ],
+)
+def test_a_status_is_kept_while_there_is_trouble(tmp_path, manifest, is_trouble):
+    with observed(tmp_path, added(pod(waiting={"reason": "ErrImagePull"}), manifest)) as cluster:
+        assert (trouble_of(cluster.state, cluster.state.pods["zzteam/zzpod"]) is not None) == is_trouble
+
+
+@pytest.mark.parametrize(
+    ("said", "is_kept"),
+    [
+        pytest.param(event(reason="TriggeredScaleUp", type="Normal"), True, id="an autoscaler"),
+        pytest.param(event(reason="FailedScheduling", reportingComponent="karpenter"), True, id="Karpenter"),
+        pytest.param(event(reason="Pulling", type="Normal"), False, id="routine"),
+        pytest.param(event(namespace="other"), False, id="from another namespace"),
+    ],
+)
+def test_which_events_are_kept(said, is_kept):
+    assert len(told(said)) == is_kept
+
+
+def test_a_day_of_repetitions_is_a_few_events():
+    assert 24 <= len(told(*(event(at=at) for at in range(0, 86_400, 60)))) <= 32
+
+
+def test_a_flood_keeps_other_reasons_and_is_bounded(tmp_path):
+    flood = [event(f"e{at}", "BackOff", at) for at in range(1, 30)]
+    with observed(tmp_path, added(event(), *flood)) as cluster:
+        reasons = [each.reason for each in events_about(cluster.state, "zzteam", "zzpod")]
+        assert reasons == ["BackOff", "BackOff", "BackOff", "FailedMount"]
+    with observed(tmp_path, added(*(event(f"e{at}", f"R{at}", at) for at in range(30)))) as cluster:
+        assert len(cluster.state.read_objects["Event"]) == len(SLOTS)
+
+
+def test_the_next_process_tells_nothing_again():
+    objects = [job(), pod("Failed"), *(event(f"e{at}", f"R{at}", at) for at in range(12))]
+    journal = Journal([])
+    assert told(*objects, observer=Observer(journal))
+    assert told(*objects, observer=Observer(Journal([journal.next_page().body]))) == []
+
+
+def test_pruning_keeps_what_exists_and_redaction_leaves_no_name(tmp_path):
+    changes = added(job(), job(failed=1), pod(waiting={"reason": "ErrImagePull"}), event("zzold", "Gone", 1))
+    changes += [{"type": "DELETED", "object": event("zzold", "Gone", 2)}, *added(event(at=3))]
+    with observed(tmp_path, [*changes, *added(event("zznew", at=9))]) as cluster:
+        before = encode_state(cluster.state)
+        assert prune(cluster, cluster.state.position).removed
+        assert encode_state(Cluster.open(cluster.log.store, "observed", clock=cluster.clock).state) == before
+        assert not any(b"zzold" in each.line for each in cluster.log.carried())
+        redacted = shared(cluster)
+        bodies = [each.body for objects in redacted.state.read_objects.values() for each in objects.values()]
+        lines = [each.line for each in (*redacted.log.carried(), *redacted.log.read())]
+        assert not re.findall(rb"(?i)zz\w*|10\.9\.8\.7", b"".join([*bodies, *lines]))
+        (hidden,) = redacted.state.pods.values()
+        assert trouble_of(redacted.state, hidden)
+        assert len(events_about(redacted.state, hidden.namespace, hidden.uid)) == 2
+
+
+@pytest.mark.sampled(every=9)
+@pytest.mark.parametrize("path", REPORTS, ids=lambda path: path.parent.name)
+def test_a_redacted_log_has_the_same_causes(tmp_path, path):
+    def causes(cluster):
+        jobs = all_jobs(cluster, cluster.state, None)
+        return [[(each.code, each.status) for each in why_job(cluster, ref).findings] for ref in jobs]
+
+    with observed(
+        tmp_path, added(*json.loads(gzip.decompress(path.read_bytes()))["items"]), listed=True
+    ) as cluster:
+        assert sorted(causes(shared(cluster))) == sorted(causes(cluster)) != []
+
+
+@pytest.mark.parametrize(
+    ("kind", "body"),
+    [
+        ("Job.batch", b"[]"),
+        ("Job.batch", b'{"metadata":{"name":"b","namespace":"other"}}'),
+        ("Event", b'{"metadata":{"name":"b","namespace":"a"}}'),
+        ("PodStatus", b'{"metadata":{"name":"b","namespace":"a"},"status":{"containerStatuses":[1]}}'),
+    ],
+)
+def test_an_import_is_checked(kind, body):
+    with pytest.raises(CorruptLog, match="a/b"):
+        check_read_object(kind, "a/b", body)

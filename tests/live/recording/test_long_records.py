@@ -1,0 +1,139 @@
+"""A record that is pruned and backed up while it is written."""
+
+import io
+import itertools
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from ganger.domain.kube.kinds import POD
+from ganger.domain.log.events import NotWatched
+from ganger.live.advising.logged_advice import ADVISED
+from ganger.live.recording.logged_gaps import gaps_by_kind
+from ganger.queries.times.moments import Moment
+from ganger.queries.why.question import why
+from ganger.replay.comparing.whatif import whatif
+from ganger.replay.exporting.retention import prune
+from ganger.replay.replay import StoredLog, replay
+from ganger.store.engine import Store, open_store
+from ganger.store.files.backup import restore_backup, write_backup
+from ganger.store.log import EventLog
+from ganger.store.verify import verify
+from support.api_servers.changing_api_server import ChangingApiServer
+from support.commands.record_process import RecordProcess
+from support.objects.build import node, pod
+from support.running.advising import Advising, refused
+from support.running.observed import RECORDINGS, read_changes
+from support.running.record_writing import cluster_of, listed_pod, seen, told, writer_of
+from support.stores.growing import wait_for
+from support.suite.rounds import sample
+
+
+@pytest.mark.sampled(every=2)
+def test_a_backup_during_writes_and_prunes_can_be_recorded_into(store: Store, tmp_path: Path) -> None:
+    log, stop = EventLog(store, "default"), threading.Event()
+    writer = writer_of(log)
+    writer.write([seen(listed_pod("a/old")), seen(listed_pod("a/p0"))], {"pods": "0"})
+
+    def record() -> None:
+        for number in itertools.takewhile(lambda _: not stop.wait(0.005), itertools.count(1)):
+            changes = seen(listed_pod(f"a/p{number - 1}"), "DELETED"), seen(listed_pod(f"a/p{number}"))
+            writer.write(changes, {"pods": str(number)})
+
+    def retain() -> None:
+        while not stop.is_set():
+            prune(cluster_of(log), log.head().position)
+
+    with ThreadPoolExecutor(2) as threads:
+        tasks = threads.submit(record), threads.submit(retain)
+        try:
+            wait_for(lambda: log.begins_after() > 20 or any(task.done() for task in tasks))
+            ((_, head),) = write_backup(store, file := io.BytesIO())
+            verify(log, deep=True)
+        finally:
+            stop.set()
+        for task in tasks:
+            task.result()
+
+    with closing(open_store(str(tmp_path / "new.db"), create=True)) as new:
+        restore_backup(new, io.BytesIO(file.getvalue()))
+        restored = EventLog(new, "default")
+        assert verify(restored, deep=True) == head
+        again = writer_of(restored)
+        listed = "a/old", f"a/p{again.versions()['pods']}", "a/new"
+        assert told(again.write([seen(listed_pod(key)) for key in listed], {})) == ["PodAdded a/new"]
+        assert set(cluster_of(restored).state.pods) == set(listed)
+
+
+@pytest.mark.sampled(every=3)
+@pytest.mark.parametrize("name", ["gang-lacks-gpus", "mixed-reasons", "preemption-by-gang"])
+def test_advice_is_carried_and_made_again_after_every_cut(sqlite_store: Store, name: str) -> None:
+    record = Advising(sqlite_store)
+    record.write(read_changes(RECORDINGS / f"{name}.jsonl"))
+    cluster, log = record.cluster, record.cluster.log
+    *_, last = log.of_type(ADVISED)
+    for position in sample(range(cluster.position), every=4):
+        prune(cluster, position)
+        assert replay(StoredLog(log)).same
+    assert log.get(last.position) == last
+    for key in cluster.state.pods:
+        assert why(cluster, POD, key).summary
+
+
+@pytest.mark.parametrize(("cpu", "agrees"), [("1", False), ("100", True), ("1000", True)])
+def test_why_keeps_the_agreement_on_a_pruned_refusal(sqlite_store: Store, cpu: str, agrees: bool) -> None:
+    record = Advising(sqlite_store, node("n1"))
+    record.see(refused(pod("a", cpu=cpu)))
+    record.see(node("n2", cpu="200"))
+    record.see(node("n3"))
+    assert why(record.cluster, POD, "default/a").agrees is agrees
+    prune(record.cluster, record.cluster.position)
+    assert why(record.cluster, POD, "default/a").agrees is agrees
+
+
+def test_whatif_in_the_past_schedules_a_pod_that_came_later_and_is_gone(sqlite_store: Store) -> None:
+    record, big = Advising(sqlite_store, node("n1")), refused(pod("big", cpu="100"))
+    before = Moment(record.cluster.position, record.clock.now())
+    record.see(big)
+    record.see(node("n2"))
+    record.write([{"type": "DELETED", "object": big}])
+    found = whatif(record.cluster, lambda fork: fork.apply([node("large", cpu="200")]), at=before)
+    assert [each.entity for each in found.differences] == ["Pod/default/big"]
+
+
+def test_a_gap_that_lasts_is_not_pruned(log: EventLog) -> None:
+    writer = writer_of(log)
+    gaps = [
+        NotWatched(cause="paused", kinds=("pods",), since=1, until=2),
+        NotWatched(cause="paused", kinds=("nodes", "pods"), since=3),
+        NotWatched(cause="paused", kinds=("pods",), since=3, until=4),
+    ]
+    writer.write([], {}, gaps)
+    writer.write([seen(listed_pod("a/p"))], {})
+    prune(cluster_of(log), log.head().position)
+    assert [(gap.kinds, gap.until) for _, gap in gaps_by_kind(log)] == [(("nodes",), None), (("pods",), 4)]
+
+
+def test_record_with_retain_forgets_what_is_gone(
+    sqlite_store: Store, sqlite_path: Path, tmp_path: Path
+) -> None:
+    log = EventLog(sqlite_store, "default")
+    with (
+        ChangingApiServer().running() as server,
+        closing(RecordProcess(server.url, str(sqlite_path), tmp_path)) as recorder,
+    ):
+        server.put(POD, pod("stays"))
+        server.put(POD, pod("goes"))
+        recorder.start("--retain", "1s")
+        wait_for(lambda: len(cluster_of(log).state.pods) == 2)
+        server.delete(POD, "default/goes")
+        wait_for(lambda: len(cluster_of(log).state.pods) == 1)
+        server.put(POD, pod("new"))
+        wait_for(lambda: not any(log.history("Pod/default/goes")))
+        recorder.wait_for_note("pruned ")
+        assert recorder.stop() == 0
+    assert cluster_of(log).shown(POD, "default/stays") is not None
+    verify(log, deep=True)

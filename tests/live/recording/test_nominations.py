@@ -1,0 +1,56 @@
+"""The nominations of a real scheduler reserve room in the record, too."""
+
+from itertools import product
+
+import pytest
+
+from ganger.domain.kube.kinds import POD
+from ganger.queries.why.question import why
+from ganger.replay.replay import StoredLog, replay
+from ganger.store.engine import Store
+from support.objects.build import Manifest, node, pod
+from support.running.advising import Advising, bound, refused
+
+
+def _nominated(manifest: Manifest, to: str | None) -> Manifest:
+    return {**manifest, "status": {**manifest.get("status", {}), "nominatedNodeName": to}}
+
+
+def test_a_pod_is_rightly_refused_while_the_victim_of_another_ends(sqlite_store: Store) -> None:
+    urgent = pod("urgent", cpu="4", priority=9)
+    record = Advising(sqlite_store, node("n1", cpu="4"), pod("victim", cpu="3", node="n1"), urgent)
+    record.see(_nominated(refused(urgent), "n1"))
+    record.see(refused(pod("early", cpu="1")))
+    record.see(refused(urgent))
+    record.see(refused(pod("late", cpu="1")))
+
+    assert [each.outcome for each in record.advice] == ["waitingOnPreemption", "unschedulable", "wouldStart"]
+    assert replay(StoredLog(record.cluster.log)).same
+
+
+@pytest.mark.parametrize(("cpu", "is_named"), [("2", True), ("5", False)], ids=["would fit", "too large"])
+def test_why_names_the_pod_for_which_room_is_reserved(sqlite_store: Store, cpu: str, is_named: bool) -> None:
+    record = Advising(sqlite_store, node("n1", cpu="4"))
+    for name, priority, to in (("urgent", 9, "n1"), ("low", -1, "n1"), ("lost", 9, "gone")):
+        record.see(_nominated(pod(name, cpu="3", priority=priority), to))
+    record.see(refused(pod("p", cpu=cpu)))
+
+    cause = why(record.cluster, POD, "default/p").cause
+    assert cause is not None
+    assert cause.text.endswith("; room on n1 is reserved for the nominated Pod default/urgent") is is_named
+
+
+def test_the_state_has_the_last_nomination_whatever_else_changes(sqlite_store: Store) -> None:
+    record, nodes = Advising(sqlite_store, node("n1")), (None, "n1", "gone")
+    for number, (first, then, label) in enumerate(product(nodes, nodes, "ab")):
+        name = f"p{number}"
+        changed = _nominated(pod(name, labels={"x": label}), then)
+        record.see(_nominated(pod(name, labels={"x": "a"}), first), changed)
+        position = record.cluster.position
+        record.see(changed)
+        assert (record.cluster.state.pods[f"default/{name}"].nominated, record.cluster.position) == (
+            then,
+            position,
+        )
+        record.see(bound(changed, "n1"))
+        assert not record.cluster.state.nominated

@@ -1,0 +1,254 @@
+"""A reflector against what a real API server has answered."""
+
+import json
+from collections.abc import Iterator
+from contextlib import closing
+from itertools import count
+from pathlib import Path
+
+import pytest
+
+from ganger.domain.kube.kinds import POD, POD_GROUP
+from ganger.live.api_server.client import ApiClient
+from ganger.live.api_server.lists import PAGE, Collection
+from ganger.live.api_server.opening import find_access
+from ganger.live.recording.arrivals import Arrival, Changed, ListEnded, ListPart, WatchBegan, WatchBroke
+from ganger.live.recording.reflector import LONGEST_PAUSE_S, SILENCE_US, ClusterReplaced, Reflector
+from support.api_servers.scripted_api_server import (
+    Reply,
+    ScriptedApiServer,
+    made,
+    recorded,
+    recorded_body,
+    write_kubeconfig,
+)
+
+PODS = "/api/v1/pods"
+PAGES = ("list/pages-1", "list/pages-2", "list/pages-3")
+AT_999 = made({"metadata": {"resourceVersion": "999"}})
+
+
+def kube_system(uid: str) -> Reply:
+    return made({"items": [{"metadata": {"uid": uid}}]})
+
+
+def lines_of(name: str) -> list[bytes]:
+    """The whole lines of a recorded watch."""
+    return recorded_body(name).split(b"\n")[:-1]
+
+
+def version_in(line: bytes) -> str:
+    return str(json.loads(line)["object"]["metadata"]["resourceVersion"])
+
+
+class Following:
+    """A reflector for Pods, and what it has passed on."""
+
+    def __init__(
+        self,
+        server: ScriptedApiServer,
+        folder: Path,
+        patience_s: float = 30,
+        *,
+        catches_up: bool = False,
+        tick_us: int = 1,
+    ) -> None:
+        self.server = server.answer("/api/v1/namespaces", kube_system("ours"))
+        self.arrivals: list[Arrival] = []
+        self.pauses: list[float] = []
+        access = find_access(None, write_kubeconfig(folder, server.url))
+        client = ApiClient(access, pause=self.pauses.append, patience_s=patience_s)
+        self.reflector = Reflector(
+            client,
+            Collection(POD),
+            self.arrivals.append,
+            identity="ours",
+            now=count(step=tick_us).__next__,
+            catches_up=catches_up,
+        )
+        self.close = client.close
+
+    def step(self, *replies: Reply | str, version: str | None = None) -> float:
+        self.server.answer(PODS, *replies)
+        if version is not None:
+            self.reflector.version = version
+        return self.reflector.step()
+
+    def parts(self) -> list[int]:
+        return [len(each.seen) for each in self.arrivals if isinstance(each, ListPart)]
+
+    def versions(self) -> list[str]:
+        return [each.version for each in self.arrivals if isinstance(each, Changed)]
+
+    def broke(self) -> WatchBroke:
+        last = self.arrivals[-1]
+        assert isinstance(last, WatchBroke)
+        return last
+
+
+@pytest.fixture
+def following(server: ScriptedApiServer, tmp_path: Path) -> Iterator[Following]:
+    with closing(Following(server, tmp_path)) as following:
+        yield following
+
+
+@pytest.mark.parametrize("name", ["watch/watch-list", "watch/watch-list-empty"])
+def test_a_watch_list_ends_at_its_bookmark(following: Following, name: str) -> None:
+    end = next(number for number, line in enumerate(lines_of(name)) if b"initial-events-end" in line)
+
+    following.step(name)
+    following.step("watch/server-shuts-down")
+
+    query = following.server.asked(PODS)[1].query
+    assert following.parts() == [end]
+    assert query["resourceVersion"] == version_in(lines_of(name)[end])
+    assert query.keys() == {"allowWatchBookmarks", "resourceVersion", "timeoutSeconds", "watch"}
+
+
+@pytest.mark.parametrize(
+    ("versions", "tick_us", "expected"),
+    [
+        pytest.param([7, 1000], 1, True, id="a change after the newest version"),
+        pytest.param([7], SILENCE_US, True, id="an end after a silence"),
+        pytest.param([7], 1, False, id="an end that may have cut changes off"),
+    ],
+)
+def test_a_watch_has_caught_up_only_with_proof(
+    server: ScriptedApiServer, tmp_path: Path, versions: list[int], tick_us: int, expected: bool
+) -> None:
+    added = lines_of("watch/watch-list")[0]
+    lines = [added.replace(f'"{version_in(added)}"'.encode(), b'"%d"' % each) + b"\n" for each in versions]
+    with closing(Following(server, tmp_path, catches_up=True, tick_us=tick_us)) as following:
+        following.step(AT_999, made(b"".join(lines)), version="5")
+
+    told = [each for each in following.arrivals if isinstance(each, Changed | WatchBegan)]
+    assert following.versions() == list(map(str, versions))
+    assert (isinstance(told[-1], WatchBegan) and told[-1].has_caught_up) == expected
+
+
+def test_a_kind_that_cannot_catch_up_is_listed_and_still_awaited(
+    server: ScriptedApiServer, tmp_path: Path
+) -> None:
+    with closing(Following(server, tmp_path, catches_up=True)) as following:
+        following.step(AT_999, made({}, "500 Internal Server Error"), version="5")
+
+    assert (following.reflector.version, following.broke().problem) == ("", "")
+
+
+def test_a_large_watch_list_is_passed_on_in_parts(following: Following) -> None:
+    added = lines_of("watch/watch-list")[0] + b"\n"
+
+    following.step(made(added * (PAGE + 1) + recorded_body("watch/watch-list-empty")))
+
+    assert following.parts() == [PAGE, 1]
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["watch-list-gate-off-422", "watch-list-misused-422", "watch-list-version-too-large", "no-version"],
+)
+def test_pages_are_read_where_watch_list_does_not_work(following: Following, name: str) -> None:
+    following.step(f"watch/{name}", *PAGES)
+
+    assert following.parts() == [2, 2, 1]
+    assert isinstance(following.arrivals[-1], ListEnded)
+
+
+@pytest.mark.parametrize("name", ["list/pages-expired-410", "list/cut", "refused/etcd-silent-list"])
+def test_half_a_list_does_not_end_and_is_begun_again(following: Following, name: str) -> None:
+    following.step("watch/watch-list-gate-off-422", PAGES[0], name)
+    following.step(*PAGES)
+
+    assert [type(each).__name__ for each in following.arrivals] == (
+        "ListBegan ListPart WatchBroke ListBegan ListPart ListPart ListPart ListEnded".split()
+    )
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["bookmarks-each-minute", "cut-in-a-line", "server-killed", "server-shuts-down", "version-1-replayed"],
+)
+def test_the_next_watch_begins_after_the_last_whole_line(following: Following, name: str) -> None:
+    sent = list(dict.fromkeys(map(version_in, lines_of(f"watch/{name}"))))
+
+    following.step(AT_999, f"watch/{name}", version="1")
+
+    assert following.versions() == sent
+    assert following.reflector.version == ["1", *sent][-1]
+    assert following.broke().cause == "unreachable"
+
+
+def test_a_server_that_is_behind_cannot_undo_changes(following: Following) -> None:
+    sent = list(dict.fromkeys(map(version_in, lines_of("watch/version-1-replayed"))))
+
+    following.step(AT_999, "watch/version-1-replayed", version=sent[1])
+
+    assert following.versions() == sent[2:]
+
+
+@pytest.mark.parametrize(
+    ("reply", "cause", "version"),
+    [
+        ("watch/version-too-old-410", "expired", ""),
+        ("watch/version-1-410", "expired", ""),
+        ("refused/one-kind-403-watch", "forbidden", "7"),
+        ("refused/unauthorized-401", "unauthorized", "7"),
+        ("refused/kind-not-created-404", "unreachable", "7"),
+        pytest.param(made(b"<html>\n"), "unreachable", "", id="not JSON"),
+    ],
+)
+def test_a_refused_watch(following: Following, reply: Reply | str, cause: str, version: str) -> None:
+    following.step(AT_999, reply, version="7")
+
+    assert (following.broke().cause, following.reflector.version) == (cause, version)
+
+
+@pytest.mark.parametrize("name", ["just-started-403", "too-many-requests-429-watch", "kind-just-created-429"])
+def test_a_refusal_for_a_moment_is_waited_for(following: Following, name: str) -> None:
+    following.step(f"refused/{name}", "watch/watch-list")
+
+    assert len(following.pauses) == 1
+    assert isinstance(following.arrivals[-1], ListEnded)
+
+
+def test_a_silent_watch_is_a_gap_since_its_last_sign(server: ScriptedApiServer, tmp_path: Path) -> None:
+    only_head = Reply(recorded("watch/version-too-large").content.removesuffix(b"0\r\n\r\n"))
+    with closing(Following(server, tmp_path, patience_s=1)) as following:
+        following.step(AT_999, only_head, version="7")
+
+    assert isinstance(began := following.arrivals[0], WatchBegan)
+    assert (following.broke().cause, following.broke().since) == ("silent", began.at)
+
+
+def test_a_watch_without_bookmarks_has_its_version_compared(following: Following) -> None:
+    following.step(AT_999, "watch/version-too-large", version="999")
+    following.step(made({"metadata": {"resourceVersion": "998"}}))
+
+    assert (following.broke().cause, following.reflector.version) == ("restored", "")
+
+
+def test_nothing_is_read_of_another_cluster_or_of_one_that_may_be(following: Following) -> None:
+    following.server.answer("/api/v1/namespaces", "refused/one-kind-403", kube_system("theirs"))
+
+    following.step("watch/watch-list")
+    with pytest.raises(ClusterReplaced, match="uid theirs, not ours"):
+        following.step("watch/watch-list")
+
+    assert following.server.asked(PODS) == []
+
+
+@pytest.mark.parametrize("name", ["refused/one-kind-403-watch", "watch/server-shuts-down"])
+def test_pauses_grow_until_a_watch_works(following: Following, name: str) -> None:
+    pauses = [following.step(AT_999, name, version="1") for _ in range(14)]
+
+    assert pauses[0] < 0.1
+    assert LONGEST_PAUSE_S / 2 <= pauses[-1] <= LONGEST_PAUSE_S
+    assert following.step(AT_999, "watch/version-1-replayed") == 0
+
+
+def test_a_removed_kind_is_not_an_unreachable_server(following: Following) -> None:
+    following.reflector.collection = groups = Collection(POD_GROUP)
+    following.server.answer(groups.path, "refused/kind-not-created-404")
+    following.reflector.step()
+
+    assert following.broke().cause == "notServed"

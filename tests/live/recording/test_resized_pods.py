@@ -1,0 +1,62 @@
+"""A Pod which is being resized takes of its node what kube-scheduler counts for it."""
+
+from pathlib import Path
+
+import pytest
+
+from ganger.domain.log.envelope import canonical
+from ganger.live.api_server.watched_pods import pod_in
+from ganger.live.kept_objects import whole
+from ganger.live.observer import Observation
+from ganger.live.recording.writer import Keep, RecordWriter
+from ganger.store.engine import Store
+from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.cluster import Cluster
+from support.objects.build import Manifest, node, pod
+from support.running.observed import added, observed
+
+
+def _requests(amount: int) -> Manifest:
+    return {"resources": {"requests": {"cpu": f"{amount}m", "memory": str(amount)}}}
+
+
+def _resized(where: str, desired: int, allocated: int, actual: int, reason: str = "") -> Observation:
+    """A Pod with an overhead of 10, as a watch has it."""
+    manifest = pod("p", node="n1", overhead={"cpu": "10m", "memory": "10"})
+    manifest["metadata"] |= {"generation": 2, "resourceVersion": "1"}
+    spec = _requests(desired)
+    status = _requests(actual) | {"allocatedResources": _requests(allocated)["resources"]["requests"]}
+    if where != "pod":
+        spec = {f"{where}s": [{"name": "c", "restartPolicy": "Always", **spec}]}
+        status = {f"{where}Statuses": [{"name": "c", **status}]}
+    manifest["spec"] |= spec
+    manifest["status"] = status | {"conditions": [{"type": "PodResizePending", "reason": reason}]}
+    found = pod_in(b'{"type":"MODIFIED","object":%b}\n' % canonical(manifest))
+    assert found is not None
+    return found[1]
+
+
+@pytest.mark.parametrize("keep", ["scheduling", "all"])
+@pytest.mark.parametrize("where", ["container", "initContainer", "pod"])
+def test_each_step_of_a_resize(sqlite_store: Store, keep: Keep, where: str) -> None:
+    cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(START))
+    writer = RecordWriter(cluster, "uid", keep)
+    writer.write([Observation("ADDED", "", "Node", node("n1"))], {})
+    for step, seen, counted in [
+        ("less is desired", _resized(where, 1, 3, 3), 3),
+        ("less is allocated", _resized(where, 1, 1, 3), 3),
+        ("it is done", _resized(where, 1, 1, 1), 1),
+        ("more is deferred", _resized(where, 5, 1, 1, "Deferred"), 5),
+        ("more is infeasible", _resized(where, 5, 1, 1, "Infeasible"), 1),
+        ("more is allocated, and no longer desired", _resized(where, 1, 4, 1), 4),
+    ]:
+        writer.write([seen], {})
+        used = cluster.state.nodes.used("n1")
+        assert (used["cpu"], used["memory"]) == (counted + 10, counted + 10), step
+        assert writer.write([seen], {}) == [], step
+
+
+def test_a_dump_counts_a_resize_too(tmp_path: Path) -> None:
+    shrinks = whole(_resized("container", 1, 3, 3).object)
+    with observed(tmp_path, added(node("n1"), shrinks), listed=True) as cluster:
+        assert cluster.state.nodes.used("n1")["cpu"] == 13

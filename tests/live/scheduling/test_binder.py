@@ -1,0 +1,276 @@
+"""The barrier, the answers of the API server, and preemption, one case at a time."""
+
+import pytest
+from msgspec.structs import replace
+
+from ganger.domain.log.events import BindingCompleted, BindingFailed, PodAssumed, PodEvicted
+from ganger.live.scheduling.binder import POSITION_ANNOTATION
+from ganger.live.scheduling.claims.readiness import ClaimsAwaited, ClaimsRefused
+from ganger.live.scheduling.requests import no_answer
+from ganger.store.log import EventLog
+from support.api_servers.unreliable_api_server import conditions_of, refusal, with_conditions
+from support.running.binding_world import BindingWorld
+
+ALL_KINDS = pytest.mark.parametrize(
+    "add", [BindingWorld.add_gang, BindingWorld.add_native_gang, BindingWorld.add_tree]
+)
+
+
+@pytest.fixture
+def world(sqlite_store):
+    world = BindingWorld(EventLog(sqlite_store, "c"), {"n": 3})
+    world.turn()
+    return world
+
+
+def pass_barrier(world, size=2):
+    """The bindings of a gang are on their way."""
+    world.add_gang("g", size)
+    world.run(2)
+    assert [request.path.rpartition("/")[2] for request, _ in world.server.requests] == ["binding"] * size
+
+
+@ALL_KINDS
+def test_only_the_watch_completes_a_binding(world, add):
+    add(world, "g", 3)
+    world.run(2)
+    world.server.serve_all()
+    world.carry()
+    assert len(world.server.nodes_of_pods()) == len(world.state.assumed) == 3
+    world.watch()
+    assert len(world.facts(BindingCompleted)) == 3
+    for key, pod in world.server.pods().items():
+        decided = world.cluster.event(int(pod["metadata"]["annotations"][POSITION_ANNOTATION])).payload
+        assert (type(decided), decided.pod) == (PodAssumed, key)
+
+
+@ALL_KINDS
+def test_one_refused_member_leaves_its_gang_unbound_and_stops_no_other(world, add):
+    add(world, "g", 3, priority=9)
+    world.add_gang("other", 1)
+    world.server.denied.add(refused := sorted(world.server.pods())[1])
+    world.run(2)
+    world.wait(1)
+    world.run()
+    assert list(world.server.nodes_of_pods()) == ["ns/other-0"]
+    assert [each.message for each in world.facts(BindingFailed)] == [
+        f"binding of Pod {refused} to node n was refused: denied by a policy"
+    ] * 3
+
+
+@ALL_KINDS
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_gang_that_loses_a_member_before_the_barrier_is_not_bound(world, add, restarts):
+    add(world, "g", 3)
+    world.turn()
+    world.server.remove("Pod", min(world.server.pods()))
+    if restarts:
+        world.restart()
+    world.run()
+    assert (world.server.nodes_of_pods(), world.state.assumed) == ({}, {})
+
+
+@ALL_KINDS
+def test_what_was_committed_before_a_crash_is_bound(world, add):
+    add(world, "g", 3)
+    world.watch()
+    world.decide()
+    world.wait(3600)
+    world.restart()
+    world.run()
+    assert (len(world.facts(BindingCompleted)), world.facts(BindingFailed)) == (3, [])
+
+
+def test_a_gang_waits_for_the_claims_of_each_member(world):
+    world.readiness["ns/g-1"] = ClaimsAwaited("a volume")
+    world.add_gang("g", 2)
+    world.run()
+    assert (world.server.nodes_of_pods(), len(world.state.assumed)) == ({}, 2)
+    world.readiness["ns/g-1"] = ClaimsRefused("no volume")
+    world.turn()
+    assert [each.message for each in world.facts(BindingFailed)] == ["no volume"] * 2
+
+
+@pytest.mark.parametrize(
+    ("change", "said"),
+    [
+        (lambda world: world.server.remove("Node", "n"), 'node "n" not found'),
+        (lambda world: world.server.edit("Node", "n", "spec", unschedulable=True), "were unschedulable"),
+        (lambda world: world.add_pod("p", {"nodeName": "n", "schedulerName": "x"}), "Insufficient cpu"),
+    ],
+)
+def test_the_node_is_checked_once_more_after_the_dry_run(world, change, said):
+    world.add_gang("g", 3)
+    world.turn()
+    change(world)
+    world.run()
+    assert not world.server.bindings
+    assert [said in each.message for each in world.facts(BindingFailed)] == [True] * 3
+
+
+@pytest.mark.parametrize("arrives", [False, True])
+def test_a_binding_without_an_answer_is_repeated(world, arrives):
+    pass_barrier(world)
+    world.server.fail(0, no_answer("lost"), arrives_later=arrives)
+    world.run(seconds=1)
+    assert (len(world.facts(BindingCompleted)), world.facts(BindingFailed)) == (2, [])
+
+
+def test_a_changed_resource_version_is_no_refusal(world):
+    pass_barrier(world)
+    world.server.edit("Pod", "ns/g-0", "metadata", annotations={"a": "b"})
+    world.run()
+    assert (len(world.facts(BindingCompleted)), world.facts(BindingFailed)) == (2, [])
+
+
+@pytest.mark.parametrize("code", [400, 404, 409, 500])
+def test_a_webhook_that_always_refuses_fails_the_gang(world, code):
+    world.add_gang("g", 1)
+    world.turn()
+    while not world.facts(BindingFailed) and world.clock.now() < world.state.at + 9_000_000:
+        if world.server.requests and world.server.requests[0][0].method == "POST":
+            world.server.fail(0, refusal(code, "says a webhook"))
+        world.run(1, seconds=1)
+    assert [each.message.endswith("says a webhook") for each in world.facts(BindingFailed)] == [True]
+
+
+def test_server_errors_end_a_binding_only_after_a_minute(world):
+    pass_barrier(world, size=1)
+    began = world.clock.now()
+    while not world.facts(BindingFailed) and world.clock.now() < began + 99_000_000:
+        if world.server.requests and world.server.requests[0][0].method == "POST":
+            world.server.fail(0, refusal(500, "says a webhook"))
+        world.run(1, seconds=1)
+    assert 60_000_000 <= world.clock.now() - began < 99_000_000
+
+
+def test_a_binding_that_waits_in_its_lane_is_taken_back_if_the_node_is_cordoned(world):
+    pass_barrier(world)
+    world.server.fail(0, refusal(429, "wait"))
+    world.turn()
+    world.server.edit("Node", "n", "spec", unschedulable=True)
+    world.turn()
+    world.run(seconds=1)
+    assert not world.server.bindings
+
+
+def test_a_late_binding_of_a_pod_that_was_given_up_fails(world):
+    pass_barrier(world)
+    late, world.server.requests = world.server.requests, []
+    world.restart()
+    world.server.denied.add("ns/g-0")
+    world.run(seconds=0.2)
+    assert len(world.facts(BindingFailed)) == 2
+    world.server.denied.clear()
+    world.server.requests = list(late)
+    world.server.serve_all()
+    assert [future.result().code for _, future in late] == [409, 409]
+
+
+def test_a_member_that_is_refused_after_the_barrier_is_bound_later(world):
+    pass_barrier(world)
+    world.server.fail(0, refusal(422, "not now"))
+    world.run(2)
+    assert [each.pod for each in world.facts(BindingFailed)] == ["ns/g-0"]
+    world.run(seconds=5)
+    assert len(world.server.nodes_of_pods()) == 2
+
+
+def preempt(world):
+    """The eviction of three Pods is committed, and nothing was sent."""
+    for name in "abc":
+        world.add_pod(name)
+    world.run()
+    world.add_gang("high", 3, priority=9)
+    world.watch()
+    world.decide()
+    assert len(world.facts(PodEvicted)) == 3
+
+
+@pytest.mark.parametrize("turns_before_the_crash", range(5))
+def test_victims_are_marked_and_deleted_also_after_a_crash(world, turns_before_the_crash):
+    preempt(world)
+    world.run(turns_before_the_crash)
+    world.server.requests.clear()
+    world.restart()
+    world.run()
+    marks = [conditions_of(pod)["DisruptionTarget"] for pod in world.server.deleted]
+    assert [(each["status"], each["reason"]) for each in marks] == [("True", "PreemptionByScheduler")] * 3
+    world.end_deleted_pods()
+    world.run(seconds=5)
+    assert sorted(world.server.nodes_of_pods()) == ["ns/high-0", "ns/high-1", "ns/high-2"]
+
+
+@pytest.mark.parametrize("gone", [1, 3])
+def test_victims_are_spared_if_the_preemptor_cannot_start_any_more(world, gone):
+    preempt(world)
+    world.run(3)
+    late, world.server.requests = world.server.requests, []
+    assert [request.method for request, _ in late] == ["DELETE"] * 3
+    for number in range(gone):
+        world.server.remove("Pod", f"ns/high-{number}")
+    world.restart()
+    world.run()
+    world.server.requests = list(late)
+    world.run()
+    assert (world.server.deleted, world.state.evicted) == ([], {})
+    assert not any(pod.deletion for pod in world.state.pods.values())
+    assert conditions_of(world.server.pods()["ns/a"])["DisruptionTarget"]["status"] == "False"
+
+
+def test_a_victim_that_was_never_marked_is_spared_without_a_write(world):
+    preempt(world)
+    world.server.denied.add("ns/high-1")
+    world.run()
+    world.server.remove("Pod", "ns/high-1")
+    world.run()
+    assert not any(pod.deletion for pod in world.state.pods.values())
+    assert not any("DisruptionTarget" in conditions_of(pod) for pod in world.server.pods().values())
+
+
+@pytest.mark.parametrize("status", ["True", "False"])
+@pytest.mark.parametrize("scheduler", ["ganger", "other"])
+def test_a_disrupted_neighbour_of_a_victim_does_not_become_one(world, status, scheduler):
+    world.add_pod("a")
+    world.add_pod("b")
+    world.add_pod("neighbour", {"schedulerName": scheduler, "nodeName": "n", "priority": 1})
+    world.run()
+    condition = {"type": "DisruptionTarget", "status": status, "reason": "Any", "message": "any"}
+    world.server.put(with_conditions(world.server.pods()["ns/neighbour"], [condition]))
+    world.add_gang("high", 2, priority=9)
+    for _ in range(2):
+        world.run(seconds=5)
+        world.end_deleted_pods()
+    world.run(seconds=5)
+    assert sorted(world.server.nodes_of_pods()) == ["ns/high-0", "ns/high-1", "ns/neighbour"]
+
+
+def test_a_pod_of_another_scheduler_that_earlier_rules_have_evicted_is_spared(world):
+    world.add_pod("theirs", {"schedulerName": "other", "nodeName": "elsewhere"})
+    preempt(world)
+    theirs = {"pod": "ns/theirs", "uid": world.state.pods["ns/theirs"].uid, "node": "elsewhere"}
+    world.commit([replace(world.facts(PodEvicted)[0], **theirs)])
+    world.restart()
+    world.run()
+    assert sorted(pod["metadata"]["name"] for pod in world.server.deleted) == ["a", "b", "c"]
+    assert world.state.pods["ns/theirs"].deletion is None
+
+
+def test_nothing_is_deleted_for_a_gang_that_a_policy_refuses(world):
+    preempt(world)
+    world.server.denied.add("ns/high-1")
+    world.run()
+    assert world.server.deleted == []
+    assert not any("DisruptionTarget" in conditions_of(pod) for pod in world.server.pods().values())
+    world.server.denied.clear()
+    world.run(seconds=100)
+    assert len(world.server.deleted) == 3
+
+
+def test_a_new_pod_with_the_name_of_a_victim_is_not_deleted(world):
+    preempt(world)
+    world.run(3)
+    world.server.remove("Pod", "ns/a")
+    world.add_pod("a")
+    world.run()
+    assert [pod["metadata"]["name"] for pod in world.server.deleted] == ["b", "c"]

@@ -1,0 +1,122 @@
+"""Events and conditions name nothing of another namespace. All its names begin with `zz`."""
+
+import json
+
+import pytest
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.times import SECOND
+from ganger.queries.why.because import because
+from ganger.queries.why.question import why_job
+from ganger.testing.manifests import group, node, pod, priority_class, within
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from ganger.worker.loop import Worker
+from real_cluster.cluster import gang_labels, real_cluster
+from support.api_servers.real_api_server import needs_assets, wait_until
+from support.objects import devices, volumes
+
+HOST = "kubernetes.io/hostname"
+NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "zzteam"}}
+N1 = node("n1", gpu=2, labels={HOST: "n1"})
+HIGH = {"priorityClassName": "high"}
+PORT = {"containers": [{"name": "c", "image": "i", "ports": [{"containerPort": 80, "hostPort": 80}]}]}
+DISK = {"volumes": [{"name": "d", "gcePersistentDisk": {"pdName": "disk"}}]}
+CLAIM = {"resourceClaims": [{"name": "gpu", "resourceClaimName": "x"}]}
+
+
+def apart_from(*apps):
+    selector = {"matchExpressions": [{"key": "app", "operator": "In", "values": list(apps)}]}
+    term = {"labelSelector": selector, "namespaceSelector": {}, "topologyKey": HOST}
+    return {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}
+
+
+def theirs(name="zzpod", **fields):
+    return pod(name, namespace="zzteam", labels={"app": "db", "zzkey": "zzvalue"}, **fields)
+
+
+def in_theirs(manifest):
+    return volumes.with_metadata(manifest, namespace="zzteam")
+
+
+def ours(of_group=None, **fields):
+    return [group("g", 1, **(of_group or {})), pod("g-0", group="g", labels={"app": "web"}, **fields)]
+
+
+def uses(claim):
+    return {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": claim}}]}
+
+
+STAYS = {"terminationGracePeriodSeconds": 3600}
+THEIR_VOLUME = volumes.volume("zzvolume", "local", claimRef={"namespace": "zzteam", "name": "zzclaim"})
+SITUATIONS = {
+    "resources": ([theirs(gpu=1)], ours(gpu=2)),
+    "resources of several": ([theirs(cpu=2000), theirs("zzother", cpu=2000)], ours(cpu=8000)),
+    "resources reserved": (
+        [theirs(gpu=2, **STAYS)],
+        [theirs("zzurgent", gpu=2, **HIGH), *ours(gpu=1)],
+    ),
+    "preemption": ([theirs(gpu=2, **STAYS)], ours(HIGH, gpu=2, **HIGH)),
+    "affinity of theirs": ([theirs(**apart_from("web", "zzapp"))], ours()),
+    "affinity of ours": ([theirs()], ours(**apart_from("db"))),
+    "ports": ([theirs(**PORT)], ours(**PORT)),
+    "topology": ([theirs(gpu=1)], ours(within(HOST), gpu=2)),
+    "volumes on one disk": ([theirs(**DISK)], ours(**DISK)),
+    "volumes claimed": (
+        [volumes.local_class(), THEIR_VOLUME],
+        [volumes.claim("x", "local"), *ours(**uses("x"))],
+    ),
+    "volumes attached": (
+        [volumes.limit("n1", 1), volumes.volume("pv-zzold"), volumes.attachment("zzold", "n1")],
+        [*volumes.disk("x"), *ours(**uses("x"))],
+    ),
+    "resourceClaims": (
+        [
+            devices.resource("DeviceClass", "gpu"),
+            devices.pool(devices.gpus(1)),
+            in_theirs(devices.claim("x")),
+            theirs(**CLAIM),
+        ],
+        [devices.claim("x"), *ours(HIGH, **CLAIM, **HIGH)],
+    ),
+}
+
+
+@pytest.mark.parametrize("name", SITUATIONS)
+def test_the_cause_in_an_event_hides_the_other_tenant(sqlite_store, name):
+    cluster = Cluster.open(sqlite_store, "c", clock=(clock := VirtualClock(0)))
+    first, then = SITUATIONS[name]
+    for step in ([NAMESPACE, N1, priority_class("high", 9), *first], then):
+        cluster.apply(step)
+        Worker(cluster).advance(clock, clock.now() + 5 * SECOND)
+    cause = because(cluster, "PodGroup/default/g", clock.now())
+    headline = why_job(cluster, Ref.of("PodGroup/default/g")).findings[0]
+    assert headline.code == f"scheduling.{name.split()[0]}"
+    assert cause.startswith(headline.summary)
+    conditions = cluster.state.pods["default/g-0"].condition, cluster.state.groups["default/g"].condition
+    assert "zz" not in f"{cause} {conditions}"
+    assert "zz" in headline.text or "in another" not in cause  # an administrator reads the names
+
+
+@needs_assets
+def test_a_real_server_gets_no_foreign_name(tmp_path):
+    with real_cluster(tmp_path) as cluster, cluster.ganger(str(tmp_path / "ganger.db")):
+        cluster.create(N1)
+        holder = theirs(gpu=1, node="n1", **apart_from("web", "zzapp"))
+        for path, body in (("namespaces", NAMESPACE), ("namespaces/zzteam/pods", holder)):
+            assert cluster.client.post(f"/api/v1/{path}", json=body).is_success
+        cluster.create(
+            pod("big", gpu=2, labels=gang_labels("big", 1), schedulerName="ganger"),
+            pod("web", labels={**gang_labels("web", 1), "app": "web"}, schedulerName="ganger"),
+        )
+
+        def events():
+            return cluster.client.get("/api/v1/namespaces/default/events").json()["items"]
+
+        def explained():
+            return {
+                each["involvedObject"]["name"] for each in events() if "other namespace" in each["message"]
+            }
+
+        wait_until(lambda: explained() == {"big", "web"}, "both gangs have their cause")
+        assert "zz" not in json.dumps([[each["message"] for each in events()], cluster.objects("Pod")])

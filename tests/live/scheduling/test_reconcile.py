@@ -1,0 +1,66 @@
+"""What the watch says of Pods that ganger has decided on."""
+
+import pytest
+
+from ganger.live.recording.handover import SchedulerRole, handed_over
+from ganger.live.recording.writer import RecordWriter
+from ganger.live.scheduling.reconcile import Reconciling
+from ganger.store.log import EventLog
+from ganger.worker.loop import Decider
+from support.objects.build import node, pod
+from support.running.record_writing import cluster_of, seen
+
+REFUSED = {"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}]}
+DRAINED = {"conditions": [{"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI"}]}
+
+
+def shown(on=None, *, scheduler="ganger", status=None, uid="u1", change="MODIFIED", **labels):
+    body = pod("a", cpu=1, node=on, labels=labels)
+    body["metadata"] |= {"uid": uid, "namespace": "default"}
+    body["spec"]["schedulerName"] = scheduler
+    return seen({**body, "status": status or {}}, change)
+
+
+class Record:
+    def __init__(self, store):
+        self.cluster = cluster_of(EventLog(store, "default"))
+        self.writer = RecordWriter(self.cluster, "uid", reconciler=Reconciling)
+        self.writer.write((), {}, handed_over(self.cluster.state, SchedulerRole("ganger")))
+        body = node("n1")
+        body["metadata"]["uid"] = "n1"
+        self.told(seen(body))
+
+    def told(self, *observations):
+        return " ".join(type(each.payload).__name__ for each in self.writer.write(observations, {}))
+
+
+@pytest.mark.parametrize(
+    ("observations", "told", "on", "is_assumed"),
+    [
+        ([shown("n1")], "BindingCompleted", "n1", False),
+        ([shown("n2")], "BindingFailed PodPlaced", "n2", False),
+        ([shown("n1", new="label")], "BindingCompleted PodUpdated", "n1", False),
+        ([shown("n2", new="label")], "BindingFailed PodPlaced PodUpdated", "n2", False),
+        ([shown("n1"), shown("n1", status={"phase": "Running"})], "BindingCompleted PodUpdated", "n1", False),
+        ([shown(new="label")], "PodUpdated", "n1", True),
+        ([shown(status=REFUSED | {"nominatedNodeName": "n2"})], "", "n1", True),
+        ([shown(status=DRAINED)], "VerdictObserved", "n1", True),
+        ([shown(uid="u2"), shown("n2", uid="u2")], "PodDeleted PodAdded PodPlaced", "n2", False),
+    ],
+)
+def test_only_the_watch_ends_a_binding(sqlite_store, observations, told, on, is_assumed):
+    record = Record(sqlite_store)
+    record.told(shown())
+    assert Decider(record.cluster).decide_due()
+    assert record.told(*observations) == told
+    state = record.cluster.state
+    assert (state.pods["default/a"].node, "default/a" in state.assumed) == (on, is_assumed)
+
+
+@pytest.mark.parametrize(
+    ("scheduler", "told"), [("ganger", "PodAdded"), ("other", "PodAdded VerdictObserved PodNominated")]
+)
+def test_only_what_other_schedulers_write_is_news(sqlite_store, scheduler, told):
+    nominated = REFUSED | {"nominatedNodeName": "n1"}
+    observations = shown(scheduler=scheduler), shown(scheduler=scheduler, status=nominated)
+    assert Record(sqlite_store).told(*observations) == told

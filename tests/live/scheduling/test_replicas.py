@@ -1,0 +1,242 @@
+"""Replicas of a scheduler in threads, each with its own connection to the store."""
+
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+
+import pytest
+
+from ganger.api.monitoring.recorder_probes import why_not_ready
+from ganger.domain.errors import Forbidden
+from ganger.domain.kube.kinds import NODE, POD, POD_GROUP
+from ganger.domain.log.events import KindListed
+from ganger.live.api_server.client import ApiClient
+from ganger.live.api_server.opening import find_access
+from ganger.live.recording.handover import SchedulerRole
+from ganger.live.recording.recorder import Recorder
+from ganger.live.recording.writer import RecordWriter
+from ganger.live.scheduling.leading import TRUSTED_S, Candidate
+from ganger.live.scheduling.name_lease import NameTaken
+from ganger.live.scheduling.scheduler import Replica
+from ganger.store.engine import open_store
+from ganger.store.errors import StaleEpoch, StoreUnavailable
+from ganger.store.leases import acquire, unsettled
+from ganger.worker.clocks import SystemClock
+from ganger.worker.cluster import Cluster
+from ganger.worker.peers import TTL_S
+from support.api_servers.binding_api_server import BindingApiServer
+from support.api_servers.scripted_api_server import write_kubeconfig
+from support.commands.cli_world import Ganger
+from support.objects.build import group, node, pod
+from support.stores.growing import wait_for
+from support.stores.leasing import current_lease
+
+
+class Process:
+    """A replica or a recorder. `ahead_s` moves its steady clock."""
+
+    def __init__(self, cluster):
+        self.cluster, self.ahead_s = cluster, 0
+
+    def steady(self):
+        return time.monotonic() + self.ahead_s
+
+    def until(self, condition):
+        def holds():
+            if self.task.done():
+                self.task.result()
+            with self.cluster.lock:
+                return bool(condition(self.cluster.state))
+
+        wait_for(holds)
+
+    def until_bound(self, *names):
+        keys = [f"default/{name}" for name in names]
+        self.until(lambda state: all(key in state.pods and state.pods[key].bound_to for key in keys))
+
+    def stands_by(self):
+        return self.follower.progress.figures().stands_by
+
+    def types(self):
+        return [each.type for each in self.cluster.log.read()]
+
+
+class World:
+    def __init__(self, server, folder):
+        self.server, self.kubeconfig = server, write_kubeconfig(folder, server.url)
+        server.put(NODE, node("n1"))
+
+    def add_gang(self, name, scheduler="ganger"):
+        self.server.put(POD_GROUP, group(name, min_count=2))
+        for number in (0, 1):
+            member = pod(f"{name}{number}", cpu=1, group=name)
+            self.server.put(POD, {**member, "spec": {**member["spec"], "schedulerName": scheduler}})
+
+    @contextmanager
+    def running(self, location, *, schedules=True):
+        with (
+            closing(open_store(str(location), create=True)) as store,
+            closing(ApiClient(find_access(None, self.kubeconfig))) as client,
+            ThreadPoolExecutor(1) as threads,
+        ):
+            process = Process(Cluster.open(store, "default", clock=SystemClock()))
+            process.follower = (
+                Replica(process.cluster, client, SchedulerRole("ganger"), steady=process.steady)
+                if schedules
+                else Recorder(process.cluster, client)
+            )
+            process.task = threads.submit(process.follower.run)
+            try:
+                yield process
+            finally:
+                process.follower.stop()
+                process.task.result()
+
+
+@pytest.fixture
+def world(tmp_path, monkeypatch):
+    for module in ("leading", "name_lease"):
+        monkeypatch.setattr(f"ganger.live.scheduling.{module}.BEAT_S", 0.3)
+    with BindingApiServer().running() as server:
+        yield World(server, tmp_path)
+
+
+def test_a_record_is_taken_over_with_its_past_and_only_own_pods_are_bound(world, sqlite_path):
+    world.add_gang("a")
+    world.add_gang("other", "default-scheduler")
+    with world.running(sqlite_path, schedules=False) as recorder:
+        recorder.until(lambda state: len(state.pods) == 4)
+    with world.running(sqlite_path) as replica:
+        replica.until_bound("a0", "a1")
+        types = replica.types()
+        assert not unsettled(replica.cluster.log.store), "the workers of `serve` would take its lease"
+    assert (types.count("PodAdded"), types.count("BindingCompleted"), types.count("PodBound")) == (4, 2, 0)
+    assert world.server.nodes_of_pods() == {"a0": "n1", "a1": "n1", "other0": None, "other1": None}
+    assert world.server.lease["spec"]["holderIdentity"] == ""
+
+
+def test_a_recorder_waits_for_the_end_of_a_scheduler_and_gives_its_pods_up(world, sqlite_path):
+    world.server.takes_bindings = False
+    world.add_gang("a")
+    with world.running(sqlite_path) as replica:
+        replica.until(lambda state: state.assumed)
+        with (
+            pytest.raises(Forbidden, match="has a running scheduler"),
+            world.running(sqlite_path, schedules=False),
+        ):
+            pass
+    with world.running(sqlite_path, schedules=False) as recorder:
+        recorder.until(lambda state: not state.schedules)
+        assert [each.node for each in recorder.cluster.state.pods.values()] == [None, None]
+
+
+def test_the_other_replica_waits_and_binds_what_the_first_has_committed(world, postgres_url):
+    world.server.takes_bindings = False
+    world.add_gang("a")
+    with world.running(postgres_url) as first:
+        first.until(lambda _: world.server.bindings)
+        with world.running(postgres_url) as second:
+            second.until(lambda _: second.stands_by())
+            assert why_not_ready(second.follower.progress.figures(), time.monotonic()) == []
+            first.follower.stop()
+            first.task.result()
+            world.server.takes_bindings = True
+            second.until_bound("a0", "a1")
+            assert second.types().count("PodAssumed") == 2
+
+
+def test_a_leader_that_was_taken_for_dead_waits_and_can_lead_again(world, postgres_url):
+    world.add_gang("a")
+    with world.running(postgres_url) as first:
+        first.until_bound("a0", "a1")
+        store = first.cluster.log.store
+        old = current_lease(store, "default")
+        with world.running(postgres_url) as second:
+
+            def has_taken_over():
+                second.ahead_s += TTL_S
+                return current_lease(store, "default") != old
+
+            wait_for(has_taken_over)
+            first.until(lambda _: first.stands_by())
+            world.add_gang("b")
+            second.until_bound("b0", "b1")
+        world.add_gang("c")
+        first.until_bound("c0", "c1")
+    assert sorted(world.server.bindings) == ["a0", "a1", "b0", "b1", "c0", "c1"]
+
+
+def test_the_lease_fences_the_pages_of_a_recorder(store):
+    cluster = Cluster.open(store, "default", clock=SystemClock())
+    lease = acquire(store, "default", "old")
+    writer = RecordWriter(cluster, "uid", epoch=lease.epoch)
+    acquire(store, "default", "new", abandoned=lease.epoch)
+    with pytest.raises(StaleEpoch):
+        writer.write((), {"pods/Pod/": "7"}, [KindListed(kind="Job", namespace="")])
+    with pytest.raises(StaleEpoch):
+        RecordWriter(cluster, "uid", epoch=lease.epoch)
+    assert cluster.log.head().position == 1
+
+
+def test_a_paused_leader_sends_nothing_before_it_has_asked_the_store(sqlite_store):
+    now = [0.0]
+    old, new = (Candidate(sqlite_store, "default", name, lambda: now[0]) for name in ("old", "new"))
+    lead = old.lead()
+    assert (lead.holds(), new.lead()) == (True, None)
+    now[0] = TRUSTED_S
+    assert (lead.holds(), new.lead()) == (False, None)
+    now[0] = TTL_S
+    assert new.lead().after == "old"
+    lead.renew()
+    assert not lead.holds()
+    with pytest.raises(StaleEpoch):
+        lead.check()
+
+
+def test_without_the_store_nothing_is_bound(world, sqlite_path, monkeypatch):
+    world.add_gang("a")
+    with world.running(sqlite_path) as replica:
+        replica.until_bound("a0", "a1")
+        refused = []
+
+        def away(*_, **__):
+            refused.append(True)
+            raise StoreUnavailable("the store is away")
+
+        with monkeypatch.context() as patch:
+            patch.setattr(replica.cluster.log, "append_all", away)
+            world.add_gang("b")
+            wait_for(lambda: len(refused) >= 3)
+            assert sorted(world.server.bindings) == ["a0", "a1"]
+        replica.until_bound("b0", "b1")
+
+
+def test_a_scheduler_of_the_same_name_with_another_store_ends(world, sqlite_path, tmp_path):
+    world.server.takes_bindings = False
+    world.add_gang("a")
+    with world.running(sqlite_path) as first:
+        first.until(lambda state: state.assumed)
+        with pytest.raises(NameTaken, match="another store"), world.running(tmp_path / "other.db") as second:
+            wait_for(second.task.done)
+    assert second.cluster.state.assumed == {}
+
+
+@pytest.mark.parametrize(
+    ("words", "missing", "told"),
+    [
+        (["-n", "team"], set(), "drop -n"),
+        (["--name", "My Scheduler"], set(), "--name 'My Scheduler' must be"),
+        ([], {"create pods/binding", "watch nodes"}, "`create` on `pods/binding`, `watch` on `nodes`"),
+        ([], set(), "is a record of another cluster"),
+    ],
+)
+def test_bad_input_gets_one_line(world, sqlite_store, sqlite_path, capsys, monkeypatch, words, missing, told):
+    world.server.missing_rights = missing
+    if not missing:
+        RecordWriter(Cluster.open(sqlite_store, "default", clock=SystemClock()), "another")
+    ganger = Ganger(capsys, monkeypatch)
+    error = ganger.error(
+        "--store", str(sqlite_path), "schedule", "--kubeconfig", str(world.kubeconfig), *words
+    )
+    assert told in error
+    assert len(error.splitlines()) == 1

@@ -1,0 +1,363 @@
+"""Conditions, nominated nodes, Events and metrics, for decisions that a test carries out itself."""
+
+import copy
+from collections import deque
+
+import pytest
+from prometheus_client.parser import text_string_to_metric_families
+from starlette.testclient import TestClient
+
+from ganger.api.monitoring.metrics_port import metrics_app
+from ganger.domain.explaining.kube_events import NOTE_BYTES, SCHEDULED
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import BindingCompleted, BindingFailed
+from ganger.domain.scheduling.cycle import decide
+from ganger.live.recording.progress import RecorderProgress
+from ganger.live.recording.writer import RecordWriter
+from ganger.live.scheduling.carrier import Scene
+from ganger.live.scheduling.figures import SchedulerFigures
+from ganger.live.scheduling.kube_events import BURST, EventWriter
+from ganger.live.scheduling.requests import ServerAnswer, no_answer
+from ganger.live.scheduling.telling import REMIND_EVERY_US, Teller, with_cause
+from ganger.queries.why.because import because
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from support.api_servers.unreliable_api_server import (
+    UnreliableApiServer,
+    conditions_of,
+    refusal,
+    with_conditions,
+)
+from support.running.record_writing import NODE, NOW, listed_pod
+
+NAME, MINIMUM = (f"pod-group.scheduling.sigs.k8s.io/{each}" for each in ("name", "min-available"))
+
+
+class _Server(UnreliableApiServer):
+    """It also has Events, nominated nodes, and PodGroups in their second version."""
+
+    def __init__(self):
+        super().__init__()
+        self.events = {}
+        self.patches = []
+
+    def _answer(self, request):
+        *_, namespace, plural, name = request.path.removesuffix("/status").split("/")
+        if request.path.startswith("/apis/events.k8s.io/"):
+            if request.method == "POST":
+                self.events[request.body["metadata"]["name"]] = copy.deepcopy(request.body)
+            elif name in self.events:
+                self.events[name] |= request.body
+            else:
+                return refusal(404, "not found")
+            return ServerAnswer(200, {})
+        found = self.objects.get(("Pod" if plural == "pods" else "PodGroup", f"{namespace}/{name}"))
+        if found is None or "/v1beta1/" in request.path:
+            return refusal(404, "not found")
+        if request.method == "PATCH":
+            if request.body["metadata"] != {
+                each: found["metadata"][each] for each in ("uid", "resourceVersion")
+            }:
+                return refusal(409, "the object has been modified")
+            self.patches.append(name)
+            status = dict(request.body["status"])
+            found = with_conditions(found, status.pop("conditions", ()))
+            self.put({**found, "status": found["status"] | status})
+        return ServerAnswer(200, found)
+
+
+class _World:
+    def __init__(self, store):
+        self.server, self.cluster = _Server(), Cluster.open(store, "prod", clock=VirtualClock(NOW))
+        self.writer = RecordWriter(self.cluster, "uid-a")
+        self.commit(self.cluster.state.observed.handed_to(("ganger",)))
+        self.figures, self.asked, self.events = SchedulerFigures(self.cluster, leads=lambda: True), [], []
+        self.now = self.cluster.clock.now()
+        self.cluster.listen(lambda _, events: self.events.extend(events))
+        self.restart()
+        self.put(NODE)
+
+    def restart(self):
+        self.teller, self.is_first = Teller(self.figures, self._because), True
+
+    def _because(self, cluster, subject, now):
+        self.asked.append(subject)
+        return because(cluster, subject, now)
+
+    def commit(self, facts):
+        self.writer.write((), {}, facts)
+
+    def put(self, *bodies):
+        self.server.watch = deque()  # the log has no echoes
+        for body in bodies:
+            self.server.put(body)
+        self.writer.write([each for each, _ in self.server.watch], {})
+
+    def decide(self):
+        self.now += 20 * SECOND
+        self.commit(decide(self.cluster.state, self.now).payloads)
+
+    def bind(self, key, refused=None):
+        pod = self.cluster.state.pods[key]
+        about = {"pod": key, "uid": pod.uid, "group": pod.group, "node": pod.node}
+        self.commit([BindingFailed(message=refused, **about) if refused else BindingCompleted(**about)])
+
+    def turn(self):
+        events, self.events = self.events, []
+        scene = Scene(self.cluster, self.now, events, self.is_first, lambda *_: "", self.server)
+        self.is_first = False
+        assert not self.teller.turn(scene)
+
+    def settle(self):
+        self.teller._explains_from_s = 0
+        for _ in range(12):
+            self.turn()
+            self.server.serve_all()
+            self.now += SECOND
+
+    def condition(self, key, kind="Pod", name="PodScheduled"):
+        return conditions_of(self.server.objects[kind, key]).get(name)
+
+    def notes(self, name, reason="FailedScheduling"):
+        events = self.server.events.values()
+        return [
+            each["note"] for each in events if (each["regarding"]["name"], each["reason"]) == (name, reason)
+        ]
+
+
+@pytest.fixture
+def world(sqlite_store):
+    return _World(sqlite_store)
+
+
+def _pod(key, cpu, labels=None, **spec):
+    containers = [{"name": "c", "image": "i", "resources": {"requests": {"cpu": str(cpu)}}}]
+    return listed_pod(key, {"schedulerName": "ganger", "containers": containers, **spec}, labels=labels or {})
+
+
+def _gang(size, cpu, minimum=None, **spec):
+    return [_pod(f"ml/g{i}", cpu, {NAME: "g", MINIMUM: str(minimum or size)}, **spec) for i in range(size)]
+
+
+def test_every_member_of_a_refused_gang_says_so_and_why(world):
+    world.put(_pod("secret/hoarder", 2, nodeName="n"), *_gang(3, 3), _pod("ml/other", 9, schedulerName="x"))
+    world.decide()
+    world.settle()
+    for name in ("g0", "g1", "g2"):
+        condition = world.condition(f"ml/{name}")
+        assert (condition["status"], condition["reason"]) == ("False", "Unschedulable")
+        (note,) = world.notes(name)
+        message, cause = note.split(" Because: ")
+        assert message == condition["message"].removesuffix(".") + "."
+        assert "cpu" in cause
+        assert "hoarder" not in note
+        assert "secret" not in note
+    assert world.server.patches == ["g0", "g1", "g2"]
+    assert len(world.server.events) == 3
+
+
+def test_a_new_leader_writes_only_what_differs(world):
+    world.put(*_gang(3, 3))
+    world.decide()
+    world.settle()
+    world.server.edit("Pod", "ml/g1", "status", nominatedNodeName="stale")
+    world.restart()
+    world.settle()
+    assert world.server.patches == ["g0", "g1", "g2", "g1"]
+    assert world.server.objects["Pod", "ml/g1"]["status"]["nominatedNodeName"] is None
+
+
+def test_a_repeated_result_is_a_series_and_is_explained_once(world):
+    world.put(*_gang(3, 3))
+    for round_ in range(2):
+        body = world.server.objects["Pod", "ml/g0"]
+        world.put(
+            {
+                **body,
+                "metadata": body["metadata"] | {"labels": body["metadata"]["labels"] | {"r": str(round_)}},
+            }
+        )
+        world.decide()
+        world.settle()
+    assert [each["series"]["count"] for each in world.server.events.values()] == [2, 2, 2]
+    assert world.asked == ["PodGroup/ml/g"]
+    assert len(world.server.patches) == 3
+
+
+def test_the_event_of_a_gang_that_still_waits_is_written_again_when_it_has_expired(world):
+    world.put(*_gang(3, 3))
+    world.decide()
+    world.events.clear()  # a first turn has none
+    world.settle()
+    (note,) = world.notes("g0")
+    world.server.events.clear()
+    world.now += REMIND_EVERY_US
+    world.settle()
+    assert world.notes("g0") == [note]
+
+
+@pytest.mark.parametrize(
+    ("pods", "text"),
+    [
+        pytest.param(_gang(2, 1, 3), "to appear in scheduling queue: 2 of 3 exist", id="lacks a member"),
+        pytest.param(_gang(2, 1, "many"), 'Invalid value: "many"', id="no number"),
+    ],
+)
+def test_a_gang_that_is_not_tried_says_why_after_a_moment(world, pods, text):
+    world.put(*pods)
+    world.turn()
+    assert not world.server.requests
+    world.settle()
+    assert text in world.condition("ml/g1")["message"]
+    assert text in world.notes("g1")[0]
+
+
+def test_a_gated_pod_keeps_the_condition_of_the_api_server(world):
+    world.put(_gang(2, 1, schedulingGates=[{"name": "quota"}])[0], _gang(2, 1)[1])
+    world.settle()
+    assert world.server.patches == ["g1"]
+    assert "another Pod of its gang is waiting for scheduling gates" in world.condition("ml/g1")["message"]
+
+
+@pytest.mark.parametrize("is_read", [False, True], ids=["before it is read", "after it is read"])
+def test_nothing_is_written_to_a_pod_that_is_assumed_meanwhile(world, is_read):
+    world.put(*_gang(3, 3))
+    world.decide()
+    world.turn()
+    if is_read:
+        world.server.serve_all()
+    world.put({**NODE, "metadata": {"name": "m"}})
+    world.decide()
+    world.settle()
+    assert len(world.cluster.state.assumed) == 3
+    assert world.server.patches == []
+
+
+def test_a_late_patch_does_not_reach_a_bound_pod(world):
+    world.put(_pod("ml/a", 9))
+    world.decide()
+    world.turn()
+    world.server.serve_all()
+    world.turn()
+    world.server.edit("Pod", "ml/a", "spec", nodeName="n")
+    world.settle()
+    assert world.condition("ml/a") is None
+    assert world.figures.status_failures == 0
+
+
+def test_lost_requests_are_repeated(world):
+    world.put(_pod("ml/a", 9))
+    world.decide()
+    world.turn()
+    while world.server.requests:
+        world.server.fail(0, no_answer("lost"))
+    world.settle()
+    assert world.notes("a") == [world.condition("ml/a")["message"]]
+    assert world.figures.status_failures == 1
+
+
+def test_a_preemptor_is_nominated_and_its_victim_is_told(world):
+    world.put(_pod("ml/low", 8, nodeName="n"), _pod("ml/high", 8, priority=9))
+    world.decide()
+    world.settle()
+    assert world.server.objects["Pod", "ml/high"]["status"]["nominatedNodeName"] == "n"
+    assert world.notes("low", "Preempted") == ["Preempted by pod uid-high on node n"]
+
+
+def test_a_short_gang_has_a_condition_an_event_and_a_metric(world):
+    client = TestClient(metrics_app("prod", RecorderProgress(), scheduler=world.figures))
+    world.put(*_gang(2, 1))
+    world.decide()
+    world.bind("ml/g0")
+    world.bind("ml/g1", refused="denied by a policy")
+    world.settle()
+    short = "the gang is short: 1 of 2 Pods are bound"
+    assert world.condition("ml/g1")["message"] == f"{short}; denied by a policy"
+    assert world.notes("g0", "Scheduled") == ["Successfully assigned ml/g0 to n"]
+    assert world.notes("g0", "GangShort") == [short]
+    assert world.notes("g1") == ["denied by a policy"]
+    while not (reply := client.get("/metrics")).is_success:  # the first measurement is under way
+        assert reply.status_code == 503
+    values = {
+        (each.name, each.labels.get("result")): each.value
+        for family in text_string_to_metric_families(reply.text)
+        for each in family.samples
+    }
+    assert values["ganger_scheduler_short_gangs", None] == 1
+    assert values["leader_election_master_status", None] == 1
+    assert values["ganger_scheduler_bindings_total", "failed"] == 1
+    assert values["scheduler_podgroup_schedule_attempts_total", "scheduled"] == 1
+    world.decide()
+    world.bind("ml/g1")
+    world.settle()
+    assert world.figures.short_gangs == 0
+
+
+@pytest.mark.parametrize(("phase", "short"), [("Succeeded", 0), ("Failed", 1)])
+def test_a_gang_whose_members_succeed_is_not_short(world, phase, short):
+    first, second = _gang(2, 1, nodeName="n")
+    world.put(first, second)
+    world.put({**first, "status": {"phase": phase}})
+    world.settle()
+    assert world.figures.short_gangs == short
+
+
+def test_a_pod_group_is_scheduled_when_its_pods_are_bound(world):
+    group = {
+        "apiVersion": "scheduling.k8s.io/v1alpha3",
+        "kind": "PodGroup",
+        "metadata": {"name": "g", "namespace": "ml", "uid": "uid-g"},
+        "spec": {"schedulingPolicy": {"gang": {"minCount": 2}}},
+    }
+    world.put(group, *(_pod(f"ml/g{i}", 5, schedulingGroup={"podGroupName": "g"}) for i in range(2)))
+
+    def reason():
+        world.settle()
+        return world.condition("ml/g", "PodGroup", "PodGroupInitiallyScheduled")["reason"]
+
+    world.decide()
+    assert reason() == "Unschedulable"
+    world.put({**NODE, "metadata": {"name": "m"}})
+    world.decide()
+    world.bind("ml/g0")
+    assert reason() == "Unschedulable"
+    world.bind("ml/g1")
+    assert reason() == "Scheduled"
+
+
+def test_a_disruption_that_another_has_taken_from_a_group_is_not_written_again(world):
+    group = {
+        "apiVersion": "scheduling.k8s.io/v1alpha3",
+        "kind": "PodGroup",
+        "metadata": {"name": "g", "namespace": "ml", "uid": "uid-g"},
+        "spec": {"schedulingPolicy": {"gang": {"minCount": 1}}},
+    }
+    drained = {"type": "DisruptionTarget", "status": "True", "reason": "Drain", "message": "any"}
+    world.put(with_conditions(group, [drained]), _pod("ml/g0", 1, schedulingGroup={"podGroupName": "g"}))
+    assert world.cluster.state.groups["ml/g"].disruption is not None
+    world.server.put(group)
+    world.settle()
+    assert world.condition("ml/g", "PodGroup", "DisruptionTarget") is None
+
+
+def test_events_are_written_at_a_bounded_rate(world):
+    world.put(*(_pod(f"ml/p{i}", 1) for i in range(BURST + 60)))
+    writer = EventWriter()
+    for pod in world.cluster.state.pods.values():
+        writer.add(pod, SCHEDULED, "note", world.now)
+    for now, written in ((world.now, BURST), (world.now + SECOND, BURST + 50)):
+        for _ in range(BURST):
+            writer.advance(world.server, now)
+            world.server.serve_all()
+        assert len(world.server.events) == written
+
+
+@pytest.mark.parametrize("message", ["2 scheduled, 1 remaining", "2 scheduled, 1 remaining."])
+def test_the_cause_follows_a_full_stop(message):
+    assert with_cause(message, "it needs 9 cpu") == "2 scheduled, 1 remaining. Because: it needs 9 cpu"
+
+
+def test_a_long_message_leaves_room_for_the_cause():
+    note = with_cause("ä" * 2000, "it needs 9 cpu")
+    assert len(note.encode()) <= NOTE_BYTES
+    assert note.endswith(" ... Because: it needs 9 cpu")

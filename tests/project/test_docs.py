@@ -1,0 +1,219 @@
+"""What the docs list is what the code has."""
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import msgspec
+import pytest
+import yaml
+
+from ganger.domain.admission.api_types.structs import fields_of
+from ganger.domain.admission.not_modelled import IGNORED_IN_POD_SPEC
+from ganger.domain.admission.rules_by_kind import RULES
+from ganger.domain.kube.kinds import KINDS
+from ganger.domain.kube.profile import (
+    AddedScore,
+    CurvePoint,
+    DefaultConstraint,
+    Profile,
+    ScoredResource,
+    Weights,
+)
+from ganger.domain.log.events import (
+    PAYLOADS,
+    GroupFinding,
+    NodeReason,
+    PlacementFinding,
+    PreemptionFinding,
+    ResourceFinding,
+    ShapeFinding,
+)
+from ganger.domain.nodes.plugins.registry import FILTERS, SCORES
+from ganger.live.recording.resources import RESOURCES
+from ganger.store.databases.postgres import CONNECTING, POOLED, POOLED_SINGLE, SESSION
+from soak.__main__ import SCENARIOS
+from support.paths import REPO
+
+DOCS = REPO / "docs"
+_ROW = re.compile(r"^\| `(\w+)` \| ([^|]*) \|", re.MULTILINE)
+
+
+def _documented() -> dict[str, list[str]]:
+    text = (DOCS / "events.md").read_text(encoding="utf-8")
+    return {name: re.findall(r"`(\w+)`", fields) for name, fields in _ROW.findall(text)}
+
+
+_PARTS: dict[str, type[msgspec.Struct]] = {
+    part.__name__: part
+    for part in (
+        GroupFinding,
+        PlacementFinding,
+        PreemptionFinding,
+        ShapeFinding,
+        NodeReason,
+        ResourceFinding,
+        Profile,
+        Weights,
+        AddedScore,
+        ScoredResource,
+        CurvePoint,
+        DefaultConstraint,
+    )
+}
+
+
+def test_the_role_in_the_docs_allows_to_list_what_is_needed() -> None:
+    text = (DOCS / "cli.md").read_text(encoding="utf-8")
+    (role,) = re.findall(r"```yaml\n(apiVersion: rbac.*?)```", text, flags=re.DOTALL)
+    rules = yaml.safe_load(role)["rules"]
+    allowed = {(group, name) for rule in rules for group in rule["apiGroups"] for name in rule["resources"]}
+    assert allowed == set(RESOURCES)
+    assert all(rule["verbs"] == ["list"] for rule in rules)
+
+
+@pytest.mark.parametrize(
+    ("index", "pattern"), [("README.md", "docs/*.md"), ("docs/decisions/README.md", "0*.md")]
+)
+def test_an_index_links_to_every_page(index: str, pattern: str) -> None:
+    folder, text = (REPO / index).parent, (REPO / index).read_text(encoding="utf-8")
+    pages = [page.relative_to(folder).as_posix() for page in folder.glob(pattern)]
+    assert pages
+    assert [page for page in pages if f"]({page})" not in text] == []
+
+
+def test_a_link_to_a_section_finds_it() -> None:
+    dead = []
+    for page in (*REPO.glob("*.md"), *DOCS.rglob("*.md"), *(REPO / "examples").rglob("*.md")):
+        for path, anchor in re.findall(r"\]\(([\w./-]*)#([^)]+)\)", page.read_text(encoding="utf-8")):
+            if anchor not in _anchors(page.parent / path if path else page):
+                dead.append(f"{page.name}: {path}#{anchor}")
+    assert dead == []
+
+
+def _anchors(page: Path) -> set[str]:
+    """The anchors of a page: its own, and those which GitHub makes of its headings."""
+    text = page.read_text(encoding="utf-8")
+    headings = re.findall(r"^#+ (.+)$", text, flags=re.MULTILINE)
+    made = {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+    return made | set(re.findall(r'<a id="([^"]+)"', text))
+
+
+def test_no_page_installs_ganger_from_an_index() -> None:
+    """A package with that name in an index is not this project."""
+    install = re.compile(r"(?:pipx?|uv tool) install\s+(?:-\S+\s+)*['\"]?ganger\b")
+    pages = (*REPO.glob("*.md"), *DOCS.rglob("*.md"), *(REPO / "examples").rglob("*.md"))
+    assert [page.name for page in pages if install.search(page.read_text(encoding="utf-8"))] == []
+
+
+def test_the_docs_list_every_event() -> None:
+    assert set(_documented()) == {*PAYLOADS, *_PARTS}
+
+
+@pytest.mark.parametrize("name", [*PAYLOADS, *_PARTS])
+def test_the_docs_list_every_field_of_an_event(name: str) -> None:
+    fields = ({**PAYLOADS, **_PARTS})[name].__struct_encode_fields__
+    assert _documented()[name] == list(fields)
+
+
+def test_the_docs_say_of_every_plugin_what_can_be_configured() -> None:
+    text = (DOCS / "compatibility.md").read_text(encoding="utf-8")
+    table = text.partition("## Configuration")[2].partition("\n## ")[0]
+    rows = re.findall(r"^\| ([\w, ]+) \| ([^|]+) \| ([^|]+) \|", table, flags=re.MULTILINE)
+    told = {name: (on, weight) for names, on, weight, *_ in rows for name in names.split(", ")}
+    filters = {name for name, (switched, _) in told.items() if "filter" in switched}
+    weighted = {name: int(weight) for name, (_, weight) in told.items() if weight.isdecimal()}
+    assert filters == set(FILTERS)
+    assert weighted == {score.name: getattr(Weights(), score.weight) for score in SCORES}
+
+
+def test_the_docs_say_what_is_set_for_postgresql() -> None:
+    text = (DOCS / "storage.md").read_text(encoding="utf-8")
+    rows = dict(re.findall(r"^\| `(\w+)` \| (\w+) \|", text, flags=re.MULTILINE))
+    name = CONNECTING["fallback_application_name"]
+    assert rows | {"fallback_application_name": name} == CONNECTING | SESSION
+    assert f"`application_name` `{name}`" in text
+    assert f"at most {POOLED + POOLED_SINGLE + 1} connections" in text
+
+
+def _compatibility() -> dict[str, str]:
+    """The parts of compatibility.md, by their headings."""
+    text = (DOCS / "compatibility.md").read_text(encoding="utf-8")
+    _, *parts = re.split(r"^##+ (.*)$", text, flags=re.MULTILINE)
+    return dict(zip(parts[::2], parts[1::2], strict=True))
+
+
+def _listed_fields(kind: str) -> list[str]:
+    """The fields of `kind` that have a row, those of `metadata` apart."""
+    parts = _compatibility()
+    if kind in ("Pod", "Node"):
+        rows = re.findall(r"^\| (`.*?) \|", parts[kind], re.MULTILINE)
+    elif kind in ("PodGroup", "CompositePodGroup"):
+        rows = re.findall(r"^\| (`.*?) \|", parts["PodGroup and CompositePodGroup"], re.MULTILINE)
+    else:
+        rows = re.findall(rf"^\| {kind} (`.*?) \|", parts["Other kinds"], re.MULTILINE)
+    found = re.findall(r"`([^`]+)`", " ".join(rows))
+    return [path for path in found if not path.startswith("metadata.")]
+
+
+def _fields(kind: str) -> Iterator[str]:
+    """The fields of `kind`, those of its spec and status one by one."""
+    for field in fields_of(RULES[kind].model).values():
+        if field.alias in ("spec", "status"):
+            assert field.type.struct is not None
+            yield from (f"{field.alias}.{inner.alias}" for inner in fields_of(field.type.struct).values())
+        elif field.alias not in ("apiVersion", "kind", "metadata"):
+            yield field.alias
+
+
+@pytest.mark.parametrize("kind", [kind.name for kind in KINDS])
+def test_the_docs_say_of_every_field_what_it_does(kind: str) -> None:
+    listed = _listed_fields(kind)
+    assert len(listed) == len(set(listed))
+    if kind == "CompositePodGroup":
+        assert set(_fields(kind)) <= set(listed)
+    else:
+        assert set(_fields(kind)) == set(listed)
+
+
+def test_a_field_that_is_warned_about_for_good_is_said_to_be() -> None:
+    rows = re.findall(r"^\| (`.*?) \| warned", _compatibility()["Pod"], re.MULTILINE)
+    assert re.findall(r"`spec\.([^`]+)`", " ".join(rows)) == list(IGNORED_IN_POD_SPEC)
+
+
+def test_the_docs_name_every_filter_and_score() -> None:
+    plugins = _compatibility()["Plugins"]
+    names = (*FILTERS, *(score.name for score in SCORES))
+    assert [name for name in names if name not in plugins] == []
+
+
+def test_every_row_says_how_it_is_here() -> None:
+    words = {"same", "pinned", "different", "no"}
+    uses = {"decides", "checked", "kept", "written", "warned"}
+    for heading, allowed in (
+        ("Plugins", words),
+        ("Rules", words),
+        ("Admission", words),
+        ("Pod", uses),
+        ("Node", uses),
+        ("PodGroup and CompositePodGroup", uses),
+        ("Other kinds", uses),
+    ):
+        rows = re.findall(r"^\| [^|]* \| ([^|]*) \| [^|]*\|$", _compatibility()[heading], re.MULTILINE)
+        said = {row.strip() for row in rows} - {"here", "---"}
+        assert said
+        assert said <= allowed, heading
+        lines = [line for line in _compatibility()[heading].splitlines() if line.startswith("|")]
+        assert len(rows) == len(lines), f"{heading}: a row has not three cells"
+
+
+def test_each_promise_names_the_tests_that_hold_it() -> None:
+    page = (DOCS / "reliability.md").read_text(encoding="utf-8")
+    rows = [line.split(" | ") for line in page.splitlines() if line.startswith("| ") and "tests/" in line]
+    assert len(rows) > 5
+    for promise, tests, soak in rows:
+        paths = re.findall(r"`([^`]+)`", tests)
+        assert paths, promise
+        assert all((REPO / path).is_file() for path in paths), promise
+        assert set(re.findall(r"`(\w+)`", soak)) <= set(SCENARIOS), promise
+    assert set(re.findall(r"`(\w+)`", " ".join(soak for *_, soak in rows))) == set(SCENARIOS)

@@ -1,0 +1,70 @@
+"""CI does not let a test of PostgreSQL or in a browser be skipped; at one's own desk it may be.
+
+CI also runs every case of a test that is marked `sampled`.
+"""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from support.paths import REPO
+
+SKIPPING = """
+import pytest
+
+@pytest.mark.parametrize("store", ["sqlite", "{skipped}"])
+def test_store(store):
+    if store == "{skipped}":
+        pytest.skip("no server here")
+"""
+SAMPLED = """
+import pytest
+
+@pytest.mark.sampled(every=3)
+@pytest.mark.parametrize("number", range(6))
+def test_few(number): ...
+
+@pytest.mark.parametrize("number", range(2))
+def test_all(number): ...
+"""
+
+
+def _pytest(folder: Path, tests: str, ci: str, *words: str) -> subprocess.CompletedProcess[str]:
+    (folder / "test_store.py").write_text(tests)
+    config = ["-c", str(REPO / "pyproject.toml"), "--rootdir", str(folder), "-p", "no:cacheprovider"]
+    return subprocess.run(
+        [sys.executable, "-m", "pytest", *config, *words, folder],
+        env=os.environ | {"CI": ci, "PYTHONPATH": str(REPO / "tests"), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+
+@pytest.mark.parametrize(
+    ("ci", "skipped", "expected"),
+    [
+        pytest.param("true", "postgresql", pytest.ExitCode.TESTS_FAILED, id="PostgreSQL in CI"),
+        pytest.param("true", "browser", pytest.ExitCode.TESTS_FAILED, id="browser in CI"),
+        pytest.param("true", "windows", pytest.ExitCode.OK, id="anything else in CI"),
+        pytest.param("", "postgresql", pytest.ExitCode.OK, id="PostgreSQL at one's desk"),
+        pytest.param("", "browser", pytest.ExitCode.OK, id="browser at one's desk"),
+    ],
+)
+def test_what_may_be_skipped(ci: str, skipped: str, expected: int, tmp_path: Path) -> None:
+    run = _pytest(tmp_path, SKIPPING.format(skipped=skipped), ci)
+    assert run.returncode == expected, run.stdout + run.stderr
+    assert "1 passed, 1 skipped" in run.stdout
+
+
+@pytest.mark.parametrize(
+    ("ci", "words", "expected"),
+    [("true", (), "8 passed in"), ("", (), "4 passed, 4 deselected"), ("", ("-k", "few"), "6 passed")],
+)
+def test_only_a_plain_run_outside_ci_is_sampled(
+    ci: str, words: tuple[str, ...], expected: str, tmp_path: Path
+) -> None:
+    assert expected in _pytest(tmp_path, SAMPLED, ci, *words).stdout

@@ -1,0 +1,199 @@
+"""What pip puts on a machine: the whole package, from any clone, beside any other code."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+import sysconfig
+import zipfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from support.paths import REPO
+
+FOLDERS = sorted(path.name for path in (REPO / "ganger").iterdir() if re.fullmatch("[a-z]+", path.name))
+"""What `ganger/` has a link to."""
+EXAMPLES = re.findall(
+    r"^```python\n(.*?)^```$", (REPO / "docs" / "testing.md").read_text(), re.DOTALL | re.MULTILINE
+)
+OFFLINE = ["--quiet", "--no-deps", "--no-build-isolation", "--no-index"]
+GIT = {
+    "PATH": os.environ["PATH"],
+    "GIT_CONFIG_COUNT": "1",
+    "GIT_CONFIG_KEY_0": "core.symlinks",
+    "GIT_CONFIG_VALUE_0": "false",
+}
+"""An environment in which git writes a file in place of each link."""
+ADDED = "domain/added/later/__init__.py"
+
+
+@pytest.fixture(scope="module")
+def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A git repository with our code and its links, and with a subpackage that no list can name."""
+    folder = tmp_path_factory.mktemp("repository")
+    for name in ("pyproject.toml", "setup.py", "README.md", "LICENSE"):
+        shutil.copy(REPO / name, folder)
+    for name in (path.parent.name for path in REPO.glob("*/__init__.py")):
+        ignored = shutil.ignore_patterns("__pycache__", *(["[!_]*"] if name == "examples" else []))
+        shutil.copytree(REPO / name, folder / name, symlinks=True, ignore=ignored)
+    (folder / ADDED).parent.mkdir(parents=True)
+    (folder / ADDED).touch()
+    git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.com"]
+    for command in (["init", "--quiet"], ["add", "."], ["commit", "--quiet", "--message=All"]):
+        subprocess.run([*git, *command], cwd=folder, env={"PATH": os.environ["PATH"]}, check=True)
+    return folder
+
+
+@pytest.fixture(scope="module")
+def clone(repository: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A clone without links."""
+    folder = tmp_path_factory.mktemp("clone")
+    subprocess.run(["git", "clone", "--quiet", repository, folder], env=GIT, check=True)
+    assert (folder / "ganger" / "domain").is_file()
+    return folder
+
+
+@pytest.fixture(scope="module")
+def wheel(clone: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The wheel, built from the source archive of the clone."""
+    out = tmp_path_factory.mktemp("wheel")
+    build = "import sys, setuptools.build_meta as backend; backend.build_sdist(sys.argv[1])"
+    _run(Path(sys.executable), clone, "-c", build, str(out))
+    (archive,) = out.glob("ganger-*.tar.gz")
+    pip = [sys.executable, "-m", "pip", "wheel", "--no-cache-dir", *OFFLINE]
+    subprocess.run([*pip, "--wheel-dir", out, archive], check=True)
+    (built,) = out.glob("ganger-*.whl")
+    return built
+
+
+@pytest.fixture(scope="module")
+def names(wheel: Path) -> Iterator[set[str]]:
+    """The files in the wheel."""
+    with zipfile.ZipFile(wheel) as opened:
+        yield set(opened.namelist())
+
+
+@pytest.mark.parametrize("folder", FOLDERS)
+def test_ganger_has_a_link_to(folder: str) -> None:
+    assert (REPO / "ganger" / folder).is_dir(), (
+        f"ganger/{folder} is a file, where git has a link: CONTRIBUTING.md says how to clone with links"
+    )
+    assert (REPO / "ganger" / folder).readlink() == Path("..", folder)
+
+
+@pytest.mark.parametrize("folder", [*FOLDERS, "ganger_testing"])
+def test_wheel_has_every_file_of(folder: str, names: set[str]) -> None:
+    package = "ganger/" if folder in FOLDERS else ""
+    ours = {
+        f"{package}{path.relative_to(REPO).as_posix()}"
+        for path in (REPO / folder).rglob("*")
+        if path.is_file() and "__pycache__" not in path.parts
+    }
+    assert ours
+    assert ours - names == set()
+
+
+def test_wheel_has_only_our_packages_with_their_types(names: set[str]) -> None:
+    top = {name.split("/")[0] for name in names}
+    assert {name for name in top if not name.endswith(".dist-info")} == {"ganger", "ganger_testing"}
+    inside = {name.split("/")[1] for name in names if name.startswith("ganger/")}
+    assert inside == {"__init__.py", "py.typed", *FOLDERS}
+
+
+def test_wheel_has_a_subpackage_that_was_added_later(names: set[str]) -> None:
+    assert f"ganger/{ADDED}" in names
+
+
+def test_what_is_made_up_for_tests_is_an_extra(wheel: Path, names: set[str]) -> None:
+    (name,) = [name for name in names if name.endswith(".dist-info/METADATA")]
+    with zipfile.ZipFile(wheel) as opened:
+        metadata = opened.read(name).decode()
+    required = [line for line in metadata.splitlines() if "hypothesis" in line]
+    assert required == ['Requires-Dist: hypothesis>=6.130; extra == "testing"']
+
+
+@pytest.fixture(scope="module")
+def installed(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return _install(tmp_path_factory.mktemp("environment"), str(wheel))
+
+
+def _install(environment: Path, *what: str) -> Path:
+    """The Python of a new environment that has `what`, and what ganger depends on from ours."""
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", environment], check=True)
+    python = environment / "bin" / "python"
+    (site,) = environment.glob("lib/python*/site-packages")
+    # The .pth files in a folder that a .pth file names are not read: this checkout stays unseen.
+    (site / "dependencies.pth").write_text(sysconfig.get_path("purelib"))
+    pip = [python, "-m", "pip", "install", "--no-cache-dir", "--no-compile", *OFFLINE]
+    subprocess.run([*pip, *what], cwd=environment, env=GIT, check=True)
+    return python
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Path:
+    """A user's project whose packages are called as our folders are."""
+    for folder in FOLDERS:
+        (tmp_path / folder).mkdir()
+        (tmp_path / folder / "__init__.py").write_text("OWNER = 'the project'\n")
+    return tmp_path
+
+
+def _run(python: Path, project: Path, *arguments: str) -> str:
+    """What Python prints, run in the project with no settings of ours."""
+    run = subprocess.run(
+        [python, *arguments], cwd=project, env={}, capture_output=True, text=True, check=False
+    )
+    assert run.returncode == 0, run.stdout + run.stderr
+    return run.stdout
+
+
+def _check_answer(python: Path, project: Path) -> None:
+    """The installed command answers the question of the README."""
+    command = [python.with_name("ganger"), "why", "llm", "-f", REPO / "examples/clusters/native.json"]
+    run = subprocess.run(command, cwd=project, env={}, capture_output=True, text=True, check=False)
+    assert run.returncode == 1, run.stderr
+    assert "PodGroup default/llm is Unschedulable" in run.stdout, run.stderr
+    assert "lower minCount to 2" in run.stdout
+
+
+def test_the_wheel_answers(installed: Path, project: Path) -> None:
+    _check_answer(installed, project)
+
+
+def test_what_pip_installs_from_git_answers(repository: Path, project: Path) -> None:
+    _check_answer(_install(project / "environment", f"git+{repository.as_uri()}"), project)
+
+
+def test_an_editable_install_answers(clone: Path, project: Path) -> None:
+    _check_answer(_install(project / "environment", "--editable", str(clone)), project)
+
+
+MIGRATE = """
+from sqlalchemy import create_engine
+from ganger.store import schema_revision
+
+with create_engine("sqlite:///new.db").begin() as connection:
+    schema_revision.upgrade(connection, "new.db")
+    assert schema_revision.current_revision(connection, "new.db") == schema_revision.REVISION
+print(schema_revision.__file__)
+"""
+
+
+def test_what_is_installed_can_make_a_store(installed: Path, project: Path) -> None:
+    used = _run(installed, project, "-c", MIGRATE).strip()
+    assert Path(used).is_relative_to(installed.parent.parent)
+
+
+def test_a_project_keeps_its_own_packages(installed: Path, project: Path) -> None:
+    imports = "\n".join(f"import {folder}, ganger.{folder}; print({folder}.OWNER)" for folder in FOLDERS)
+    assert _run(installed, project, "-c", imports).splitlines() == ["the project"] * len(FOLDERS)
+
+
+def test_every_example_of_the_testing_page_passes(installed: Path, project: Path) -> None:
+    for number, example in enumerate(EXAMPLES):
+        (project / f"test_{number}.py").write_text(example)
+    told = _run(installed, project, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--rootdir", ".", ".")
+    assert f"{sum(example.count('def test_') for example in EXAMPLES)} passed" in told

@@ -1,0 +1,122 @@
+"""A record tells why a job did not start, also after the job was deleted."""
+
+import pytest
+
+from ganger.api.pages.headline import headline_of
+from ganger.cli.text.whatif import render_whatif
+from ganger.domain.errors import NotFound
+from ganger.domain.kube.kinds import POD, POD_GROUP
+from ganger.domain.kube.times import rfc3339
+from ganger.queries.lookup.made_by import made_by
+from ganger.queries.lookup.named_like import named_like
+from ganger.queries.times.moments import Moment
+from ganger.queries.why.question import why
+from ganger.replay.comparing.whatif import whatif
+from ganger.replay.exporting.retention import prune
+from ganger.store.engine import Store
+from support.objects.build import Manifest, group, node, pod
+from support.running.advising import NO_CPU, Advising, bound, refused
+
+
+def _of_job(job: str, made: Manifest) -> Manifest:
+    made["metadata"]["ownerReferences"] = [{"apiVersion": "batch/v1", "kind": "Job", "name": job, "uid": "u"}]
+    return made
+
+
+@pytest.fixture
+def record(sqlite_store: Store) -> Advising:
+    """Jobs which are deleted as an API server does it: first each object is marked."""
+    record = Advising(sqlite_store, node("n1"), pod("holder", cpu="6", node="n1"))
+    objects = [
+        refused(_of_job("etl", pod("etl-a", cpu="4"))),
+        bound(_of_job("etl", pod("etl-b")), "n1"),
+        _of_job("etl-report", pod("etl-report-a")),
+        _of_job("etl", pod("etl-c", namespace="far")),
+        _of_job("sync", pod("sync-a", namespace="far")),
+        *(refused(_of_job("llama", pod(f"llama-{each}", cpu="4", group="gang"))) for each in "ab"),
+        group("gang", 2),
+    ]
+    record.see(*reversed(objects))
+    for each in objects:
+        each["metadata"]["deletionTimestamp"] = rfc3339(record.clock.now())
+        record.see(each)
+        record.write([{"type": "DELETED", "object": each}])
+    return record
+
+
+def _found(record: Advising, text: str, *, only: bool = False, position: int | None = None) -> list[str]:
+    cluster, (kind, _, name) = record.cluster, text.rpartition("/")
+    state = cluster.state_at(position or cluster.position)
+    if kind:
+        return [each.key for each in made_by(cluster, state, kind, name, "default", only=only)]
+    return [each.key for each in named_like(cluster, state, name, "default", only=only)]
+
+
+@pytest.mark.parametrize(
+    ("texts", "keys"),
+    [
+        ("etl job/etl", ["default/etl-a", "default/etl-b"]),
+        ("etl-report-a report job/etl-report", ["default/etl-report-a"]),
+        ("gang llama job/llama", ["default/gang"]),
+        ("sync job/sync", ["far/sync-a"]),
+    ],
+)
+def test_deleted_objects_are_found_by_all_names(record: Advising, texts: str, keys: list[str]) -> None:
+    for text in texts.split():
+        assert _found(record, text) == keys
+        with pytest.raises(NotFound):
+            _found(record, text, position=1)
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [("et", "give one of them"), ("sync", "nothing in"), ("job/sync", "no Pod"), ("deploy/etl", "no Pod")],
+)
+def test_no_other_deleted_object_is_taken(record: Advising, text: str, error: str) -> None:
+    with pytest.raises(NotFound, match=error):
+        _found(record, text, only=True)
+
+
+def test_a_present_job_comes_before_a_deleted_one(record: Advising) -> None:
+    record.see(_of_job("etl", pod("etl-new")))
+    assert _found(record, "etl") == _found(record, "job/etl") == ["default/etl-new"]
+
+
+@pytest.mark.parametrize("text", ["etl", "etl-a", "gang", "llama", "sync"])
+def test_an_exact_name_comes_before_a_part_of_a_present_one(record: Advising, text: str) -> None:
+    deleted = _found(record, text)
+    for name in (f"{text}2", f"{text}3"):
+        record.see(_of_job(name, pod(f"{name}-a", namespace=deleted[0].partition("/")[0])))
+        assert _found(record, text) == deleted
+
+
+@pytest.mark.parametrize("text", ["report", "sync"], ids=["a part", "another namespace"])
+def test_a_part_of_a_present_name_comes_before_other_deleted_ones(record: Advising, text: str) -> None:
+    record.see(pod(f"{text}2"))
+    assert _found(record, text) == [f"default/{text}2"]
+
+
+def test_whatif_tells_the_start_from_the_deletion(record: Advising) -> None:
+    start = record.cluster.position
+    record.see(waiting := refused(pod("late", cpu="4")))
+    record.see()
+    record.write([{"type": "DELETED", "object": waiting}])
+    at = Moment(start, record.cluster.event(start).at)
+    found = whatif(record.cluster, lambda fork: fork.apply([node("n2")]), at=at)
+    assert "Started immediately, then Deleted, on n2" in render_whatif(found).plain
+
+
+def test_the_reason_is_from_before_the_deletion_began(record: Advising) -> None:
+    for kind, key in ((POD, "default/etl-a"), (POD_GROUP, "default/gang")):
+        answer = why(record.cluster, kind, key)
+        assert answer.before is not None
+        assert (answer.before.summary, answer.before.agrees) == (NO_CPU, True)
+        assert "Pod/default/holder" in [each.object for each in answer.before.holders]
+        assert headline_of(answer).lead == "Could not start"
+
+
+def test_each_cut_before_the_deletion_leaves_an_answer(record: Advising) -> None:
+    *earlier, _ = record.cluster.log.history("Pod/default/etl-a")
+    for stored in earlier:
+        prune(record.cluster, stored.position)
+        assert why(record.cluster, POD, _found(record, "job/etl")[0], level=3).before is not None

@@ -1,0 +1,111 @@
+"""The story of a job has every stage, also after the job is deleted."""
+
+from contextlib import closing
+
+import pytest
+from fastapi.testclient import TestClient
+
+from ganger.api.app import create_app
+from ganger.api.clusters import Clusters
+from ganger.domain.findings.phrase import Ref
+from ganger.queries.story.excerpt import Excerpt
+from ganger.queries.story.story import story_of
+from support.objects.build import node, pod
+from support.questions.asking import report
+from support.running.observed import observed, refused
+
+NO_GPU = "0/1 nodes are available: 1 Insufficient nvidia.com/gpu."
+FAILED = {"type": "Failed", "status": "True", "reason": "DeadlineExceeded", "message": "too long"}
+
+
+def _life():
+    """A Job that meets an obstacle at each stage, fails and is deleted."""
+    job = next(each for each in report("suspended") if each["kind"] == "Job")
+    owner = {"apiVersion": "batch/v1", "kind": "Job", "name": "tune", "uid": job["metadata"]["uid"]}
+    resumed = {**job, "spec": {**job["spec"], "suspend": False}, "status": {}}
+    warning = {
+        "apiVersion": "v1",
+        "kind": "Event",
+        "metadata": {"name": "tune.1", "namespace": "team-ba", "uid": "event-1"},
+        "involvedObject": {**owner, "namespace": "team-ba"},
+        "type": "Warning",
+        "reason": "FailedCreate",
+        "message": 'pods "tune-0" is forbidden: exceeded quota: cap',
+        "source": {"component": "job-controller"},
+    }
+    pods = [pod(f"tune-{each}", gpu=4, namespace="team-ba") for each in range(2)]
+    for each in pods:
+        each["metadata"] |= {"uid": each["metadata"]["name"], "ownerReferences": [owner]}
+    bound = [{**each, "spec": {**each["spec"], "nodeName": "large"}} for each in pods]
+    container = {"name": "main", "image": "trainer:3", "state": {"waiting": {"reason": "ImagePullBackOff"}}}
+    stuck = [{**each, "status": {"phase": "Pending", "containerStatuses": [container]}} for each in bound]
+    steps = [
+        ("ADDED", [node("small"), job, pod("tune-of-another", namespace="team-ba", node="small")]),
+        ("MODIFIED", [resumed]),
+        ("ADDED", [warning]),
+        ("ADDED", pods),
+        ("MODIFIED", [refused(each, NO_GPU) for each in pods]),
+        ("ADDED", [node("large", gpu=8)]),
+        ("MODIFIED", bound),
+        ("MODIFIED", stuck),
+        ("MODIFIED", [{**resumed, "status": {"conditions": [FAILED]}}]),
+        ("DELETED", [*stuck, resumed]),
+    ]
+    return [{"type": change, "object": each} for change, objects in steps for each in objects]
+
+
+@pytest.fixture
+def excerpt(tmp_path):
+    with observed(tmp_path, _life()) as cluster:
+        yield Excerpt(cluster, Ref("Job", "team-ba", "tune"))
+
+
+def test_the_story_of_a_deleted_job_has_every_stage(excerpt):
+    told = [
+        (each.text, each.findings[0].stage if each.findings else None) for each in story_of(excerpt).items
+    ]
+    assert told == [
+        ("Job tune wants 2 Pods, suspended", "controller"),
+        ("Job tune resumed", None),
+        (
+            'job-controller says of Job tune: FailedCreate: pods "tune-0" is forbidden: exceeded quota: cap',
+            "creation",
+        ),
+        ("2 Pods were created", None),
+        (
+            f"default-scheduler says of Pod tune-0: Unschedulable: {NO_GPU} (the same for 1 other Pod)",
+            "scheduling",
+        ),
+        ("2 Pods were bound to large", None),
+        (
+            "kubelet says of Pod tune-0: container main waits: ImagePullBackOff (the same for 1 other Pod)",
+            "startup",
+        ),
+        ("Job tune failed: DeadlineExceeded: too long", "controller"),
+        ("2 Pods were deleted", None),
+        ("Job tune deleted", None),
+    ]
+
+
+@pytest.mark.sampled(every=2)
+@pytest.mark.parametrize("unread", ["", "Job"], ids=["job was read", "only its Pods were read"])
+def test_the_route_for_a_deleted_job_has_all_its_pods(tmp_path, unread):
+    with (
+        observed(tmp_path, [each for each in _life() if each["object"]["kind"] != unread]) as cluster,
+        closing(Clusters(cluster.log.store, "observed", clock=lambda: cluster.clock, work=False)) as clusters,
+        TestClient(create_app(clusters), base_url="http://localhost") as client,
+    ):
+        url = "/ganger/v1/namespaces/team-ba/jobs/tune/history"
+        assert "2 Pods were deleted" in [
+            each["text"] for each in client.get(f"{url}?view=story").json()["items"]
+        ]
+        assert len(client.get(f"{url}?type=PodPlaced").json()["items"]) == 2
+        assert client.get(url.replace("tune", "other")).status_code == 404
+
+
+def test_a_pod_with_a_similar_name_is_not_in_its_history(excerpt):
+    assert excerpt.subjects == ["Job/team-ba/tune", "Pod/team-ba/tune-0", "Pod/team-ba/tune-1"]
+    assert [each.summary for each in excerpt.entries()][:2] == [
+        "Job tune wants 2 Pods, suspended",
+        "Job tune resumed",
+    ]

@@ -1,0 +1,289 @@
+"""The stage creation: each cause from the objects and from its Event, and what its remedies do."""
+
+import pytest
+
+from ganger.domain.creation.pod_security import ENFORCE
+from ganger.domain.findings.finding import Effect
+from ganger.domain.findings.phrase import Audience
+from support.questions.creating import CREATED, case_of, creation_findings, job, spec_of, thing
+
+GPU, GPUS = "nvidia.com/gpu", "requests.nvidia.com/gpu"
+TWO_GPUS = spec_of({GPU: "2"}, {GPU: "2"})
+EXCEEDED = f"exceeded quota: cap, requested: {GPUS}=2, used: {GPUS}=8, limited: {GPUS}=8"
+HOOK_DOWN = 'Internal error occurred: failed calling webhook "pods.example.com": connection refused'
+text = Audience("team").text
+
+
+def quota(hard, used=None, *, name="cap", **spec):
+    return thing("ResourceQuota", name, spec={"hard": hard, **spec}, status={"used": used or {}})
+
+
+def limit_range(kind="Container", **item):
+    return thing("LimitRange", "usual", spec={"limits": [{"type": kind, **item}]})
+
+
+def namespace(level):
+    made = thing("Namespace", "team", namespace="")
+    made["metadata"]["labels"] = {ENFORCE: level}
+    return made
+
+
+def pod_of(owner, number, spec=TWO_GPUS, *, phase="Running", **metadata):
+    made = thing("Pod", f"{owner}-{number}", spec={**spec, "nodeName": "n"}, status={"phase": phase})
+    reference = {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "name": owner,
+        "uid": f"uid-{owner}",
+        "controller": True,
+    }
+    made["metadata"] |= {"ownerReferences": [reference], **metadata}
+    return made
+
+
+def event(message):
+    about = {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "namespace": "team",
+        "name": "train",
+        "uid": "uid-train",
+    }
+    return thing(
+        "Event",
+        "train.1",
+        involvedObject=about,
+        type="Warning",
+        reason="FailedCreate",
+        message=f'Error creating: pods "train-" is forbidden: {message}',
+        source={"component": "job-controller"},
+        firstTimestamp=CREATED,
+        lastTimestamp=CREATED,
+    )
+
+
+def other(kind, api, **fields):
+    return thing(kind, "other", api=f"{api}.k8s.io/v1", namespace="", **fields)
+
+
+@pytest.fixture
+def found(tmp_path):
+    def findings(*objects):
+        with case_of(tmp_path, *objects) as case:
+            return creation_findings(case)
+
+    return findings
+
+
+def half_created(used="8", **metadata):
+    pods = [
+        pod_of("train", 0),
+        pod_of("train", 1),
+        pod_of("eval", 0, **metadata),
+        pod_of("eval", 1, **metadata),
+    ]
+    return [job(TWO_GPUS, 4), job(TWO_GPUS, name="eval"), *pods, quota({GPUS: "8"}, {GPUS: used})]
+
+
+def test_a_quota_is_told_with_its_figures_and_users(tmp_path):
+    with case_of(tmp_path, *half_created(), event(EXCEEDED)) as case:
+        [finding] = creation_findings(case)
+        assert [creation_findings(case.after(each.edits)) for each in finding.remedies] == [[], []]
+    assert (finding.status, finding.agrees, finding.said.by) == (Effect.BLOCKS, True, "job-controller")
+    assert list(
+        map(text, (finding.summary, *finding.clauses, *(each.phrase for each in finding.remedies)))
+    ) == [
+        "2 of its 4 Pods cannot be created",
+        "ResourceQuota cap allows 8 nvidia.com/gpu, and all are in use:",
+        "4 by this job, 4 by Job eval",
+        "raise requests.nvidia.com/gpu of ResourceQuota cap to 12",
+        "wait until Job eval has ended",
+    ]
+    patch = '{"spec":{"hard":{"requests.nvidia.com/gpu":"12"}}}'
+    assert finding.remedies[0].commands == (
+        f"kubectl patch resourcequota cap --type=merge -p '{patch}' -n team",
+    )
+
+
+def test_use_by_pods_that_were_not_read_stays_on_a_copy(tmp_path):
+    with case_of(tmp_path, job(TWO_GPUS), quota({GPUS: "8"}, {GPUS: "6"})) as case:
+        [finding] = creation_findings(case)
+        [after] = creation_findings(case.after(()))
+    assert text(finding.clauses[1]) == "6 by Pods that were not read"
+    assert text(finding.summary) == text(after.summary) == "1 of its 2 Pods cannot be created"
+
+
+def test_pods_that_are_being_deleted_will_free_a_quota(found):
+    [finding] = found(*half_created(deletionTimestamp="2026-01-01T00:00:30Z", deletionGracePeriodSeconds=30))
+    assert finding.status is Effect.WAITS
+
+
+def test_a_quota_for_pods_with_a_deadline_counts_only_those(found):
+    timed = {**TWO_GPUS, "activeDeadlineSeconds": 60}
+    [finding] = found(
+        job(timed), pod_of("a", 0, timed), pod_of("b", 0), quota({"pods": "2"}, scopes=["Terminating"])
+    )
+    assert text(finding.clauses[1]) == "1 by Job a"
+
+
+def test_several_quotas_are_raised_together(found):
+    [finding] = found(job(TWO_GPUS), quota({GPUS: "2"}), quota({"pods": "1"}, name="few"))
+    assert [text(each.phrase) for each in finding.remedies] == [
+        f"raise {GPUS} of ResourceQuota cap to 4 and pods of ResourceQuota few to 2"
+    ]
+
+
+def test_what_a_webhook_adds_to_a_pod_is_known_from_the_event(found):
+    [finding] = found(job(spec_of()), quota({GPUS: "8"}, {GPUS: "8"}), event(EXCEEDED))
+    assert (finding.status, finding.agrees) == (Effect.BLOCKS, None)
+
+
+def test_a_sidecar_that_a_webhook_adds_must_state_its_resources_too(found):
+    said = event("failed quota: cap: must specify limits.cpu for: proxy")
+    [finding] = found(job(spec_of(limits={"cpu": "1"})), quota({"limits.cpu": "9"}), said)
+    assert finding.status is Effect.BLOCKS
+    assert text(finding.clauses[1]) == "container proxy, which is added to the Pod, does not"
+
+
+CAUSES = [
+    ("quotaExceeded", TWO_GPUS, [quota({GPUS: "2"})], EXCEEDED, "allows 2 nvidia.com/gpu"),
+    (
+        "quotaNeedsResources",
+        TWO_GPUS,
+        [quota({"limits.cpu": "9"})],
+        "failed quota: cap: must specify limits.cpu for: main",
+        "counts limits.cpu",
+    ),
+    (
+        "limitRange",
+        spec_of(limits={"cpu": "4"}),
+        [limit_range(max={"cpu": "2"})],
+        "maximum cpu usage per Container is 2, but limit is 4",
+        "each container at most 2 cpu",
+    ),
+    (
+        "limitRange",
+        spec_of({"cpu": "2"}, {"cpu": "5"}),
+        [limit_range("Pod", maxLimitRequestRatio={"cpu": "2"})],
+        "cpu max limit to request ratio per Pod is 2",
+        "a ratio of 2.5",
+    ),
+    (
+        "invalidTemplate",
+        spec_of({"cpu": "2"}),
+        [limit_range(default={"cpu": "500m"})],
+        'Pod "a" is invalid: spec.containers[0].resources.requests: Invalid value',
+        "gives it the limit 500m",
+    ),
+    (
+        "serviceAccountMissing",
+        spec_of(serviceAccountName="runner"),
+        [thing("ServiceAccount", "default")],
+        'serviceaccount "runner" not found',
+        "ServiceAccount runner does not exist",
+    ),
+    (
+        "runtimeClassMissing",
+        spec_of(runtimeClassName="kata"),
+        [other("RuntimeClass", "node")],
+        'pod rejected: RuntimeClass "kata" not found',
+        "RuntimeClass kata does not exist",
+    ),
+    (
+        "priorityClassMissing",
+        spec_of(priorityClassName="high"),
+        [other("PriorityClass", "scheduling", value=1)],
+        "no PriorityClass with name high was found",
+        "PriorityClass high does not exist",
+    ),
+    (
+        "priorityMismatch",
+        spec_of(priority=5),
+        [other("PriorityClass", "scheduling", value=1, globalDefault=True)],
+        "the integer value of priority (5) must not be provided in pod spec",
+        "the default PriorityClass other has 1",
+    ),
+    (
+        "podSecurity",
+        spec_of(hostPID=True),
+        [namespace("baseline")],
+        'violates PodSecurity "baseline:latest": host namespaces',
+        "it forbids hostPID",
+    ),
+]
+
+
+@pytest.mark.parametrize(
+    ("cause", "spec", "objects", "message", "words"), CAUSES, ids=[row[0] for row in CAUSES]
+)
+class TestEachCause:
+    def test_the_objects_are_enough(self, found, cause, spec, objects, message, words):
+        [finding] = found(job(spec), *objects)
+        assert (finding.code, finding.status, finding.said) == (f"creation.{cause}", Effect.BLOCKS, None)
+        assert words in " ".join(map(text, finding.clauses))
+        assert [each.status for each in found(job(spec, suspend=True), *objects)] == [Effect.WOULD_BLOCK]
+
+    def test_the_event_is_enough(self, found, cause, spec, objects, message, words):
+        [finding] = found(job(spec), event(message))
+        assert (finding.code, finding.status) == (f"creation.{cause}", Effect.BLOCKS)
+        assert finding.said.message.endswith(message)
+
+    def test_its_remedies_lift_it_and_nothing_else_does(self, tmp_path, cause, spec, objects, message, words):
+        with case_of(tmp_path, job(spec), *objects, event(message)) as case:
+            [finding] = creation_findings(case)
+            left = [creation_findings(case.after(each.edits)) for each in finding.remedies if each.edits]
+            assert [each.needs_change for each in creation_findings(case.after(()))] == [True]
+        assert finding.agrees is True
+        assert left
+        assert not any(left)
+
+
+@pytest.mark.parametrize(
+    ("cause", "message"),
+    [
+        ("webhookFailed", HOOK_DOWN),
+        ("webhookDenied", f'admission webhook "pods.example.com" denied the request: {EXCEEDED}'),
+        ("policyDenied", "ValidatingAdmissionPolicy 'labels' with binding 'all' denied request: no team"),
+        ("refused", "the moon is full"),
+    ],
+)
+def test_what_only_an_event_shows_holds_until_a_pod_is_created(found, cause, message):
+    [finding] = found(job(TWO_GPUS), event(message))
+    assert (finding.code, finding.status, finding.agrees) == (f"creation.{cause}", Effect.BLOCKS, None)
+    assert not any(each.edits for each in finding.remedies)
+    assert (
+        found(job(TWO_GPUS), event(message), pod_of("train", 0, creationTimestamp="2026-01-01T00:01:00Z"))
+        == []
+    )
+
+
+def test_after_a_quota_was_raised_the_controller_has_to_try_again(found):
+    [finding] = found(job(TWO_GPUS), quota({GPUS: "16"}, {GPUS: "8"}), event(EXCEEDED))
+    assert finding.status is Effect.WAITS
+
+
+def test_a_job_with_all_of_its_pods_has_passed(found):
+    assert found(job(TWO_GPUS, 1), pod_of("train", 0), quota({GPUS: "0"}), event(HOOK_DOWN)) == []
+
+
+@pytest.mark.parametrize(
+    ("spec", "policy", "field"),
+    [
+        (spec_of({"cpu": "many"}), quota({"cpu": "1"}), "quantities must match"),
+        (spec_of(hostNetwork="yes"), quota({"cpu": "1"}), "hostNetwork"),
+        (TWO_GPUS, quota({"cpu": "many"}), "ResourceQuota cap: spec.hard.cpu: Invalid value: 'many'"),
+        (TWO_GPUS, limit_range(max={"cpu": "many"}), "LimitRange usual: spec.limits.max.cpu"),
+    ],
+)
+def test_what_cannot_be_read_is_told(found, spec, policy, field):
+    [finding] = found(job(spec), policy)
+    assert field in text(finding.clauses[0])
+    assert (finding.code, finding.status) == ("creation.notJudged", Effect.UNKNOWN)
+
+
+def test_a_namespace_that_is_being_deleted_takes_no_pods(found):
+    team = namespace("privileged")
+    assert found(job(TWO_GPUS), team) == []
+    team["metadata"]["deletionTimestamp"] = CREATED
+    [finding] = found(job(TWO_GPUS), team)
+    assert (finding.code, finding.status) == ("creation.namespaceTerminating", Effect.BLOCKS)

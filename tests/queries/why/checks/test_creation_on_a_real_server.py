@@ -1,0 +1,286 @@
+"""What ganger predicts for the creation of Pods is what a real kube-apiserver does."""
+
+import re
+from collections import Counter
+from random import Random
+
+import pytest
+
+from ganger.domain.creation.pod_security import ENFORCE, violations
+from ganger.domain.findings.finding import Quoted
+from ganger.live.creation.refusals import creation_refusal
+from support.api_servers.real_api_server import needs_assets, real_api_server, wait_until
+from support.questions.creating import case_of, creation_findings, job, spec_of
+from support.suite.rounds import rounds
+
+pytestmark = needs_assets
+
+GPU, PAGES = "nvidia.com/gpu", "hugepages-2Mi"
+STEPS = {"cpu": ("0", "250m", "500m", "1", "2", "4"), "memory": ("0", "64Mi", "100M", "256Mi", "1Gi", "2Gi")}
+HARD = {
+    **dict.fromkeys(("cpu", "requests.cpu", "limits.cpu"), ("1500m", "4", "10")),
+    **dict.fromkeys(("memory", "requests.memory", "limits.memory"), ("500M", "2Gi", "6Gi")),
+    **dict.fromkeys(("pods", "count/pods", f"requests.{GPU}", f"limits.{GPU}"), ("0", "3", "5")),
+    **dict.fromkeys((PAGES, f"requests.{PAGES}", "limits.ephemeral-storage"), ("4Mi", "10Mi")),
+}
+CLUSTER_WIDE = {
+    "/apis/scheduling.k8s.io/v1/priorityclasses": {"metadata": {"name": "high"}, "value": 9},
+    "/apis/node.k8s.io/v1/runtimeclasses": {
+        "metadata": {"name": "heavy"},
+        "handler": "heavy",
+        "overhead": {"podFixed": {"cpu": "250m", "memory": "64Mi"}},
+    },
+}
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    """Without controllers: that of quotas would count behind the API server, and make it inexact."""
+    with real_api_server(tmp_path_factory.mktemp("real")) as server:
+        for path, manifest in CLUSTER_WIDE.items():
+            server.post(path, manifest)
+        yield server
+
+
+def _container(random, name):
+    resources = {"requests": {}, "limits": {}}
+    for resource, steps in STEPS.items():
+        for side, step in zip(resources, sorted(random.choices(range(5), (1, 6, 6, 4, 2), k=2)), strict=True):
+            if random.random() < 0.75:
+                resources[side][resource] = steps[step]
+    if random.random() < 0.1:  # above most default limits
+        resources = {"requests": {resource: steps[-1] for resource, steps in STEPS.items()}, "limits": {}}
+    for resource, amount in ((GPU, "2"), (PAGES, "4Mi"), ("ephemeral-storage", "3Mi")):
+        if random.random() < 0.2:
+            resources["limits"][resource] = amount
+    return {"name": name, "image": "i", "resources": resources}
+
+
+def _spec(random):
+    spec = {
+        "restartPolicy": "Never",
+        "containers": [_container(random, f"c{n}") for n in range(random.choice((1, 1, 2)))],
+    }
+    spec["initContainers"] = [
+        _container(random, f"i{n}") | random.choice(({}, {"restartPolicy": "Always"}))
+        for n in range(random.choice((0, 0, 1, 2)))
+    ]
+    term = {"topologyKey": "zone", "namespaces": ["other"]}
+    extras = {
+        "activeDeadlineSeconds": 60,
+        "priorityClassName": "high",
+        "runtimeClassName": "heavy",
+        "affinity": {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}},
+    }
+    return spec | {field: value for field, value in extras.items() if random.random() < 0.3}
+
+
+def _limit_ranges(random):
+    """Only one has defaults: of several, the API server takes any."""
+    for kind in ("Container", "Pod"):
+        item = {"type": kind}
+        for resource, steps in STEPS.items():
+            rules = ("min", "defaultRequest", "default", "max") if kind == "Container" else ("min", "max")
+            chosen = sorted(
+                [
+                    random.choice((1, 1, 2)),
+                    *random.choices(range(2, 6), k=len(rules) - 2),
+                    random.choice((3, 5, 5)),
+                ]
+            )
+            for rule, step in zip(rules, chosen, strict=True):
+                if random.random() < 0.3:
+                    item.setdefault(rule, {})[resource] = steps[step]
+            if random.random() < 0.15 and resource not in item.get("min", {}):
+                item.setdefault("maxLimitRequestRatio", {})[resource] = random.choice(("1", "2", "2.5"))
+        if random.random() < 0.5:
+            yield {"metadata": {"name": kind.lower()}, "spec": {"limits": [item]}}
+
+
+def _quotas(random):
+    for number in range(random.choice((0, 1, 1, 2, 2, 3))):
+        spec, names = {}, list(HARD)
+        if random.random() < 0.4:
+            scope = random.choice(
+                (
+                    "Terminating",
+                    "NotTerminating",
+                    "BestEffort",
+                    "NotBestEffort",
+                    "CrossNamespacePodAffinity",
+                    *["PriorityClass"] * 3,
+                )
+            )
+            names = (
+                ["pods", "count/pods"]
+                if scope == "BestEffort"
+                else [name for name in HARD if not re.search("huge|storage", name)]
+            )
+            spec = {"scopes": [scope]}
+            if scope == "PriorityClass":
+                operator = random.choice(("In", "NotIn", "Exists", "DoesNotExist"))
+                values = ["high"] if operator.endswith("In") else []
+                spec = {
+                    "scopeSelector": {
+                        "matchExpressions": [{"scopeName": scope, "operator": operator, "values": values}]
+                    }
+                }
+        hard = {name: random.choice(HARD[name]) for name in random.sample(names, 2)}
+        yield {"metadata": {"name": f"q{number}"}, "spec": {**spec, "hard": hard}}
+
+
+def _prepare(server, name, limit_ranges=(), quotas=(), labels=None):
+    server.post("/api/v1/namespaces", {"metadata": {"name": name, "labels": labels}})
+    server.post(f"/api/v1/namespaces/{name}/limitranges", *limit_ranges)
+    server.post(f"/api/v1/namespaces/{name}/resourcequotas", *quotas)
+    for quota in quotas:
+        hard = quota["spec"]["hard"]
+        server.client.patch(
+            f"/api/v1/namespaces/{name}/resourcequotas/{quota['metadata']['name']}/status",
+            json={"status": {"hard": hard, "used": dict.fromkeys(hard, "0")}},
+            headers={"Content-Type": "application/merge-patch+json"},
+        ).raise_for_status()
+
+
+def _refusal(server, namespace, spec, **params):
+    """The server's message; None if it has created the Pod."""
+    pod = {"metadata": {"generateName": "pod-"}, "spec": spec}
+    reply = server.client.post(f"/api/v1/namespaces/{namespace}/pods", json=pod, params=params)
+    return None if reply.is_success else reply.json()["message"]
+
+
+def _code(message):
+    return creation_refusal(Quoted(by="", reason="FailedCreate", message=message, since=0, last=0)).code
+
+
+def _listed(server, *paths):
+    for path in paths:
+        found = server.client.get(path).json()
+        kind = {"apiVersion": found["apiVersion"], "kind": found["kind"].removesuffix("List")}
+        yield from (kind | item for item in found["items"])
+
+
+def _refused_count(finding):
+    number = re.search(r"\d+", finding.summary[0])
+    return int(number[0])
+
+
+def test_seeded_quotas_limit_ranges_and_templates(server, tmp_path):
+    randoms = {f"seed-{seed}": Random(seed) for seed in range(rounds(30, ci=200))}
+    for name, random in randoms.items():
+        _prepare(server, name, list(_limit_ranges(random)), list(_quotas(random)))
+    # Admission reads from caches, which get changes in order. When it knows the last one, it knows all.
+    limits = {"metadata": {"name": "l"}, "spec": {"limits": [{"type": "Container", "max": {"cpu": "1"}}]}}
+    _prepare(server, "last", [limits], [{"metadata": {"name": "q"}, "spec": {"hard": {"limits.cpu": "0"}}}])
+    probe = spec_of(runtimeClassName="heavy", priorityClassName="high")
+    wait_until(lambda: "exceeded" in (_refusal(server, "last", probe, dryRun="All") or ""), "quotas count")
+
+    outcomes, wrong = Counter(), []
+    for name, random in randoms.items():
+        for _ in range(2):
+            _refusal(server, name, _spec(random))
+        spec, count = _spec(random), random.randint(2, 5)
+        paths = [f"/api/v1/namespaces/{name}/{kind}" for kind in ("limitranges", "resourcequotas", "pods")]
+        objects = _listed(server, *paths, *CLUSTER_WIDE)
+        with case_of(tmp_path, job(spec, count, namespace=name), *objects, namespace=name) as case:
+            predicted = {each.code: _refused_count(each) for each in creation_findings(case)}
+        messages = list(filter(None, (_refusal(server, name, spec) for _ in range(count))))
+        codes = set(map(_code, messages))
+        if max(predicted.values(), default=0) != len(messages) or not codes <= predicted.keys():
+            wrong.append((name, predicted, messages, spec))
+        outcomes.update(codes or ["created"])
+        outcomes["some created"] += 0 < len(messages) < count
+    assert wrong == []
+    causes = ("quotaExceeded", "quotaNeedsResources", "limitRange", "invalidTemplate")
+    every = {"created", "some created", *(f"creation.{cause}" for cause in causes)}
+    assert set(+outcomes) >= rounds({"created", "creation.quotaExceeded"}, ci=every), outcomes
+
+
+def test_pod_security(server):
+    safe = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
+    of_pod = {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}}
+    of_pods = [
+        {"hostIPC": True},
+        {"hostNetwork": True},
+        {"securityContext": {}},
+        {"securityContext": of_pod | {"sysctls": [{"name": "net.ipv4.tcp_rmem", "value": "1"}]}},
+        {"securityContext": of_pod | {"sysctls": [{"name": "kernel.msgmax", "value": "1"}]}},
+        {"volumes": [{"name": "v", "hostPath": {"path": "/data"}}]},
+        {"volumes": [{"name": "v", "nfs": {"server": "nfs.example.com", "path": "/data"}}]},
+        {"volumes": [{"name": "v", "emptyDir": {}}]},
+        {"volumes": [{"name": "v", "image": {"reference": "i"}}]},
+    ]
+    contexts = [
+        {},
+        {"privileged": True, "allowPrivilegeEscalation": True},
+        {"runAsUser": 0},
+        {"runAsNonRoot": False},
+        {"capabilities": {}},
+        *(
+            {"capabilities": {"drop": ["ALL"], "add": [each]}}
+            for each in ("IPC_LOCK", "KILL", "NET_BIND_SERVICE")
+        ),
+        *({field: {"type": "Unconfined"}} for field in ("seccompProfile", "appArmorProfile")),
+        *({"seLinuxOptions": each} for each in ({"type": "container_t"}, {"type": "spc_t"}, {"user": "u"})),
+    ]
+    for level in ("baseline", "restricted"):
+        _prepare(server, level, labels={ENFORCE: level})
+        for fields, context in [*((each, {}) for each in of_pods), *(({}, each) for each in contexts)]:
+            spec = spec_of(securityContext=of_pod) | fields
+            spec["containers"][0]["securityContext"] = safe | context
+            message = _refusal(server, level, spec)
+            assert (message and _code(message)) == (
+                "creation.podSecurity" if violations(spec, level) else None
+            ), (spec, message)
+
+
+@pytest.mark.parametrize(
+    ("fields", "cause"),
+    [
+        ({"runtimeClassName": "kata"}, "runtimeClassMissing"),
+        ({"priorityClassName": "low"}, "priorityClassMissing"),
+        ({"priority": 5}, "priorityMismatch"),
+        ({"preemptionPolicy": "Never"}, "priorityMismatch"),
+        ({"nodeSelector": {"a b": "c"}}, "invalidTemplate"),
+    ],
+)
+def test_a_template_that_is_refused_anywhere(server, tmp_path, fields, cause):
+    with case_of(tmp_path, job(spec_of(**fields)), *_listed(server, *CLUSTER_WIDE)) as case:
+        [finding] = creation_findings(case)
+    assert finding.code == _code(_refusal(server, "default", spec_of(**fields))) == f"creation.{cause}"
+
+
+def test_the_words_of_an_admission_policy(server):
+    _prepare(server, "closed")
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
+    policy = {
+        "matchConstraints": {"resourceRules": [rule]},
+        "validations": [{"expression": "request.namespace != 'closed'"}],
+    }
+    binding = {"policyName": "p", "validationActions": ["Deny"]}
+    for plural, spec in (("policies", policy), ("policybindings", binding)):
+        path = f"/apis/admissionregistration.k8s.io/v1/validatingadmission{plural}"
+        server.post(path, {"metadata": {"name": "p"}, "spec": spec})
+    wait_until(lambda: _refusal(server, "closed", spec_of(), dryRun="All"), "the policy counts")
+    assert _code(_refusal(server, "closed", spec_of())) == "creation.policyDenied"
+
+
+def test_the_event_of_a_real_job_controller_agrees(tmp_path):
+    with real_api_server(tmp_path, controllers="job,resourcequota,serviceaccount", scheduler=True) as server:
+        team = "/api/v1/namespaces/team"
+        _prepare(server, "team", quotas=[{"metadata": {"name": "cap"}, "spec": {"hard": {"pods": "0"}}}])
+        wait_until(
+            lambda: "exceeded" in (_refusal(server, "team", spec_of(), dryRun="All") or ""), "quotas count"
+        )
+        server.post("/apis/batch/v1/namespaces/team/jobs", job(spec_of()) | {"metadata": {"name": "train"}})
+        server.post("/api/v1/namespaces/default/pods", {"metadata": {"name": "alone"}, "spec": spec_of()})
+        wait_until(lambda: "FailedCreate" in server.client.get(f"{team}/events").text, "the Job is refused")
+        wait_until(lambda: "Unschedulable" in server.client.get("/api/v1/pods").text, "the scheduler runs")
+        objects = list(_listed(server, f"{team}/events", f"{team}/resourcequotas", "/apis/batch/v1/jobs"))
+    with case_of(tmp_path, *objects) as case:
+        [finding] = creation_findings(case)
+    assert (finding.code, finding.agrees, finding.said.by) == (
+        "creation.quotaExceeded",
+        True,
+        "job-controller",
+    )

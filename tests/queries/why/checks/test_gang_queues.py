@@ -1,0 +1,236 @@
+"""The queues of Volcano and KAI, and their own rules of placement."""
+
+import json
+
+import pytest
+
+from ganger.domain.quota.gang_queues import GangQueue, GangQueues, QueuedGang
+from ganger.domain.quota.volcano import shares
+from ganger.queries.quota.gang_queues import kai_queues, volcano_queues
+from support.paths import TESTS
+from support.questions.asking import answer, case_of, codes
+
+TRAIN, GPU = "PodGroup/default/train", "nvidia.com/gpu"
+VOLCANO, KAI = "scheduling.volcano.sh/v1beta1", "scheduling.run.ai/v2"
+
+
+def saved(name, without=""):
+    items = json.loads((TESTS / "saved_clusters" / "gangs" / f"{name}.json").read_text())["items"]
+    return [each for each in items if each["kind"] != without]
+
+
+def named(found, name):
+    return next(each for each in found if each["metadata"]["name"] == name)
+
+
+def made(version, kind, name, spec, status=None):
+    metadata = {"name": name, "uid": f"{kind}-{name}", "creationTimestamp": "2026-12-17T07:00:00Z"}
+    if kind in ("Pod", "PodGroup"):
+        metadata["namespace"] = "default"
+    return {"apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec, "status": status or {}}
+
+
+NODE = made("v1", "Node", "n1", {}, {"allocatable": {"cpu": "32", "pods": "110", GPU: "8"}})
+
+
+def member(group, gpus, scheduler, annotation, *, runs):
+    spec = {
+        "containers": [{"name": "c", "resources": {"requests": {GPU: str(gpus)}}}],
+        "schedulerName": scheduler,
+    }
+    status = {"phase": "Running" if runs else "Pending"}
+    pod = made("v1", "Pod", f"{group}-0", spec | ({"nodeName": "n1"} if runs else {}), status)
+    pod["metadata"]["annotations"] = {annotation: group}
+    return pod
+
+
+def volcano_gang(name, queue, gpus, phase):
+    spec = {"minMember": 1, "queue": queue, "minResources": {GPU: str(gpus)}}
+    pod = member(name, gpus, "volcano", "scheduling.k8s.io/group-name", runs=phase == "Running")
+    return [made(VOLCANO, "PodGroup", name, spec, {"phase": phase}), *([] if phase == "Pending" else [pod])]
+
+
+def volcano_queue(name, state="Open", **spec):
+    return made(VOLCANO, "Queue", name, spec, {"state": state})
+
+
+def volcano(*queues, phase="Pending"):
+    return [NODE, *queues, *volcano_gang("old", "a", 3, "Running"), *volcano_gang("train", "a", 2, phase)]
+
+
+def kai_queue(name, parent="", **gpu):
+    return made(KAI, "Queue", name, {"parentQueue": parent, "resources": {"gpu": gpu}})
+
+
+def kai(*queues, preemptibility="preemptible"):
+    found = [NODE, *queues]
+    for name, gpus in (("old", 3), ("train", 2)):
+        spec = {"minMember": 1, "queue": "a", "preemptibility": preemptibility}
+        found.append(made(f"{KAI}alpha2", "PodGroup", name, spec))
+        found.append(member(name, gpus, "kai-scheduler", "pod-group-name", runs=name == "old"))
+    return found
+
+
+FOUR = {GPU: "4"}
+HELD = {
+    "capability": (
+        volcano(volcano_queue("a", capability=FOUR)),
+        "Queue a may use 4 nvidia.com/gpu (spec.capability); 3 in use, it needs 2 more; held by PodGroup old",
+    ),
+    "capability, once it is enqueued": (
+        volcano(volcano_queue("a", capability=FOUR), phase="Inqueue"),
+        "use 4",
+    ),
+    "an idle guarantee": (
+        volcano(volcano_queue("a"), volcano_queue("b", guarantee={"resource": FOUR})),
+        "may use 4 nvidia.com/gpu: the rest is guaranteed to Queue b",
+    ),
+    "a parent": (
+        volcano(volcano_queue("a", parent="p"), volcano_queue("p", capability=FOUR)),
+        "Queue p, above its queue a, may use 4",
+    ),
+    "pending Pods of another queue": (
+        [
+            *volcano(volcano_queue("a"), volcano_queue("b"), phase="Inqueue"),
+            *volcano_gang("big", "b", 9, "Inqueue"),
+        ],
+        "may use 4 nvidia.com/gpu, its share by spec.weight beside Queue b",
+    ),
+    "closed": (volcano(volcano_queue("a", "Closed")), "Queue a is not open: its state is Closed"),
+    "missing": (volcano(volcano_queue("b")), "Queue a does not exist"),
+    "KAI: limit": (
+        kai(kai_queue("a", limit=4.5)),
+        "Queue a may use 4.5 gpu (spec.resources.gpu.limit); 3 in use",
+    ),
+    "KAI: an absent limit is 0": (kai(kai_queue("a", "p", limit=-1), kai_queue("p")), "a, may use 0 gpu"),
+    "KAI: quota": (
+        kai(kai_queue("a", limit=-1, quota=4), preemptibility="non-preemptible"),
+        "(spec.resources.gpu.quota) for jobs that are not preemptible",
+    ),
+    "KAI: no leaf": (kai(kai_queue("a", limit=-1), kai_queue("b", "a")), "has queues below it"),
+    "KAI: no parent": (kai(kai_queue("a", "p", limit=-1)), "Queue p, the parent of a, does not exist"),
+}
+
+
+@pytest.mark.sampled(every=3)
+@pytest.mark.parametrize(("objects", "words"), HELD.values(), ids=HELD)
+def test_a_queue_that_holds_a_gang_is_named(objects, words):
+    told = answer(objects, TRAIN, forks=20)
+    [(code, status)] = [each for each in codes(told) if each[0].startswith("queue.")]
+    assert (code, status) == codes(told)[0] == (code, "blocks")
+    assert words in told.findings[0].text
+    assert words in told.cause.text
+    assert ("assumed: " in told.cause.text) is (code == "queue.overLimit")
+    assert "quota" not in told.not_judged
+    assert told.would_help
+    assert not any(each.proved for each in told.would_help)
+
+
+@pytest.mark.parametrize(
+    "objects",
+    [
+        volcano(volcano_queue("a", capability={GPU: "5", "cpu": "0"})),
+        volcano(volcano_queue("a"), volcano_queue("idle", weight=100), phase="Inqueue"),
+        kai(kai_queue("a", limit=5, quota=0)),
+    ],
+)
+def test_a_gang_within_its_limits_is_not_said_to_exceed_them(objects):
+    assert not {"queue.overLimit", "queue.unusable"} & dict(codes(answer(objects, TRAIN))).keys()
+
+
+@pytest.mark.parametrize(
+    "objects",
+    [
+        volcano(volcano_queue("a", capability={GPU: "many"})),
+        volcano(volcano_queue("a", parent="b"), volcano_queue("b", parent="a")),
+        kai(kai_queue("a", limit=-2)),
+    ],
+)
+def test_a_wrong_queue_is_not_judged(objects):
+    assert ("queue.unreadable", "unknown") in codes(answer(objects, TRAIN))
+
+
+def test_what_one_queue_does_not_want_goes_to_the_others_by_weight():
+    queues = {name: GangQueue(name, weight=weight) for name, weight in (("a", 1), ("b", 2), ("c", 3))}
+    gangs = {name: QueuedGang(name, name, name, pending={GPU: 1 if name == "c" else 99}) for name in queues}
+    assert shares(GangQueues(queues, gangs, {GPU: 10}), GPU) == {"a": 3, "b": 6, "c": 1}
+
+
+@pytest.mark.parametrize(
+    ("listed", "objects"),
+    [
+        (volcano_queues, volcano(volcano_queue("a", capability=FOUR, deserved={GPU: "2"}))),
+        (kai_queues, kai(kai_queue("a", limit=4, quota=2))),
+    ],
+)
+def test_the_figures_of_a_queue(listed, objects):
+    with case_of(objects, TRAIN) as case:
+        [queue] = listed(case.state, case.manifests_at).queues
+    gpus = queue.figures[0]
+    assert (gpus.quota, gpus.limit, gpus.used, gpus.borrowed, gpus.waiting) == ("2", "4", "3", "1", "2")
+    assert [each.job for each in (*queue.holders, *queue.waiters)] == ["PodGroup/default/old", TRAIN]
+
+
+@pytest.mark.parametrize(
+    ("name", "subject", "words"),
+    [
+        (
+            "kai-topology-alias",
+            TRAIN,
+            "0/2 racks fit: 2 Insufficient nvidia.com/gpu (best: r0, 1 free, 2 needed)",
+        ),
+        ("kai-minimum-zero", "CompositePodGroup/default/train", "requests 2 nvidia.com/gpu"),
+        ("volcano-task-minimum", TRAIN, "train-master-0 does not fit"),
+        ("volcano-topology", TRAIN, "0/2 HyperNodes fit"),
+        ("kai-gpu-fraction", TRAIN, "a part of a GPU (gpu-fraction: 0.5)"),
+    ],
+)
+def test_a_gang_is_placed_by_the_rules_of_its_scheduler(name, subject, words):
+    told = answer(saved(name), subject)
+    assert (told.findings[0].status, told.not_judged) == ("blocks", ())
+    assert words in told.finding
+
+
+def test_a_subgroup_without_a_minimum_does_not_hold_its_gang():
+    found = saved("kai-minimum-zero")
+    named(found, "n1")["status"]["allocatable"][GPU] = "2"
+    assert "1 Pod fits on n1" in answer(found, "CompositePodGroup/default/train").finding
+
+
+def test_a_higher_tier_joins_hyper_nodes():
+    found = saved("volcano-topology")
+    members = [{"type": "HyperNode", "selector": {"exactMatch": {"name": name}}} for name in ("r0", "r1")]
+    found.append(made("topology.volcano.sh/v1alpha1", "HyperNode", "spine", {"tier": 2, "members": members}))
+    assert "0/2 HyperNodes fit" in answer(found, TRAIN).finding
+    named(found, "train")["spec"]["networkTopology"]["highestTierAllowed"] = 2
+    told = answer(found, TRAIN)
+    assert (codes(told)[0][1], told.not_judged) == ("waits", ())
+
+
+def test_a_node_outside_the_hyper_nodes_is_no_tested_remedy():
+    found = [each for each in saved("volcano-topology") if each["metadata"]["name"] not in ("n2", "n4")]
+    assert not any(each.proved for each in answer(found, TRAIN, forks=30).would_help if "add" in each.change)
+
+
+@pytest.mark.parametrize(
+    ("name", "without", "unread"),
+    [
+        ("kai-topology-alias", "Topology", "Topology"),
+        ("volcano-topology", "HyperNode", "spec.networkTopology"),
+    ],
+)
+def test_a_topology_that_was_not_read_is_not_judged(name, without, unread):
+    told = answer(saved(name, without), TRAIN, forks=50)
+    assert (told.not_judged[0], told.agrees, told.proof, told.would_help) == (unread, None, None, ())
+
+
+def test_a_shared_gpu_with_room_is_not_judged():
+    found = saved("kai-gpu-fraction")
+    sharing = named(found, "dns")
+    sharing["spec"]["schedulerName"], sharing["metadata"]["annotations"] = (
+        "kai-scheduler",
+        {"gpu-fraction": "0.5"},
+    )
+    assert answer(found, TRAIN).not_judged[0] == "annotation gpu-fraction"
+    sharing["metadata"]["annotations"]["gpu-fraction"] = "0.6"
+    assert "No shared GPU has room" in answer(found, TRAIN).finding

@@ -1,0 +1,116 @@
+"""The causes for which a real Kueue held a job are named, and their remedies are tested."""
+
+import gzip
+import json
+import re
+
+import pytest
+
+from support.commands.cli_world import Ganger
+from support.objects.job_objects import batch_job, pod
+from support.paths import TESTS
+from support.questions.asking import answer, codes
+
+NAMED = TESTS / "saved_clusters" / "quota" / "named"
+NO_CHANGE_ON_A_COPY = {"admission-check-pending"}
+
+
+def objects_of(name, file="after"):
+    return json.loads(gzip.decompress((NAMED / name / f"{file}.json.gz").read_bytes()))["items"]
+
+
+@pytest.mark.sampled(every=9)
+@pytest.mark.parametrize("file", ["after", "after-v1beta1"])
+@pytest.mark.parametrize("folder", sorted(NAMED.glob("*/")), ids=lambda folder: folder.name)
+def test_a_recorded_cause(folder, file, capsys, monkeypatch):
+    truth = json.loads((folder / "truth.json").read_text())
+    words = ("why", truth["probe"], "-n", truth["namespace"], "-f", str(folder / f"{file}.json.gz"))
+    level = "1" if file == "after" else "0"
+    told = json.loads(Ganger(capsys, monkeypatch)(*words, "--level", level, "-o", "json")[1])
+    holding = [each for each in told["findings"] if each["status"] in ("blocks", "waits")]
+    if not truth.get("must"):
+        assert [each for each in holding if each["stage"] == "queue"] == []
+        return
+    text = " ".join(" ".join((each["text"], *each["objects"])) for each in holding)
+    assert [each for each in truth["must"] if not re.search(each, text, re.IGNORECASE)] == [], text
+    if level == "1" and folder.name not in NO_CHANGE_ON_A_COPY:
+        assert any(each["proved"] for each in told["wouldHelp"]), told["wouldHelp"]
+
+
+def test_a_remedy_says_whom_it_preempts():
+    told = answer(objects_of("priority-without-preemption"), "Job/n10/train", forks=50)
+    [found] = [each for each in told.would_help if "withinClusterQueue" in each.change]
+    assert found.proved
+    assert found.change.endswith("(preempts Job old)")
+
+
+def test_more_quota_is_not_enough_without_nodes_of_the_flavor():
+    told = answer(objects_of("quota-and-flavor-nodes-short"), "Job/n34/train", forks=50)
+    raised = next(each for each in told.would_help if each.kind == "raiseQuota")
+    assert not raised.proved
+    assert "room" in raised.remains
+
+
+def test_the_admission_names_the_victims():
+    told = answer(objects_of("preempts-newest", "before"), "Job/n41/train")
+    assert told.admission.outcome == "preempts"
+    assert ["old" in each and "older" not in each for each in told.admission.victims] == [True]
+
+
+def test_an_unknown_policy_is_not_judged():
+    objects = objects_of("own-queue-full")
+    for each in objects:
+        if each["kind"] == "ClusterQueue":
+            each["spec"]["queueingStrategy"] = "Lottery"
+    told = answer(objects, "Job/n02/train")
+    assert ("queue.notJudged", "unknown") in codes(told)
+    assert told.admission is None
+    assert "insufficient unused quota" in told.findings[0].said.message
+
+
+def test_the_headline_has_the_cause():
+    assert (
+        answer(objects_of("own-queue-full"), "Job/n02/train").findings[0].summary == "its queue lacks quota"
+    )
+
+
+def test_cohorts_in_a_cycle_are_not_judged():
+    objects = objects_of("lent-no-reclaim")
+    for name, parent in (("n04-org", "top"), ("top", "n04-org")):
+        metadata = {"name": name, "uid": name, "creationTimestamp": "2026-12-25T18:00:00Z"}
+        cohort = {"apiVersion": "kueue.x-k8s.io/v1beta2", "kind": "Cohort", "metadata": metadata}
+        objects.append(cohort | {"spec": {"parentName": parent}})
+    told = answer(objects, "Job/n04/train")
+    [doubt] = [each for each in told.findings if each.code == "queue.notJudged"]
+    assert "cycle of cohorts: n04-org > top > n04-org" in doubt.text
+    assert "insufficient unused quota" in doubt.said.message
+    assert told.admission is None
+
+
+@pytest.mark.parametrize("phase", ["Running", "Pending"])
+def test_a_holder_is_pointed_out_if_none_of_its_pods_runs(phase):
+    objects = objects_of("lent-no-reclaim")
+    for each in objects:
+        if each["kind"] == "Pod":
+            each["status"] = {"phase": phase}
+    [holder] = [each for each in answer(objects, "Job/n04/train").findings[0].clauses if "old holds" in each]
+    assert holder.endswith("but none of its Pods runs") == (phase == "Pending")
+
+
+def test_why_says_that_it_stopped_early(monkeypatch):
+    monkeypatch.setattr("ganger.domain.quota.cycles.MOST_STEPS", -1)
+    told = answer(objects_of("preempts-newest", "before"), "Job/n41/train")
+    assert told.admission is None
+    assert any("ganger stopped before" in each.text for each in told.findings)
+
+
+def test_an_admitted_workload_without_a_job_lacks_only_that():
+    told = answer([*objects_of("greedy-pod-sets"), pod("other", batch_job())], "PodGroup/n29/train")
+    assert "Kueue has admitted it, but no job was found" in told.findings[0].text
+    assert told.admission.outcome == "admitted"
+
+
+def test_the_node_selector_of_a_flavor_is_not_offered_for_removal():
+    told = answer(objects_of("quota-and-flavor-nodes-short"), "Job/n34/train", forks=400)
+    assert "addNodes" in {each.kind for each in told.would_help}
+    assert not [each.change for each in told.would_help if "nodeSelector" in each.change]

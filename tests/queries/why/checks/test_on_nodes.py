@@ -1,0 +1,399 @@
+"""The special causes of scheduling, and the stages binding and startup."""
+
+import pytest
+
+from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.findings.shown import shown_finding
+from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.runner import findings_of
+from support.running.observed import added, observed
+
+GPU = "nvidia.com/gpu"
+START = "2026-01-01T10:00:00Z"
+NO_GPU = {
+    "type": "PodScheduled",
+    "status": "False",
+    "reason": "Unschedulable",
+    "message": f"0/1 nodes are available: 1 Insufficient {GPU}.",
+}
+
+
+def made(kind, name, version="v1", **fields):
+    metadata = {"name": name, "uid": f"uid-{name}", "creationTimestamp": START, **fields.pop("metadata", {})}
+    if kind not in ("Node", "StorageClass"):
+        metadata["namespace"] = "team"
+    return {"apiVersion": version, "kind": kind, "metadata": metadata, **fields}
+
+
+def node(name="n1", gpus=8, capacity=None, ready="True"):
+    def amounts(count):
+        return {"cpu": "64", "pods": "110", **({} if count is None else {GPU: str(count)})}
+
+    status = {"allocatable": amounts(gpus), "capacity": amounts(capacity or gpus)}
+    return made("Node", name, status={**status, "conditions": [{"type": "Ready", "status": ready}]})
+
+
+def labelled(manifest, key):
+    return {**manifest, "metadata": {**manifest["metadata"], "labels": {key: "true"}}}
+
+
+def spec_of(resource=GPU, **more):
+    resources = {"requests": {resource: "4"}, "limits": {resource: "4"}}
+    return {"containers": [{"name": "main", "image": "app:1", "resources": resources}], **more}
+
+
+def job(*statuses, name="train", spec=None, size=None, **more):
+    """A Job with one Pod for each status. `on` in a status is its node."""
+    spec, size = spec or spec_of(), size or len(statuses)
+    owner = {"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": f"uid-{name}", "controller": True}
+    objects = [
+        made(
+            "Job",
+            name,
+            "batch/v1",
+            spec={"parallelism": size, "completions": size, "template": {"spec": spec}, **more},
+        )
+    ]
+    for index, given in enumerate(statuses):
+        where = {"nodeName": given["on"]} if "on" in given else {}
+        status = {key: value for key, value in given.items() if key != "on"}
+        objects.append(
+            made(
+                "Pod",
+                f"{name}-{index}",
+                metadata={"ownerReferences": [owner]},
+                spec={**spec, **where},
+                status=status,
+            )
+        )
+    return objects
+
+
+def event(reason, message, by="kubelet", about="train-0", kind="Pod", second=1, count=1):
+    time = f"2026-01-01T10:00:{second:02}Z"
+    return made(
+        "Event",
+        f"{about}.{second}",
+        involvedObject={
+            "apiVersion": "v1",
+            "kind": kind,
+            "namespace": "team",
+            "name": about,
+            "uid": f"uid-{about}",
+        },
+        type="Warning" if reason.startswith("Failed") or reason.endswith("Failed") else "Normal",
+        reason=reason,
+        message=message,
+        source={"component": by},
+        count=count,
+        firstTimestamp=time,
+        lastTimestamp=time,
+    )
+
+
+def on_node(state, phase="Pending", field="containerStatuses", name="main", **more):
+    container = {"name": name, "image": "app:1", "state": state, **more}
+    return {"on": "n1", "phase": phase, "startTime": START, field: [container]}
+
+
+def waiting(reason, message=""):
+    return on_node({"waiting": {"reason": reason, "message": message}})
+
+
+def crashing(began="10:00:00", ended="10:00:05", reason="Error", **more):
+    times = {"startedAt": f"2026-01-01T{began}Z", "finishedAt": f"2026-01-01T{ended}Z"}
+    last = {"terminated": {"exitCode": 1, "reason": reason, **times}}
+    return on_node(
+        {"waiting": {"reason": "CrashLoopBackOff"}},
+        **{"phase": "Running", **more},
+        lastState=last,
+        restartCount=2,
+    )
+
+
+RUNNING = on_node({"running": {}}, "Running")
+CREATING = waiting("ContainerCreating")
+UNTRIED = {"phase": "Pending"}
+REFUSED = {"phase": "Pending", "conditions": [NO_GPU]}
+REJECTED = {"on": "n1", "phase": "Failed", "reason": "OutOfcpu", "message": "Pod was rejected: no cpu"}
+IN_INIT = {"field": "initContainerStatuses", "name": "prepare", "phase": "Pending"}
+NO_MOUNT = event("FailedMount", 'MountVolume.SetUp failed for volume "data" : exit status 32')
+TIMED_OUT = event("FailedMount", "Unable to attach or mount volumes: timed out", second=2)
+NO_ATTACH = event("FailedAttachVolume", 'Multi-Attach error for volume "pv-1" Volume is already used')
+
+
+@pytest.fixture
+def ask(tmp_path):
+    def findings(objects, *, after=10, then=None):
+        """The texts by code. With `then`, those after the first remedy with edits of that code."""
+        with observed(tmp_path, added(*objects), listed=True) as cluster:
+            now = parse_rfc3339(START) + after * SECOND
+            case = Case(cluster, cluster.state, now, Ref("Job", "team", "train"))
+            found = findings_of(case)
+            if then:
+                remedies = next(each.remedies for each in found if each.code == then)
+                found = findings_of(case.after(next(each.edits for each in remedies if each.edits)))
+            shown = [
+                shown_finding(each, Audience("team")) for each in found if each.holds or each.needs_change
+            ]
+            return {each.code: f"{each.status}: {each.text}" for each in shown}
+
+    return findings
+
+
+@pytest.mark.sampled(every=5)
+@pytest.mark.parametrize(
+    ("status", "events", "code", "words"),
+    [
+        (REJECTED, [], "rejected", "OutOfcpu: the node had too little cpu"),
+        (waiting("ImagePullBackOff"), [], "imagePull", "image app:1 of container main"),
+        (
+            waiting("ImagePullBackOff"),
+            [event("Failed", 'Failed to pull image "app:1": 401 Unauthorized')],
+            "imagePull",
+            "refuses access",
+        ),
+        (waiting("InvalidImageName"), [], "invalidImageName", "not a valid name"),
+        (waiting("ErrImageNeverPull"), [], "imageNeverPulled", "is Never"),
+        (
+            waiting("CreateContainerConfigError", 'secret "token" not found'),
+            [],
+            "configMissing",
+            "Secret token does not",
+        ),
+        (
+            waiting("CreateContainerConfigError", "couldn't find key lr in ConfigMap team/run"),
+            [],
+            "configMissing",
+            "ConfigMap run has no key lr",
+        ),
+        (
+            waiting("CreateContainerConfigError", "image will run as root"),
+            [],
+            "configInvalid",
+            "container main",
+        ),
+        (
+            CREATING,
+            [event("FailedMount", 'for volume "c" : configmap "run" not found'), TIMED_OUT],
+            "configMissing",
+            "ConfigMap run",
+        ),
+        (CREATING, [NO_MOUNT, TIMED_OUT], "mountFailed", "volume data"),
+        (CREATING, [NO_ATTACH, TIMED_OUT], "attachFailed", "another node"),
+        (
+            CREATING,
+            [NO_MOUNT, event("FailedCreatePodSandBox", 'no runtime for "kata" is configured', second=3)],
+            "sandboxFailed",
+            "no handler kata",
+        ),
+        (CREATING, [], "creating", "waits: "),
+        (CREATING, [NO_MOUNT, event("Pulling", "Pulling image", second=2)], "pulling", "waits: "),
+        (CREATING, [NO_ATTACH, event("SuccessfulAttachVolume", "done", second=2)], "creating", "waits: "),
+        (crashing("20:00:00", "20:00:05"), [], "crashed", "exit code 1"),
+        (waiting("WordsOfTomorrow"), [], "runtimeFailed", "WordsOfTomorrow"),
+        (crashing(reason="StartError"), [], "runtimeFailed", "StartError"),
+        (crashing(), [], "crashed", "exit code 1"),
+        (crashing(reason="OOMKilled"), [], "crashed", "OOMKilled"),
+        (crashing(ended="12:00:00", **IN_INIT), [], "initFailed", "init container prepare"),
+        (on_node({"running": {}}, **IN_INIT), [], "initRunning", "waits: its Pod cannot start before"),
+        ({**CREATING, "on": "n2"}, [node("n2", ready="Unknown")], "nodeNotReady", "node n2"),
+        ({**CREATING, "on": "n2"}, [], "nodeGone", "node n2"),
+    ],
+)
+def test_a_bound_pod_that_does_not_run(ask, status, events, code, words):
+    found = ask([node(), *job(status), *events])
+    assert [each for each in found if each.startswith("startup.")] == [f"startup.{code}"]
+    assert words in found[f"startup.{code}"]
+
+
+def test_a_sidecar_is_no_init_container_that_must_end(ask):
+    spec = spec_of(initContainers=[{"name": "prepare", "restartPolicy": "Always"}])
+    assert list(ask([node(), *job(on_node({"running": {}}, **IN_INIT), spec=spec)])) == [
+        "startup.sidecarNotStarted"
+    ]
+
+
+@pytest.mark.parametrize(
+    "objects",
+    [
+        pytest.param([*job(RUNNING), NO_MOUNT], id="runs after a warning"),
+        pytest.param(job(crashing(ended="12:00:00")), id="crash after a long run"),
+        pytest.param(job(REJECTED, RUNNING, size=1), id="a rejected Pod was replaced"),
+    ],
+)
+def test_what_is_no_cause(ask, objects):
+    assert ask([node(), *objects]) == {}
+
+
+@pytest.mark.parametrize(("minimum", "codes"), [(2, []), (3, ["startup.imagePull"])])
+@pytest.mark.parametrize("is_job_read", [True, False])
+def test_a_gang_needs_only_its_minimum(ask, minimum, codes, is_job_read):
+    policy = {"schedulingPolicy": {"gang": {"minCount": minimum}}}
+    gang = made("PodGroup", "gang", "scheduling.k8s.io/v1beta1", spec=policy)
+    read, *members = job(
+        RUNNING, RUNNING, waiting("ErrImagePull"), spec=spec_of(schedulingGroup={"podGroupName": "gang"})
+    )
+    found = ask([node(gpus=16), gang, *([read] if is_job_read else []), *members])
+    assert [code for code in found if code.startswith("startup.")] == codes
+
+
+def test_equal_faults_are_counted(ask):
+    found = ask([node(gpus=16), *job(RUNNING, waiting("ErrImagePull"), waiting("ImagePullBackOff"))])
+    assert "2 of its 3 Pods cannot get an image" in found["startup.imagePull"]
+
+
+def test_pods_that_have_succeeded_do_not_hide_a_fault(ask):
+    objects = job({"on": "n1", "phase": "Succeeded"}, waiting("ErrImagePull"), parallelism=1)
+    assert "startup.imagePull" in ask([node(), *objects])
+
+
+@pytest.mark.sampled(every=5)
+@pytest.mark.parametrize(
+    ("nodes", "resource", "code", "words"),
+    [
+        ([node(gpus=0, capacity=8)], GPU, "devicesUnhealthy", "8 of 8"),
+        ([node(gpus=3, capacity=8)], GPU, "devicesUnhealthy", "5 of 8"),
+        ([labelled(node(gpus=0), f"{GPU}.present")], GPU, "devicePluginGone", "capacity is 0 on n1"),
+        ([node(gpus=0)], GPU, "resourceAbsent", "no label tells of such devices"),
+        ([node()], "nvidia.com/gpus", "resourceMisspelt", f"have is {GPU}"),
+        ([node()], "amd.com/gpu", "resourceAbsent", "amd.com/gpu"),
+    ],
+)
+@pytest.mark.parametrize("is_ahead", [False, True])
+def test_a_resource_that_is_not_busy(ask, nodes, resource, code, words, is_ahead):
+    spec, code = spec_of(resource), f"scheduling.{code}"
+    objects = [*nodes, *(job(spec=spec, size=1, suspend=True) if is_ahead else job(REFUSED, spec=spec))]
+    text = ask(objects)[code]
+    assert words in text
+    assert text.startswith("wouldBlock" if is_ahead else "blocks")
+    if nodes[0]["status"]["capacity"][GPU] != "0":  # no edit gives a node its devices
+        assert code not in ask(objects, then=code)
+
+
+@pytest.mark.parametrize(
+    "nodes", [[node(gpus=4)], [node(gpus=5, capacity=6)]], ids=["busy", "no repair helps"]
+)
+def test_busy_devices_are_not_called_unhealthy(ask, nodes):
+    assert not any("device" in code for code in ask([*nodes, *job(RUNNING, REFUSED)]))
+
+
+def test_a_scheduler_that_says_nothing(ask):
+    spec, code = spec_of(schedulerName="batch"), "scheduling.noScheduler"
+    objects = [node(), *job(UNTRIED, spec=spec)]
+    assert ask(objects)[code].startswith("waits")
+    assert ask(objects, after=3600)[code].startswith("blocks")
+    assert code not in ask(objects, then=code)
+    assert code not in ask([*objects, *job(RUNNING, name="other", spec=spec)], after=3600)
+    assert code not in ask([node(), *job(UNTRIED)], after=3600)
+
+
+def test_a_scheduler_that_has_stopped(ask):
+    spec = spec_of(schedulerName="batch")
+    earlier = job({"on": "n1", "phase": "Running"}, name="other", spec=spec)
+    earlier[1]["metadata"]["creationTimestamp"] = "2025-12-01T10:00:00Z"
+    objects = [node(), *earlier, *job(UNTRIED, spec=spec)]
+    assert "scheduling.noScheduler" not in ask(objects)
+    assert "no Pod since this job came" in ask(objects, after=3600)["scheduling.noScheduler"]
+
+
+def test_a_deadlock_and_the_way_out(ask):
+    objects = [node(), *job(RUNNING, REFUSED), *job(RUNNING, REFUSED, name="rival")]
+    assert "deadlock with Job rival" in ask(objects)["scheduling.deadlock"]
+    assert "scheduling.deadlock" not in ask(objects, then="scheduling.deadlock")
+
+
+@pytest.mark.parametrize(
+    "others",
+    [
+        pytest.param([node(), *job(RUNNING, name="rival")], id="the other has all its Pods"),
+        pytest.param(
+            [node(gpus=12), *job(RUNNING, REFUSED, name="rival"), *job(RUNNING, name="third")],
+            id="a third job will end",
+        ),
+        pytest.param(
+            [node(gpus=4), node("n2", 2), *job({**RUNNING, "on": "n2"}, REFUSED, name="rival")],
+            id="too large even alone",
+        ),
+    ],
+)
+def test_what_is_no_deadlock(ask, others):
+    assert "scheduling.deadlock" not in ask([*others, *job(RUNNING, REFUSED)])
+
+
+GROWS = event(
+    "TriggeredScaleUp", "pod triggered scale-up: [{gpus 1->2 (max: 4)}]", "cluster-autoscaler", second=2
+)
+AT_MOST = event(
+    "NotTriggerScaleUp", "pod didn't trigger scale-up: 1 max node group size reached", "cluster-autoscaler"
+)
+AT_LIMITS = "Failed to schedule pod, all available instance types exceed limits for nodepool"
+
+
+@pytest.mark.parametrize(
+    ("events", "code", "words"),
+    [
+        ([AT_MOST], "noScaleUp", "maximum size"),
+        ([AT_MOST, GROWS], "nodeComing", "gpus from 1 to 2 nodes"),
+        (
+            [event("NotTriggerScaleUp", "new words", "cluster-autoscaler")],
+            "noScaleUp",
+            "no node that would help",
+        ),
+        (
+            [event("FailedScheduling", AT_LIMITS, "karpenter", count=5)],
+            "noScaleUp",
+            "NodePool is at its limits",
+        ),
+        (
+            [event("Nominated", "Pod should schedule on: nodeclaim/gpu-x", "karpenter")],
+            "nodeComing",
+            "NodeClaim gpu-x",
+        ),
+    ],
+)
+def test_what_an_autoscaler_said(ask, events, code, words):
+    assert words in ask([node(gpus=2), *job(REFUSED), *events])[f"scheduling.{code}"]
+    assert ask([node(), *job(RUNNING), *events]) == {}
+
+
+def test_an_autoscaler_does_not_hold_a_pod_that_fits_now(ask):
+    assert "scheduling.noScaleUp" not in ask([node(), *job(REFUSED), AT_MOST])
+
+
+@pytest.mark.parametrize(
+    ("message", "words"),
+    [
+        ('running PreBind plugin "VolumeBinding": binding volumes: context deadline exceeded', "waits: "),
+        ('running Bind plugin "DefaultBinder": admission webhook "guard" denied the request', "blocks: "),
+    ],
+)
+def test_a_failed_binding(ask, message, words):
+    status = {"phase": "Pending", "conditions": [{**NO_GPU, "reason": "SchedulerError", "message": message}]}
+    assert ask([node(), *job(status)])["binding.failed"].startswith(words)
+
+
+def test_a_volume_that_is_not_made(ask):
+    claim = made(
+        "PersistentVolumeClaim",
+        "data",
+        metadata={"annotations": {"volume.kubernetes.io/selected-node": "n1"}},
+        spec={
+            "storageClassName": "fast",
+            "accessModes": ["ReadWriteOnce"],
+            "resources": {"requests": {"storage": "1Gi"}},
+        },
+    )
+    fast = made(
+        "StorageClass",
+        "fast",
+        "storage.k8s.io/v1",
+        provisioner="disk.example",
+        volumeBindingMode="WaitForFirstConsumer",
+    )
+    spec = spec_of(volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}])
+    objects = [node(), fast, claim, *job(UNTRIED, spec=spec)]
+    assert "disk.example" in ask(objects)["binding.waitsForClaims"]
+    failed = event("ProvisioningFailed", "quota exceeded", "disk.example", "data", "PersistentVolumeClaim")
+    assert "binding.provisioningFailed" in ask([*objects, failed])

@@ -1,0 +1,183 @@
+"""Placement and queues as findings: what is ahead, when a job has started, and when ganger agrees."""
+
+import json
+from copy import deepcopy
+
+import pytest
+
+from ganger.domain.explaining.figures import VerdictKind
+from ganger.domain.findings.phrase import Ref
+from ganger.queries.why.answer.headline import other_findings, state_of_job
+from ganger.queries.why.question import why_job
+from support.objects.build import node, pod
+from support.paths import REPO, TESTS
+from support.questions.asking import answer, codes, report
+from support.running.observed import added, observed, refused
+
+EXAMPLES = REPO / "examples" / "clusters"
+GANGS = TESTS / "saved_clusters" / "gangs"
+LLM, TRAIN = "PodGroup/default/llm", "Job/default/train"
+
+
+def objects(name, folder=EXAMPLES):
+    return json.loads((folder / f"{name}.json").read_text())["items"]
+
+
+def of_kind(found, *kinds):
+    return [each for each in found if each["kind"] in kinds]
+
+
+def finding(told, code):
+    [found] = [each for each in told.findings if each.code == code]
+    return found
+
+
+def test_a_bound_gang_without_its_image_is_not_said_to_run():
+    found = of_kind(objects("native"), "Node", "Pod", "PodGroup")
+    for number, member in enumerate(of_kind(found, "Pod"), 1):
+        member["spec"]["nodeName"] = f"n{number}"
+        name, waiting = member["spec"]["containers"][0]["name"], {"waiting": {"reason": "ImagePullBackOff"}}
+        member["status"] = {
+            "phase": "Pending",
+            "containerStatuses": [{"name": name, "image": "a:1", "state": waiting}],
+        }
+    told = answer(found, LLM)
+    assert (told.verdict, told.started) == (VerdictKind.SCHEDULED, False)
+    assert codes(told)[0] == ("startup.imagePull", "blocks")
+    assert told.note.startswith("3 members bound; ")
+    assert "running" not in told.note
+
+
+def test_a_node_that_came_after_the_refusal():
+    found = objects("native")
+    late = node("n4", gpu=4, cpu=8)
+    late["metadata"] |= {"uid": "n4", "creationTimestamp": "2026-12-17T07:48:00Z"}
+    late["status"] = deepcopy(of_kind(found, "Node")[0]["status"])
+    told = answer([*found, late], LLM)
+    assert codes(told)[0] == ("scheduling.fitsNow", "waits")
+    assert (told.agrees, told.cause) == (True, None)
+
+
+def test_volcano_holds_a_gang_for_which_there_is_no_room():
+    told = answer(objects("volcano"), TRAIN, forks=200)
+    assert codes(told)[:2] == [("scheduling.room", "blocks"), ("queue.notAdmitted", "waits")]
+    assert (told.cause.kind, told.agrees) == ("resources", True)
+    assert (told.would_help[0].change, told.would_help[0].proved) == ("add a node like n1", True)
+
+
+def test_quota_and_room_are_both_short():
+    told = answer([each for each in objects("kueue") if each["metadata"]["name"] != "n2"], TRAIN, forks=200)
+    assert codes(told)[:2] == [("queue.quotaExceeded", "blocks"), ("scheduling.room", "wouldBlock")]
+    assert told.agrees is None
+    remains = {each.kind: each.remains for each in told.would_help if not each.proved}
+    assert remains["raiseQuota"] == "there is room for only 2 of the 3"
+    assert remains["addNodes"] == "its queue lacks quota"
+
+
+def test_either_of_two_flavors_is_enough():
+    found = of_kind(objects("kueue"), "Node", "Job", "Workload")
+    for condition in of_kind(found, "Workload")[0]["status"]["conditions"]:
+        condition["message"] += ", " + condition["message"].partition(": ")[2].replace("h100", "a100")
+    told = answer(found, TRAIN)
+    assert [each.partition(",")[0] for each in told.findings[0].clauses] == [
+        "in flavor h100",
+        "in flavor a100",
+    ]
+    assert [each.change for each in told.would_help] == [
+        f"raise the quota for nvidia.com/gpu in flavor {flavor} by 2" for flavor in ("h100", "a100")
+    ]
+
+
+def test_only_the_job_and_the_nodes_were_saved():
+    told = answer(of_kind(objects("kueue"), "Job", "Node"), TRAIN)
+    assert (told.object.subject, told.verdict, told.started) == (TRAIN, VerdictKind.GATED, False)
+    assert told.findings[0].status in ("blocks", "waits")
+    assert finding(told, "scheduling.room").summary == "there is room on the nodes for all 3"
+
+
+@pytest.mark.parametrize(("name", "summary"), [("half", "2 of its 4 Pods"), ("none", "its 2 Pods")])
+def test_a_quota_refuses_pods_for_which_there_is_room(name, summary):
+    told = answer(objects("job-over-resource-quota", GANGS), f"Job/team/{name}")
+    assert (told.started, told.findings[0].summary) == (False, f"{summary} cannot be created")
+    assert finding(told, "scheduling.room").summary == "there is room on the nodes for both"
+
+
+def test_after_the_quota_there_is_room_for_only_one():
+    found = of_kind(objects("job-over-resource-quota", GANGS), "Job", "ResourceQuota")
+    room = finding(answer([*found, node("small", cpu=1)], "Job/team/none"), "scheduling.room")
+    assert (room.status, room.summary) == ("wouldBlock", "there is room for only 1 of the 2")
+
+
+def test_a_required_topology_is_judged_without_the_queues():
+    told = answer(objects("kueue-topology", GANGS), TRAIN)
+    assert codes(told)[0] == ("scheduling.room", "blocks")
+    assert told.findings[0].summary == "there is room for only 2 of the 3"
+    assert "0/2 racks fit" in told.findings[0].text
+
+
+def test_a_workload_that_has_finished_lacks_nothing():
+    told = answer(objects("kueue-finished", GANGS), TRAIN)
+    assert state_of_job(told) == "has finished"
+    assert "finished at 2026-12-17T07:10:00Z" in told.findings[0].text
+    assert (told.quorum, told.waiting_since) == (None, None)
+
+
+@pytest.mark.parametrize("has_job", [False, True])
+def test_a_workload_in_a_worker_cluster_is_to_be_asked_about_there(has_job):
+    [job] = of_kind(objects("kueue"), "Job")
+    job["metadata"]["uid"] = "job-train"
+    job["spec"] |= {"suspend": False, "managedBy": "kueue.x-k8s.io/multikueue"}
+    job["status"] = {}
+    told = answer(objects("kueue-multikueue", GANGS) + [job] * has_job, TRAIN)
+    assert told.findings[0].summary == "MultiKueue has sent it to worker-1: ask there"
+    assert (told.started, told.quorum, told.waiting_since) == (None, None, None)
+
+
+def test_an_annotation_names_the_group_of_a_pod():
+    told = answer(objects("kueue-group-annotation", GANGS), "Pod/default/train-0")
+    assert told.findings[0].text.startswith("it has too few Pods: 2 of 3 Pods exist")
+    assert not any("2 of 3" in each.text for each in other_findings(told))
+
+
+def test_what_decides_and_is_not_read_is_named():
+    found, unread = objects("kueue-topology", GANGS), "spec.podSets.topologyRequest"
+    [pods] = of_kind(found, "Workload")[0]["spec"]["podSets"]
+    pods["topologyRequest"] = {"podSetSliceRequiredTopology": "example.com/rack", "podSetSliceSize": 3}
+    told = answer(found, TRAIN, forks=50)
+    assert told.finding.startswith("cannot tell: ")
+    assert (told.not_judged[0], told.agrees, told.proof, told.would_help) == (unread, None, None, ())
+
+
+@pytest.mark.parametrize(
+    ("reason", "agrees", "not_judged"),
+    [
+        pytest.param("1 Insufficient nvidia.com/gpu", True, (), id="the same cause"),
+        pytest.param("1 Insufficient memory", False, (), id="another resource"),
+        pytest.param("1 node(s) had untolerated taint(s)", False, (), id="another filter"),
+        pytest.param("1 NodeUnfitPod", None, ("plugin",), id="an extender"),
+    ],
+)
+def test_agreement_needs_the_same_cause(reason, agrees, not_judged):
+    waiting = refused(pod("a", gpu=2), f"0/1 nodes are available: {reason}.")
+    told = answer([node("n1", gpu=1), waiting], "Pod/default/a")
+    assert (told.agrees, told.not_judged) == (agrees, not_judged)
+
+
+def test_the_finding_about_single_pods_speaks_of_their_job():
+    assert answer(report("taint"), "Job/team-bi/tune").findings[0].summary == "its 2 Pods do not fit"
+
+
+def test_a_job_that_was_not_read_has_started_if_all_its_pods_run():
+    told = answer(of_kind(report("healthy-old-quota-event"), "Node", "Pod"), "PyTorchJob/team-db/tune")
+    assert told.started
+    assert {status for _, status in codes(told)} == {"unknown"}
+
+
+def test_a_deleted_job_tells_first_why_it_waited(tmp_path):
+    found = report("fragmented")
+    own = [each for each in of_kind(found, "Job", "Pod") if each["metadata"]["name"].startswith("tune")]
+    gone = [{**change, "type": "DELETED"} for change in added(*sorted(own, key=lambda each: each["kind"]))]
+    with observed(tmp_path, [*added(*found), *gone]) as cluster:
+        told = why_job(cluster, Ref("Job", "team-cb", "tune"))
+    assert [code for code, _ in codes(told)] == ["scheduling.resources", "controller.deleted"]
+    assert (told.verdict, told.started) == (VerdictKind.DELETED, False)

@@ -1,0 +1,159 @@
+"""A job has started only with proof that its Pods run."""
+
+import gzip
+import json
+from pathlib import Path
+
+import pytest
+
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
+from ganger.queries.waiting.by_cause import JobsByCause
+from ganger.queries.why.question import why_job
+from support.commands.cli_world import Ganger
+from support.objects.job_objects import NODE, batch_job, pod, subject
+from support.paths import TESTS
+from support.questions.asking import answer, case_of, codes
+from support.running.observed import added, observed
+
+CASES = json.loads(gzip.decompress((TESTS / "saved_clusters" / "kubelet" / "cases.json.gz").read_bytes()))
+UNDER_WAY = {
+    "bound-no-status": ("startup.noWord", "02:50:15Z"),
+    "container-creating": ("startup.creating", "02:50:15Z"),
+    "pull-hangs": ("startup.pulling", "02:58:07Z"),
+    "sidecar-probe": ("startup.sidecarNotStarted", "02:53:42Z"),
+}
+TRAIN = "Job/team-a/train"
+RESTART = parse_rfc3339("2026-06-01T00:00:00Z")
+
+
+@pytest.fixture
+def ganger(capsys, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    return Ganger(capsys, monkeypatch)
+
+
+def dump(*objects):
+    Path("dump.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    return "dump.json"
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_the_exit_code_beside_a_real_kubelet(ganger, name):
+    case = CASES[name]
+    Path("watch.json").write_text("\n".join(map(json.dumps, added(*case["items"]))))
+    assert ganger("log", "import", "watch.json").code == 0
+    for source in (("-f", dump(*case["items"])), ()):
+        code, out, _ = ganger("why", *case["ask"], "--level", "0", *source)
+        assert (code, "has started" in out) == (case["exit"], not case["exit"]), out
+    listed = ganger("why", "-A", "-f", "dump.json").out
+    assert (f"job/team-a/{case['ask'][0].removeprefix('job/')} " in listed) == bool(case["exit"])
+
+
+@pytest.mark.parametrize("name", UNDER_WAY)
+def test_what_is_under_way_says_where_and_since_when_and_is_waiting(name):
+    code, since = UNDER_WAY[name]
+    with case_of(CASES[name]["items"], TRAIN) as case:
+        headline = why_job(case.cluster, case.ref).findings[0]
+        (counted,) = JobsByCause(case.cluster).current()
+    assert (headline.code, counted.code, counted.outlook) == (code, code, "waiting")
+    assert headline.text.endswith(f"on node n1 since 2026-12-26T{since}")
+
+
+@pytest.mark.parametrize(
+    ("name", "headline"),
+    [
+        ("crash-never-replaced", ("startup.crashed", "blocks")),
+        ("crash-onfailure-briefly-runs", ("startup.crashed", "blocks")),
+        ("sysctl-replaced", ("startup.rejected", "waits")),
+        ("evicted-storage", ("startup.evicted", "blocks")),
+    ],
+)
+def test_a_failure_counts_until_something_runs_in_its_place(name, headline):
+    assert codes(answer(CASES[name]["items"], TRAIN))[0] == headline
+
+
+def restarted(job, last_s):
+    ended = {"exitCode": 1, "startedAt": rfc3339(RESTART - last_s * SECOND), "finishedAt": rfc3339(RESTART)}
+    states = {"state": {"running": {"startedAt": rfc3339(RESTART)}}, "lastState": {"terminated": ended}}
+    found = pod("train-0", job)
+    found["status"]["containerStatuses"] = [{"name": "main", "restartCount": 1, **states}]
+    return found
+
+
+@pytest.mark.parametrize(
+    ("last_s", "this_s", "started"),
+    [(12, 21, False), (12, 22, True), (595, 599, False), (595, 600, True), (600, 0, True)],
+)
+def test_a_container_that_has_crashed_must_outlast_its_last_run(last_s, this_s, started):
+    job = batch_job()
+    with case_of([NODE, job, restarted(job, last_s)], subject(job)) as case:
+        told = why_job(case.cluster, case.ref, now=RESTART + this_s * SECOND)
+    assert (told.started, told.job.running) == (started, int(started))
+
+
+def test_the_wait_of_a_crashed_container_begins_at_its_restart_and_ends_with_time_alone():
+    job = batch_job()
+    with case_of([NODE, job, restarted(job, 12)], subject(job)) as case:
+        followed = JobsByCause(case.cluster)
+        case.cluster.clock.advance_to(RESTART + SECOND)
+        assert [each.since for each in followed.current()] == [RESTART]
+        case.cluster.clock.advance_to(RESTART + 100 * SECOND)
+        assert followed.current() == []
+
+
+def test_a_pod_keeps_its_exit_code_and_says_that_it_does_not_run(ganger):
+    file = dump(*CASES["pull-hangs"]["items"])
+    code, out, _ = ganger("why", "pod/train-wcrv4", "-n", "team-a", "-f", file)
+    assert (code, out.splitlines()[0]) == (0, "Pod team-a/train-wcrv4 is Scheduled, but does not run")
+
+
+def test_an_audit_log_without_statuses_cannot_tell(ganger):
+    job = batch_job()
+    bound = pod("train-0", job) | {"status": {"phase": "Pending"}}
+    lines = []
+    for version, (group, resource, made) in enumerate([("batch", "jobs", job), ("", "pods", bound)], 1):
+        made["metadata"]["resourceVersion"] = str(version)
+        lines.append(
+            {
+                "kind": "Event",
+                "apiVersion": "audit.k8s.io/v1",
+                "auditID": str(version),
+                "requestURI": f"/{resource}",
+                "requestReceivedTimestamp": "2026-06-01T00:00:00.000000Z",
+                "level": "RequestResponse",
+                "stage": "ResponseComplete",
+                "verb": "create",
+                "user": {"username": "admin"},
+                "objectRef": {"apiGroup": group, "resource": resource, "namespace": "team"},
+                "responseStatus": {"code": 201},
+                "responseObject": made,
+                "stageTimestamp": "2026-06-01T00:00:00.000000Z",
+            }
+        )
+    Path("audit.log").write_text("\n".join(map(json.dumps, lines)))
+    code, out, error = ganger("why", "job/train", "-n", "team", "-f", "audit.log")
+    assert code == 1, error
+    assert "may not have started" in out
+    assert "bound; cannot tell whether it runs" in out
+
+
+def test_without_pods_nothing_is_said_about_pods(ganger):
+    code, out, _ = ganger("why", "-A", "-f", dump(NODE))
+    assert (code, out) == (1, "Cannot tell whether a job waits: no Pod was read.\n")
+    code, out, _ = ganger("why", "job/train", "-n", "team", "-f", dump(NODE, batch_job()))
+    assert (code, out.splitlines()[0]) == (
+        1,
+        "Job team/train may not have started: cannot tell whether it has Pods",
+    )
+    assert "0 created" not in out
+
+
+def test_a_pull_that_ends_leaves_nothing_in_the_record(tmp_path):
+    items = CASES["pull-hangs"]["items"]
+    pulling = next(each for each in items if each.get("reason") == "Pulling")
+    pulled = pulling | {"reason": "Pulled", "metadata": pulling["metadata"] | {"name": "pulled"}}
+    for events, kept in (([pulling], 1), ([pulling, pulled], 0)):
+        with observed(
+            tmp_path, added(*(each for each in items if each["kind"] == "Pod"), *events)
+        ) as cluster:
+            assert len(cluster.state.read_objects.get("Event", {})) == kept

@@ -1,0 +1,105 @@
+"""A lower minimum is offered in the place that decides it, for the gangs of other systems too."""
+
+import pytest
+
+from support.questions.asking import answer
+from support.questions.creating import job, spec_of, thing
+
+GPU = "nvidia.com/gpu"
+SPEC = spec_of({GPU: "1"}, {GPU: "1"})
+ROOM = {"cpu": "8", "memory": "8Gi", "pods": "10", GPU: "2"}
+NODE = thing("Node", "n", namespace="", status={"allocatable": ROOM})
+WORKERS = {"replicas": 3, "template": {"spec": SPEC}}
+
+JOB = job(SPEC, 3)
+PYTORCH = thing(
+    "PyTorchJob", "train", api="kubeflow.org/v1", spec={"pytorchReplicaSpecs": {"Worker": WORKERS}}
+)
+VCJOB = thing(
+    "Job",
+    "train",
+    api="batch.volcano.sh/v1alpha1",
+    spec={"minAvailable": 3, "tasks": [{"name": "w", **WORKERS}]},
+)
+UNKNOWN = thing("Workflow", "train", api="example.com/v1")
+
+
+def owned(made, owner):
+    reference = {
+        "apiVersion": owner["apiVersion"],
+        "kind": owner["kind"],
+        "name": "train",
+        "uid": "uid-train",
+    }
+    made["metadata"]["ownerReferences"] = [{**reference, "controller": True}]
+    return made
+
+
+def pod_group(api, **marks):
+    return thing("PodGroup", "g", api=api, spec={"minMember": 3}), marks
+
+
+SYSTEMS = {
+    "Volcano": pod_group("scheduling.volcano.sh/v1beta1", annotations={"scheduling.k8s.io/group-name": "g"}),
+    "KAI": pod_group("scheduling.run.ai/v2alpha2", annotations={"pod-group-name": "g"}),
+    "coscheduling": pod_group("scheduling.x-k8s.io/v1alpha1", labels={"scheduling.x-k8s.io/pod-group": "g"}),
+}
+
+
+def offered(owner, marks, *groups, asked=None):
+    pods = [owned(thing("Pod", f"p-{number}", spec=SPEC), owner) for number in range(3)]
+    for pod in pods:
+        labels = {"training.kubeflow.org/replica-type": "worker", "volcano.sh/task-spec": "w"}
+        pod["metadata"] |= {**marks, "labels": labels | marks.get("labels", {})}
+    told = answer([NODE, owner, *groups, *pods], asked or f"{owner['kind']}/team/train", forks=200)
+    assert "addNodes" in [each.kind for each in told.would_help]
+    return [each.change.partition(" from ")[0] for each in told.would_help if "lowerMinimum" in each.kind]
+
+
+@pytest.mark.parametrize("system", SYSTEMS)
+@pytest.mark.parametrize("owner", [JOB, PYTORCH], ids=lambda each: each["kind"])
+def test_a_group_that_its_user_wrote_does_not_follow_the_job(system, owner):
+    group, marks = SYSTEMS[system]
+    assert offered(owner, marks, group) == ["lower minCount to 2"]
+
+
+def test_a_minimum_in_a_label_does_not_follow_the_job():
+    labels = {
+        "pod-group.scheduling.sigs.k8s.io/name": "g",
+        "pod-group.scheduling.sigs.k8s.io/min-available": "3",
+    }
+    assert offered(JOB, {"labels": labels}) == ["lower minCount to 2"]
+
+
+@pytest.mark.parametrize(
+    ("system", "owner", "asked", "expected"),
+    [
+        pytest.param("Volcano", JOB, None, [], id="from an annotation of a Job"),
+        pytest.param("KAI", UNKNOWN, None, [], id="from a kind that is not read"),
+        pytest.param(
+            "coscheduling", PYTORCH, None, ["lower replicas of PyTorchJob train"], id="from replicas"
+        ),
+        pytest.param("KAI", PYTORCH, "PodGroup/team/g", [], id="asked about the group"),
+        pytest.param("Volcano", VCJOB, None, ["lower minAvailable of Job train"], id="from a field"),
+        pytest.param("Volcano", VCJOB, "Pod/team/p-0", ["lower minAvailable of Job train"], id="its Pod"),
+    ],
+)
+def test_a_group_that_a_controller_wrote_is_not_edited(system, owner, asked, expected):
+    group, marks = SYSTEMS[system]
+    made = owned({**group, "metadata": dict(group["metadata"])}, owner)
+    assert offered(owner, marks, made, asked=asked) == expected
+
+
+@pytest.mark.parametrize(
+    ("prefix", "labels", "size"),
+    [
+        ("kueue.x-k8s.io", {"pod-group-name": "g"}, "pod-group-total-count"),
+        ("leaderworkerset.sigs.k8s.io", {"name": "g", "group-index": "0"}, "size"),
+    ],
+)
+def test_a_gang_that_needs_all_its_pods_has_no_minimum_to_lower(prefix, labels, size):
+    marks = {
+        "labels": {f"{prefix}/{key}": value for key, value in labels.items()},
+        "annotations": {f"{prefix}/{size}": "3"},
+    }
+    assert offered(UNKNOWN, marks) == []

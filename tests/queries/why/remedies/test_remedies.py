@@ -1,0 +1,268 @@
+"""Trials, the planned Pods of a job, its remedies, and whether it would start before it is submitted."""
+
+import json
+
+import pytest
+
+from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.errors import BadRequest
+from ganger.domain.findings.edits import ChangeObject, DeleteObject
+from ganger.domain.findings.finding import Loss, Remedy
+from ganger.domain.findings.harm import least_harm_first
+from ganger.domain.findings.phrase import Audience
+from ganger.queries.why.answer.shown_remedies import helpful_changes
+from ganger.queries.why.case.planned_pods import ALL_ROLES, QueuePlacing, planned
+from ganger.queries.why.checks.runner import findings_of
+from ganger.queries.why.remedies.edit_commands import commands_for
+from ganger.queries.why.remedies.proving import with_remedies
+from ganger.queries.why.remedies.side_effects import with_side_effects
+from ganger.replay.comparing.submitted_jobs import apply_any
+from ganger.replay.comparing.whatif import whatif
+from support.questions.creating import case_of, job, spec_of, thing
+
+GPU = "nvidia.com/gpu"
+ONE_GPU = spec_of({GPU: "1"}, {GPU: "1"})
+TAINT = {"key": "pool", "value": "ml", "effect": "NoSchedule"}
+
+
+def node(name, gpus=1, **spec):
+    room = {"cpu": "8", "memory": "8Gi", "pods": "10", GPU: str(gpus)}
+    return thing("Node", name, namespace="", spec=spec, status={"allocatable": room, "capacity": room})
+
+
+def pod_of(owner, number, on=None, namespace="team"):
+    spec, status = (ONE_GPU, {}) if on is None else ({**ONE_GPU, "nodeName": on}, {"phase": "Running"})
+    made = thing("Pod", f"{owner}-{number}", namespace=namespace, spec=spec, status=status)
+    reference = {"apiVersion": "batch/v1", "kind": "Job", "name": owner, "uid": f"uid-{owner}"}
+    made["metadata"]["ownerReferences"] = [{**reference, "controller": True}]
+    return made
+
+
+def quota(gpus):
+    return thing("ResourceQuota", "cap", spec={"hard": {f"requests.{GPU}": str(gpus)}})
+
+
+def helps(case, budget=None, sees=lambda subject: True):
+    found = with_remedies(case, findings_of(case), budget or SearchBudget())
+    return {each.change: each for each in helpful_changes(found.remedies, Audience("team", sees))}
+
+
+def test_all_pods_of_a_job_wait_as_one_gang(tmp_path):
+    with case_of(tmp_path, node("a"), job(ONE_GPU, 4), pod_of("train", 0, "a"), pod_of("train", 1)) as case:
+        before, plan = case.state.position, planned(case)
+        assert (len(plan.pods), len(plan.roles), plan.trial.state.groups[plan.gang].min_count) == (3, 2, 3)
+        assert (case.state.position, len(case.state.pods)) == (before, 2)
+
+
+def test_a_queue_can_add_tolerations(tmp_path):
+    with case_of(tmp_path, node("a", 2, taints=[TAINT]), job(ONE_GPU)) as case:
+        plans = planned(case), planned(case, {ALL_ROLES: QueuePlacing({}, [TAINT])})
+        assert [each.trial.decide(each.entity).binds_all for each in plans] == [False, True]
+
+
+def test_a_huge_job_is_not_planned(tmp_path):
+    with case_of(tmp_path, node("a"), job(ONE_GPU, 10**9)) as case:
+        assert "more than 20,000 Pods" in planned(case).reason
+
+
+def test_a_changed_job_loses_its_waiting_pods_and_a_deleted_one_all(tmp_path):
+    resize = ChangeObject("Job.batch", "team/train", lambda made: made["spec"].update(parallelism=2))
+    with case_of(tmp_path, node("a"), job(ONE_GPU, 4), pod_of("train", 0, "a"), pod_of("train", 1)) as case:
+        smaller = case.after([resize]).job
+        assert (len(smaller.bound), smaller.pending, smaller.wanted) == (1, [], 2)
+        assert not case.after([DeleteObject("Job.batch", "team/train")]).state.pods
+        assert case.after([DeleteObject("Job.batch", "team/other")]) is None
+
+
+def test_remedies_name_the_template(tmp_path):
+    pods = pod_of("train", 0), pod_of("train", 1)
+    with case_of(tmp_path, node("a", 2, taints=[TAINT]), job(ONE_GPU), *pods) as case:
+        assert helps(case)["add a toleration for pool=ml:NoSchedule to the template of Job train"].proved
+
+
+def test_remedies_name_jobs_and_spare_the_own_one(tmp_path):
+    rival = job(ONE_GPU, name="rival"), pod_of("rival", 0, "b"), pod_of("rival", 1, "b")
+    own = job(ONE_GPU, 3), pod_of("train", 0, "a"), pod_of("train", 1), pod_of("train", 2)
+    with case_of(tmp_path, node("a"), node("b", 2), *rival, *own) as case:
+        found = helps(case)
+    assert [each.change for each in found.values() if each.kind == "delete"] == ["delete Job rival"]
+    assert found["delete Job rival"].commands == ("kubectl delete job.batch rival -n team",)
+    assert found["lower parallelism of Job train from 3 to 1"].proved
+
+
+def test_a_job_does_not_preempt_itself(tmp_path):
+    with case_of(tmp_path, node("a"), job(ONE_GPU), pod_of("train", 0, "a"), pod_of("train", 1)) as case:
+        assert [each.kind for each in helps(case).values()] == ["addNodes", "lowerMinimum"]
+
+
+def test_a_job_of_another_namespace_is_hidden(tmp_path):
+    rival = job(ONE_GPU, 1, name="secret", namespace="other"), pod_of("secret", 0, "a", "other")
+    with case_of(tmp_path, node("a"), *rival, job(ONE_GPU, 1), pod_of("train", 0)) as case:
+        found = helps(case, sees=lambda subject: "/other/" not in subject)
+    assert found["delete a Job in another namespace"].proved
+    assert "secret" not in repr(found)
+
+
+def test_a_remedy_says_what_remains(tmp_path):
+    with case_of(tmp_path, node("a"), quota(1), job(ONE_GPU), pod_of("train", 0, "a")) as case:
+        found = {each.kind: each for each in helps(case).values()}
+    assert (found["raiseQuota"].proved, found["addNodes"].proved) == (False, False)
+    assert "no room" in found["raiseQuota"].remains
+    assert "cannot be created" in found["addNodes"].remains
+    assert found["lowerMinimum"].proved
+
+
+def test_nothing_is_proved_without_a_budget(tmp_path):
+    with case_of(tmp_path, node("a", 2), quota(1), job(ONE_GPU), pod_of("train", 0, "a")) as case:
+        found = with_remedies(case, findings_of(case), SearchBudget(0))
+    assert found.cut_off
+    assert [each.proved for each in found.remedies].count(False) == len(found.remedies) > 0
+
+
+def tried(folder, objects, *manifests):
+    with case_of(folder, *objects) as case:
+        return whatif(case.cluster, lambda fork: apply_any(fork, json.loads(json.dumps(manifests))))
+
+
+IN_QUEUE = job(ONE_GPU)
+IN_QUEUE["metadata"]["labels"] = {"kueue.x-k8s.io/queue-name": "main"}
+
+
+@pytest.mark.sampled(every=3)
+@pytest.mark.parametrize(
+    ("objects", "manifest", "starts", "stages"),
+    [
+        pytest.param([node("a", 2)], job(ONE_GPU), True, [], id="room"),
+        pytest.param([node("a")], job(ONE_GPU), False, ["scheduling"], id="no room"),
+        pytest.param([node("a", 2), quota(1)], job(ONE_GPU), False, ["creation"], id="quota"),
+        pytest.param([node("a"), quota(1)], job(ONE_GPU), False, ["creation", "scheduling"], id="both"),
+        pytest.param([node("a", 2)], job(ONE_GPU, suspend=True), False, ["controller"], id="suspended"),
+        pytest.param([node("a", 2)], IN_QUEUE, None, [], id="queue"),
+        pytest.param([node("a", 2)], job({**ONE_GPU, "schedulerName": "x"}), None, [], id="scheduler"),
+    ],
+)
+def test_whether_a_job_would_start(tmp_path, objects, manifest, starts, stages):
+    (told,) = tried(tmp_path, objects, manifest).submitted
+    assert (told.kind, told.namespace, told.name, told.starts) == ("Job", "team", "train", starts)
+    assert [each.stage for each in told.findings if each.status == "wouldBlock"] == stages
+
+
+@pytest.mark.parametrize(("gpus", "started", "waiting"), [(3, 2, []), (2, 0, ["Job/team/train"])])
+def test_a_higher_quota_lets_a_job_make_its_pods(tmp_path, gpus, started, waiting):
+    found = tried(tmp_path, [node("a", 3), quota(1), job(ONE_GPU, 3), pod_of("train", 0, "a")], quota(gpus))
+    assert [each.changed.verdict for each in found.differences] == ["Scheduled"] * started
+    assert [each.entity for each in found.still_waiting] == waiting
+
+
+def test_an_invalid_job_is_refused(tmp_path):
+    with pytest.raises(BadRequest, match=r'Job "train" is invalid: spec\.template'):
+        tried(tmp_path, [node("a")], job({}))
+
+
+def test_a_node_can_be_added_in_the_zone_of_a_disk(tmp_path):
+    zone = "topology.kubernetes.io/zone"
+    east, west = node("a"), node("b", 0)
+    east["metadata"]["labels"], west["metadata"]["labels"] = {zone: "east"}, {zone: "west"}
+    terms = [{"matchExpressions": [{"key": zone, "operator": "In", "values": ["west"]}]}]
+    place = {"nodeAffinity": {"required": {"nodeSelectorTerms": terms}}}
+    disk = thing("PersistentVolume", "disk", namespace="", spec=place, status={"phase": "Bound"})
+    claim = thing("PersistentVolumeClaim", "data", spec={"volumeName": "disk"}, status={"phase": "Bound"})
+    claim["metadata"]["annotations"] = {"pv.kubernetes.io/bind-completed": "yes"}
+    spec = {**ONE_GPU, "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
+    pod = {**pod_of("train", 0), "spec": spec}
+    with case_of(tmp_path, east, west, disk, claim, job(spec, 1), pod) as case:
+        assert "add a node like a, but in zone west" in helps(case)
+
+
+def workload(kind, spec, replicas, **more):
+    wanted = {"replicas": replicas, "template": {"spec": spec}, **more}
+    return thing(kind, "train", api="apps/v1", spec=wanted)
+
+
+def owned(manifest, owner, **fields):
+    reference = {key: owner[key] for key in ("apiVersion", "kind")} | {"controller": True}
+    reference |= {key: owner["metadata"][key] for key in ("name", "uid")}
+    return {**manifest, "metadata": {**manifest["metadata"], "ownerReferences": [reference]}, **fields}
+
+
+def test_fewer_replicas_do_not_bind_the_claim_of_a_stateful_set(tmp_path):
+    asked = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    top = workload(
+        "StatefulSet", ONE_GPU, 2, volumeClaimTemplates=[{"metadata": {"name": "d"}, "spec": asked}]
+    )
+    volumes = [{"name": "d", "persistentVolumeClaim": {"claimName": "d-train-0"}}]
+    pod = owned(pod_of("train", 0), top, spec={**ONE_GPU, "volumes": volumes})
+    claim = thing("PersistentVolumeClaim", "d-train-0", spec=asked)
+    with case_of(tmp_path, node("a", 2), top, pod, claim, kind="StatefulSet") as case:
+        assert planned(case).left_out == ("its volume d has no known StorageClass",)
+        assert not any(each.proved for each in helps(case).values())
+
+
+@pytest.mark.parametrize(("nodes", "is_enough"), [("a", False), ("ab", True)])
+def test_a_new_template_must_fit_all_replicas_of_a_rollout(tmp_path, nodes, is_enough):
+    large = spec_of({GPU: "2"}, {GPU: "2"})
+    top = workload("StatefulSet", large, 2)
+    old = owned(pod_of("train", 0, "a"), top, spec={**spec_of(), "nodeName": "a"})
+    new = owned(pod_of("train", 1), top, spec=large)
+    with case_of(tmp_path, *map(node, nodes), top, old, new, kind="StatefulSet") as case:
+        (lower,) = (each for text, each in helps(case).items() if text.startswith("lower the request"))
+        assert lower.proved is is_enough
+        assert lower.change.endswith("then delete its Pods that wait")
+
+
+def test_remedies_are_ordered_by_harm():
+    def remedy(kind, *lost, proved=True):
+        loses = [Loss(subject="Job/a/b", gpus=gpus, pods=pods, run_seconds=run) for gpus, pods, run in lost]
+        return Remedy(kind=kind, phrase=(), proved=proved, loses=tuple(loses))
+
+    ordered = [
+        remedy("uncordon"),
+        remedy("uncordon+addNodes"),
+        remedy("delete", (4, 4, 10)),
+        remedy("raiseQuota", (4, 4, 900)),
+        remedy("delete", (8, 1, 0)),
+        remedy("lowerMinimum"),
+        remedy("raisePriority", (1, 1, 0)),
+        remedy("deletePolicy"),
+        remedy("lowerRequest"),
+        remedy("uncordon", proved=False),
+    ]
+    backwards = ordered[::-1]
+    assert sorted(backwards, key=least_harm_first) == ordered
+
+
+def test_a_remedy_says_who_else_gains_or_loses(tmp_path):
+    others = pod_of("rival", 0, "a", "other"), pod_of("eval", 0, namespace="other")
+    with case_of(tmp_path, node("a"), job(ONE_GPU, 1), pod_of("train", 0), *others) as case:
+        deletion = Remedy(kind="delete", phrase=(), edits=(DeleteObject("Pod", "other/rival-0"),))
+        remedies = [with_side_effects(case, deletion)]
+        (shown,) = helpful_changes(remedies, Audience("team"))
+        (hidden,) = helpful_changes(remedies, Audience("team", lambda subject: "/other/" not in subject))
+    assert [(each.subject, each.pods, each.gpus) for each in shown.loses] == [("Job/other/rival", 1, 1)]
+    assert shown.gains == ("Job/other/eval",)
+    assert shown.others == "stops 1 Pod with 1 GPU; may help Job other/eval"
+    assert (hidden.loses, hidden.gains, hidden.others) == ((), (), "stops 1 Pod")
+
+
+def test_no_remedy_stops_a_pod_of_the_job_itself(tmp_path):
+    with case_of(tmp_path, node("a"), job(ONE_GPU, 2), pod_of("train", 0, "a"), pod_of("train", 1)) as case:
+        deletion = Remedy(kind="delete", phrase=(), edits=(DeleteObject("Pod", "team/train-0"),))
+        assert with_side_effects(case, deletion) is None
+        assert (
+            with_side_effects(case, Remedy(kind="raisePriority", phrase=(), evicts=("team/train-0",))) is None
+        )
+
+
+def test_the_commands_for_nodes_make_all_of_a_change_or_are_left_out(tmp_path):
+    def clear(made):
+        made["spec"] = {}
+        made["metadata"]["labels"] = {"pool": "ml"}
+
+    broken = node("b", taints=[{"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}])
+    with case_of(tmp_path, node("a", unschedulable=True, taints=[TAINT]), broken, job(ONE_GPU, 1)) as case:
+        assert commands_for(case, [ChangeObject("Node", "a", clear)]) == (
+            "kubectl uncordon a",
+            "kubectl taint node a pool:NoSchedule-",
+            "kubectl label node a pool=ml --overwrite",
+        )
+        assert commands_for(case, [ChangeObject("Node", name, clear) for name in "ab"]) == ()

@@ -1,0 +1,560 @@
+"""What would help: each kind of change, said as it should be, and true when a user makes it."""
+
+from collections.abc import Callable, Iterator
+from itertools import count
+
+import pytest
+from hypothesis import HealthCheck, event, given, settings
+from hypothesis import strategies as st
+
+from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.counterfactuals.would_help import HelpfulChanges
+from ganger.domain.kube.kinds import kind_named
+from ganger.queries.times.moments import Moment
+from ganger.queries.why.kept_help import HelpQuestion, KeptHelp, change_names
+from ganger.queries.why.remedies.help_search import help_for
+from ganger.replay.comparing.tried_help import HelpTrials
+from ganger.store.engine import Store, open_store
+from support.objects.build import Manifest, composite, group, node, pod
+from support.objects.strategies import priority_class
+from support.objects.trees import leaf, within
+from support.questions.helping import starts
+from support.running.live_cluster import Live
+from support.suite.rounds import rounds
+
+GANG = "PodGroup/default/trainer"
+TAINT = {"key": "dedicated", "value": "gpu", "effect": "NoSchedule"}
+
+
+@pytest.fixture(scope="module")
+def store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Store]:
+    opened = open_store(str(tmp_path_factory.mktemp("help") / "ganger.db"), create=True, durable=False)
+    yield opened
+    opened.close()
+
+
+_streams = count()
+
+Make = Callable[[Live], object]
+
+
+def a_cluster(store: Store, make: Make) -> Live:
+    """A new cluster on which `make` was done."""
+    live = Live(store, f"c{next(_streams)}")
+    make(live)
+    return live
+
+
+def offered(live: Live, subject: str, budget: SearchBudget | None = None) -> HelpfulChanges:
+    kind, _, key = subject.partition("/")
+    state = live.cluster.state.copy()
+    return help_for(live.cluster, state, kind, key, now=live.clock.now(), budget=budget or SearchBudget())
+
+
+def texts(help_: HelpfulChanges) -> list[str]:
+    return [proved.candidate.text for proved in help_.changes]
+
+
+def gang(members: int, **spec: object) -> list[Manifest]:
+    return [pod(f"trainer-{number}", group="trainer", **spec) for number in range(members)]  # type: ignore[arg-type]
+
+
+def then(*batches: list[Manifest]) -> Make:
+    """Apply one batch after the other, each once all is at rest."""
+
+    def make(live: Live) -> None:
+        for batch in batches:
+            live.apply(*batch).settle()
+
+    return make
+
+
+NOT_READY = {"key": "node.kubernetes.io/not-ready", "effect": "NoExecute"}
+NEAR_LEADER = {
+    "podAffinity": {
+        "requiredDuringSchedulingIgnoredDuringExecution": [
+            {"labelSelector": {"matchLabels": {"role": "leader"}}, "topologyKey": "kubernetes.io/hostname"}
+        ]
+    }
+}
+
+
+def leaving(made: Manifest) -> Manifest:
+    """A Pod that is being deleted, and that its finalizer keeps."""
+    deletion = {"deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30}
+    return {**made, "metadata": {**made["metadata"], **deletion, "finalizers": ["example.com/hold"]}}
+
+
+CASES = [
+    pytest.param(
+        then([node("n1", gpu=8), group("trainer", 3), *gang(3, gpu=8)]),
+        GANG,
+        ["add 2 nodes like n1", "lower minCount to 1"],
+        id="nodes and minCount",
+    ),
+    pytest.param(
+        then(
+            [node("n1", gpu=8), node("n2", gpu=8, unschedulable=True), group("trainer", 2), *gang(2, gpu=8)]
+        ),
+        GANG,
+        ["uncordon node n2"],
+        id="a cordon",
+    ),
+    pytest.param(
+        then(
+            [node("n1", gpu=8), node("n2", gpu=8), pod("notebook", gpu=1, node="n2")],
+            [group("trainer", 2), *gang(2, gpu=8)],
+        ),
+        GANG,
+        ["delete Pod default/notebook (priority 0, 1 nvidia.com/gpu)", "add a node like n1"],
+        id="a Pod on a node that is nearly free",
+    ),
+    pytest.param(
+        then([node("n1", gpu=8, taints=[NOT_READY]), node("n2", taints=[NOT_READY]), pod("a", gpu=8)]),
+        "Pod/default/a",
+        [
+            "repair node n1 (taint node.kubernetes.io/not-ready:NoExecute)",
+            "add a node like n1",
+        ],
+        id="a node that is not ready",
+    ),
+    pytest.param(
+        then([pod("a", gpu=8, cpu="2", nodeSelector={"pool": "b200"})]),
+        "Pod/default/a",
+        ["add a node with 8 nvidia.com/gpu, 2 cpu labelled pool=b200"],
+        id="no node to add another like it",
+    ),
+    pytest.param(
+        then([pod("a")]),
+        "Pod/default/a",
+        ["add a node with capacity for 1 Pod"],
+        id="a node for next to nothing",
+    ),
+    pytest.param(
+        then(
+            [
+                priority_class("train", 100),
+                node("n1"),
+                group("trainer", 2, priorityClassName="train"),
+                pod("trainer-0", group="trainer", priorityClassName="train"),
+                pod("trainer-1", group="trainer"),
+            ]
+        ),
+        GANG,
+        ["recreate Pod trainer-1 with priorityClassName train"],
+        id="a member without the class of its group",
+    ),
+    pytest.param(
+        then(
+            [
+                node("n1"),
+                group("trainer", 2),
+                pod("trainer-9", group="trainer", node="n1", schedulerName="other"),
+                *gang(2),
+            ]
+        ),
+        GANG,
+        ["delete Pod trainer-9, which runs"],
+        id="a running member of another scheduler",
+    ),
+    pytest.param(
+        then(
+            [
+                priority_class("train", 100),
+                node("n1"),
+                composite("top", 2, priorityClassName="train"),
+                *leaf(
+                    "one",
+                    1,
+                    [1],
+                    parent="top",
+                    priorityClassName="train",
+                    pods={"priorityClassName": "train"},
+                ),
+                *leaf("two", 1, [1], parent="top", pods={"priorityClassName": "train"}),
+            ]
+        ),
+        "CompositePodGroup/default/top",
+        ["recreate PodGroup default/two and its Pods with priorityClassName train"],
+        id="a child group without the class of the root",
+    ),
+    pytest.param(
+        then(
+            [
+                *(node(f"n{number}", cpu="2", labels={"rack": "a"}) for number in (1, 2)),
+                node("n3", cpu="2", labels={"rack": "a"}),
+                group("trainer", 2, **within("rack")),
+                *gang(2, cpu="2"),
+            ],
+            [node("n2", cpu="2", labels={"rack": "b"})],
+            [pod("trainer-2", cpu="2", group="trainer")],
+        ),
+        GANG,
+        ["label node n2 rack=a"],
+        id="members in two racks",
+    ),
+    pytest.param(
+        then([node("n1"), group("trainer", 2), *gang(1), pod("v", group="trainer", schedulerName="other")]),
+        GANG,
+        ["recreate Pod v with schedulerName default-scheduler", "lower minCount to 1"],
+        id="a member that waits for another scheduler",
+    ),
+    pytest.param(
+        then(
+            [
+                priority_class("calm", 10, "Never"),
+                node("n1", cpu="2"),
+                pod("low", cpu="2", node="n1"),
+                pod("a", cpu="2", priorityClassName="calm"),
+            ]
+        ),
+        "Pod/default/a",
+        ["recreate Pod default/a with preemptionPolicy PreemptLowerPriority (from a new PriorityClass)"],
+        id="leave to preempt",
+    ),
+    pytest.param(
+        then(
+            [
+                node("n1"),
+                group("trainer", 3),
+                *gang(2, affinity=NEAR_LEADER),
+                pod("leader", group="trainer", labels={"role": "leader"}),
+            ]
+        ),
+        GANG,
+        [
+            "lower minCount to 1",
+            "recreate 2 Pods (trainer-0, trainer-1), to be tried after the others",
+        ],
+        id="the order of members",
+    ),
+    pytest.param(
+        then([node("n1"), group("trainer", 2), *gang(1), leaving(pod("trainer-1", group="trainer"))]),
+        GANG,
+        ["create 1 more Pod for PodGroup default/trainer", "lower minCount to 1"],
+        id="a member that is being deleted",
+    ),
+    pytest.param(
+        then(
+            [node("n1"), composite("top", 1), *leaf("one", 1, [1], parent="top")],
+            leaf("two", 2, [1], parent="top"),
+        ),
+        "PodGroup/default/two",
+        ["create 1 more Pod for PodGroup default/two", "lower minCount of PodGroup default/two to 1"],
+        id="a late group of a tree that lacks members",
+    ),
+    pytest.param(
+        then([node("n1", gpu=8, taints=[TAINT]), pod("a", gpu=8)]),
+        "Pod/default/a",
+        ["let Pod a tolerate the taint dedicated=gpu:NoSchedule of n1"],
+        id="a taint",
+    ),
+    pytest.param(
+        then([node("n1", gpu=8), node("n2", gpu=8), pod("a", gpu=8, nodeSelector={"disk": "ssd"})]),
+        "Pod/default/a",
+        ["label node n1 disk=ssd", "recreate Pod a without its nodeSelector"],
+        id="a label that Pods select by",
+    ),
+    pytest.param(
+        then([node("n1"), node("n2"), group("trainer", 2, **within("rack")), *gang(2, cpu="6")]),
+        GANG,
+        [
+            "label nodes n1, n2 rack=a",
+            "recreate PodGroup default/trainer and its Pods without its topology constraint (rack)",
+        ],
+        id="a label that divides nodes",
+    ),
+    pytest.param(
+        then(
+            [node("n1", gpu=8), pod("b", gpu=2), pod("notebook", gpu=5)],
+            [group("trainer", 1), *gang(1, gpu=4)],
+        ),
+        GANG,
+        [
+            "delete Pod default/notebook (priority 0, 5 nvidia.com/gpu)",
+            "recreate Pod trainer-0 with a request of 1 nvidia.com/gpu instead of 4",
+            "recreate PodGroup default/trainer and its Pods with a higher priority, such as 1",
+        ],
+        id="others, requests and priority",
+    ),
+    pytest.param(
+        then(
+            [priority_class("high", 100), node("n1", gpu=8), pod("notebook", gpu=8)],
+            [pod("a", gpu=8)],
+        ),
+        "Pod/default/a",
+        ["recreate Pod default/a with a higher priority, such as PriorityClass high"],
+        id="an existing PriorityClass",
+    ),
+    pytest.param(
+        then(
+            [
+                node("n1"),
+                pod("a", ports=[{"containerPort": 80, "hostPort": 80}]),
+                pod("b", ports=[{"containerPort": 80, "hostPort": 80}]),
+            ]
+        ),
+        "Pod/default/b",
+        ["recreate Pod b without its host ports"],
+        id="host ports",
+    ),
+    pytest.param(
+        then([node("n1"), group("trainer", 2), *gang(2, gates=["example.com/quota"])]),
+        GANG,
+        ["remove the scheduling gate example.com/quota of 2 Pods (trainer-0, trainer-1)"],
+        id="gates",
+    ),
+    pytest.param(
+        then([node("n1"), group("trainer", 3), *gang(1)]),
+        GANG,
+        ["create 2 more Pods for PodGroup default/trainer", "lower minCount to 1"],
+        id="members that are missing",
+    ),
+    pytest.param(
+        then([node("n1"), *gang(1)]),
+        "Pod/default/trainer-0",
+        ["create the missing PodGroup default/trainer (tested with the basic policy)"],
+        id="a group that is missing",
+    ),
+    pytest.param(
+        then([node("n1"), *leaf("one", 1, [1], parent="top")]),
+        "PodGroup/default/one",
+        ["create the missing CompositePodGroup default/top (tested with the basic policy)"],
+        id="a parent that is missing",
+    ),
+    pytest.param(
+        then([node("n1"), composite("top", 2), *leaf("one", 1, [1], parent="top")]),
+        "CompositePodGroup/default/top",
+        ["create 1 more PodGroup with 1 more Pod for PodGroup default/one-1"],
+        id="a group of a tree that is missing",
+    ),
+    pytest.param(
+        then(
+            [
+                node("n1", cpu="3"),
+                composite("top", 2),
+                *leaf("one", 1, [1, 1, 1], parent="top"),
+                *leaf("two", 1, [1], parent="top"),
+            ]
+        ),
+        "CompositePodGroup/default/top",
+        ["configure siblings: lean (each group gets its minimum before any group gets more)"],
+        id="how siblings divide",
+    ),
+    pytest.param(
+        then([node("n1", gpu=8), group("trainer", 2), *gang(2, gpu=8, gates=["example.com/quota"])]),
+        GANG,
+        [
+            (
+                "remove the scheduling gate example.com/quota of 2 Pods (trainer-0, trainer-1), "
+                "and add a node like n1"
+            )
+        ],
+        id="a gate, and room beyond it",
+    ),
+    pytest.param(
+        then([node("n1", gpu=8, taints=[TAINT, {"key": "slow", "effect": "NoSchedule"}]), pod("a", gpu=8)]),
+        "Pod/default/a",
+        [
+            (
+                "let Pod a tolerate the taint dedicated=gpu:NoSchedule of n1, "
+                "and let Pod a tolerate the taint slow:NoSchedule of n1"
+            )
+        ],
+        id="two taints of one node",
+    ),
+    pytest.param(
+        then(
+            [
+                node("n1", gpu=8, taints=[TAINT]),
+                pod("notebook", gpu=5, tolerations=[{"operator": "Exists"}]),
+                pod("train", gpu=1, tolerations=[{"operator": "Exists"}]),
+            ],
+            [group("trainer", 2), *gang(2, gpu=4)],
+        ),
+        GANG,
+        [
+            (
+                "let 2 Pods (trainer-0, trainer-1) tolerate the taint dedicated=gpu:NoSchedule of n1, "
+                "and add a node like n1"
+            ),
+            (
+                "let 2 Pods (trainer-0, trainer-1) tolerate the taint dedicated=gpu:NoSchedule of n1, and "
+                "delete Pod default/notebook (priority 0, 5 nvidia.com/gpu), "
+                "Pod default/train (priority 0, 1 nvidia.com/gpu)"
+            ),
+        ],
+        id="a taint, and room behind it",
+    ),
+    pytest.param(
+        then(
+            [
+                node("n1", gpu=8, taints=[TAINT]),
+                pod("a", gpu=16, affinity=NEAR_LEADER, tolerations=[{"operator": "Exists"}]),
+            ]
+        ),
+        "Pod/default/a",
+        [
+            "add a node with 16 nvidia.com/gpu, and recreate Pod a without its required pod affinity",
+            (
+                "recreate Pod a with a request of 8 nvidia.com/gpu instead of 16, "
+                "and recreate Pod a without its required pod affinity"
+            ),
+        ],
+        id="two changes of one Pod",
+    ),
+]
+
+
+@pytest.mark.sampled(every=9)
+@pytest.mark.parametrize(("make", "subject", "expected"), CASES)
+def test_what_is_offered(store: Store, make: Make, subject: str, expected: list[str]) -> None:
+    live = a_cluster(store, make)
+    before = live.position
+    help_ = offered(live, subject)
+    said = texts(help_)
+    assert [text for text in said if text in expected] == expected, said
+    assert not help_.cut_off
+    assert live.position == before
+    kind, _, key = subject.partition("/")
+    for proved in help_.changes:
+        again = a_cluster(store, make)
+        assert starts(again.cluster, again.clock, kind, key, proved), proved.candidate.text
+
+
+@pytest.mark.sampled(every=9)
+@pytest.mark.parametrize("past", [False, True], ids=["now", "past"])
+@pytest.mark.parametrize(("make", "subject"), [pytest.param(*case.values[:2], id=case.id) for case in CASES])
+def test_each_change_can_be_tried(store: Store, make: Make, subject: str, past: bool) -> None:
+    live = a_cluster(store, make)
+    kind, _, key = subject.partition("/")
+    question = HelpQuestion(kind_named(kind), key, Moment(live.position, live.clock.now()) if past else None)
+    if past:
+        live.wait(60).apply(priority_class("later", 7))
+    kept = KeptHelp(live.cluster)
+    changes = [each for each in kept.why(question, lambda: False).explanation.would_help if each.proved]
+    assert changes
+    for change, name in zip(changes, change_names(changes), strict=True):
+        tried = HelpTrials(kept).tried(question, name, lambda: False)
+        assert (tried.change, tried.complete, tried.start_without) == (change, True, None)
+        assert tried.start_with is not None, change.change
+        assert tried.apply or tried.delete or tried.configuration
+
+
+@pytest.mark.parametrize("change", ["lowerRequest", "dropConstraint", "raisePriority"])
+def test_a_new_start_that_helps_by_itself_is_not_credited_to_a_change(store: Store, change: str) -> None:
+    live = a_cluster(
+        store,
+        then(
+            [
+                node("n1", cpu="4"),
+                node("n2", cpu="6", gpu=1),
+                group("trainer", 2),
+                pod("head", group="trainer", cpu="2"),
+                pod("worker", group="trainer", cpu="5", gpu=1),
+            ]
+        ),
+    )
+    offered_kinds = [proved.candidate.kind for proved in offered(live, GANG).changes]
+    assert "reorder" in offered_kinds
+    assert change not in offered_kinds
+
+
+@pytest.mark.parametrize(
+    ("make", "subject"),
+    [
+        pytest.param(then([node("n1"), pod("a")]), "Pod/default/a", id="it runs"),
+        pytest.param(
+            lambda live: live.apply(node("n1"), pod("a")), "Pod/default/a", id="it will start anyway"
+        ),
+        pytest.param(then([node("n1")]), "Node/n1", id="nothing that is placed"),
+    ],
+)
+def test_nothing_is_offered(store: Store, make: Make, subject: str) -> None:
+    assert offered(a_cluster(store, make), subject) == HelpfulChanges()
+
+
+def test_who_would_be_evicted(store: Store) -> None:
+    live = a_cluster(store, then([node("n1", gpu=8), pod("notebook", gpu=8)], [pod("a", gpu=8)]))
+    raised = offered(live, "Pod/default/a").changes[-1]
+    assert (raised.candidate.kind, raised.evicted) == ("raisePriority", ("default/notebook",))
+
+
+def test_a_job_that_will_end_is_no_help(store: Store) -> None:
+    ends = pod("short", gpu=8, annotations={"ganger.dev/run-seconds": "60"})
+    live = a_cluster(
+        store, lambda live: live.apply(node("n1", gpu=8), ends).wait(5).apply(pod("a", gpu=8)).wait(5)
+    )
+    assert offered(live, "Pod/default/a").changes
+    assert live.wait(120).cluster.state.pods["default/a"].node == "n1"
+
+
+@pytest.mark.parametrize("decisions", [0, 3, 12])
+def test_what_was_found_until_it_was_cut_off(store: Store, decisions: int) -> None:
+    live = a_cluster(store, then([node("n1", gpu=8), group("trainer", 3), *gang(3, gpu=8)]))
+    whole = offered(live, GANG)
+    part = offered(live, GANG, SearchBudget(decisions))
+    assert part.cut_off
+    assert len(part.changes) < len(whole.changes)
+    assert texts(part) == texts(whole)[: len(part.changes)]
+
+
+def test_who_asks_may_stop_it(store: Store) -> None:
+    live = a_cluster(store, then([node("n1", gpu=8), group("trainer", 3), *gang(3, gpu=8)]))
+    assert offered(live, GANG, SearchBudget(stop=lambda: True)) == HelpfulChanges(cut_off=True)
+
+
+@st.composite
+def crowded(draw: st.DrawFn) -> list[list[Manifest]]:
+    """Who runs first, and a gang that comes later."""
+    priorities = st.sampled_from([{}, {"priorityClassName": "high"}])
+    gates = st.sampled_from([(), (), ("example.com/quota",)])
+    first = [
+        priority_class("high", 100),
+        *(
+            node(
+                f"n{number}",
+                cpu=draw(st.sampled_from(["2", "4"])),
+                unschedulable=draw(st.booleans()),
+                taints=draw(st.sampled_from([(), (TAINT,)])),
+                labels={"rack": draw(st.sampled_from("ab"))},
+            )
+            for number in range(draw(st.integers(1, 3)))
+        ),
+        *(
+            pod(f"p{number}", cpu=draw(st.sampled_from([1000, 2000])), **draw(priorities))
+            for number in range(draw(st.integers(0, 3)))
+        ),
+    ]
+    size, rank = draw(st.integers(1, 3)), draw(priorities)
+    constraint = draw(st.sampled_from([{}, within("rack")]))
+    later = [
+        group("trainer", draw(st.integers(1, 4)), **constraint, **rank),
+        *(
+            pod(
+                f"trainer-{number}",
+                cpu=draw(st.sampled_from([1000, 2000, 3000])),
+                group="trainer",
+                gates=draw(gates),
+                **rank,
+            )
+            for number in range(size)
+        ),
+    ]
+    return [first, later]
+
+
+@settings(
+    max_examples=rounds(6, ci=20),
+    suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
+)
+@given(batches=crowded())
+def test_whatever_is_offered_is_true(store: Store, batches: list[list[Manifest]]) -> None:
+    make = then(*batches)
+    help_ = offered(a_cluster(store, make), GANG)
+    event(f"{len(help_.changes)} changes")
+    for proved in help_.changes:
+        again = a_cluster(store, make)
+        assert starts(again.cluster, again.clock, "PodGroup", "default/trainer", proved), (
+            proved.candidate.text
+        )

@@ -1,0 +1,248 @@
+"""Volumes and devices of observed clusters: judged if they were read, and else `cannot tell`."""
+
+from collections.abc import Collection
+from copy import deepcopy
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+from ganger.cli.text.whatif import render_whatif
+from ganger.domain.admission.documents import read_documents
+from ganger.domain.explaining.figures import VerdictKind
+from ganger.domain.kube.kinds import POD, kind_named
+from ganger.domain.volumes.choice import with_selected_node
+from ganger.queries.disagreements.listing import disagreements
+from ganger.queries.waiting.queue import queue_of
+from ganger.queries.why.question import why
+from ganger.replay.comparing.whatif import whatif
+from ganger.store.files.compression import open_archive
+from ganger.testing.manifests import pod
+from ganger.testing.memory_cluster import MemoryCluster
+from support.objects import volumes
+from support.objects.claim_users import GPU_NODE, delayed_class, disk_claim, disk_user, gpu_user
+from support.objects.devices import Manifest, claim, holding
+from support.running.observed import RECORDINGS, Change, added, observed, refused
+
+CLUSTER, THREE_FILES = ("cluster",), ("nodes", "pods", "others")
+FINETUNE = "PodGroup/research/finetune"
+
+
+@cache
+def _objects(name: str) -> list[Manifest]:
+    with open_archive(RECORDINGS / "clusters" / "nodes" / f"{name}.yaml.zst", "r") as file:
+        return [document.value for document in read_documents(file.read(), name)]
+
+
+def dump(files: Collection[str], *without: str) -> list[Change]:
+    return added(*(each for name in files for each in _objects(name) if each["kind"] not in without))
+
+
+def created(manifest: Manifest, second: int = 0, namespace: str = "default") -> Manifest:
+    made = deepcopy(manifest)
+    made["metadata"] |= {"creationTimestamp": f"2025-01-01T00:00:0{second}Z", "namespace": namespace}
+    return made
+
+
+@pytest.mark.sampled(every=3)
+@pytest.mark.parametrize(
+    ("files", "subject", "cause", "needed"),
+    [
+        (CLUSTER, FINETUNE, "is in zone us-west-2a", ["PersistentVolumeClaim", "PersistentVolume"]),
+        (
+            THREE_FILES,
+            "Pod/ml/claims-1",
+            "cannot allocate all claims",
+            ["ResourceClaim", "ResourceSlice", "DeviceClass"],
+        ),
+        (
+            THREE_FILES,
+            "Pod/ml/notebook-alice-0",
+            "PersistentVolumeClaim",
+            ["PersistentVolumeClaim", "StorageClass"],
+        ),
+    ],
+)
+def test_an_answer_needs_each_of_its_kinds(
+    tmp_path: Path, files: tuple[str, ...], subject: str, cause: str, needed: list[str]
+) -> None:
+    kind, key = subject.split("/", 1)
+    for without in ([], needed, *([each] for each in needed)):
+        with observed(tmp_path, dump(files, *without), listed=True) as cluster:
+            told = why(cluster, kind_named(kind), key)
+            assert disagreements(cluster, limit=5).items == ()
+        if without:
+            assert told.finding.startswith("cannot tell: "), without
+            assert f"kubectl get {','.join(kind_named(each).plural for each in without)} -A" in told.finding
+        else:
+            assert (told.agrees, told.not_judged) == (True, ())
+            assert cause in f"{told.finding} {told.shapes[0].message}"
+
+
+def test_a_plain_lack_of_gpus_is_told_without_the_kinds(tmp_path: Path) -> None:
+    wanted = gpu_user("p", "c", gpu=1, volumes=disk_user("p", "data")["spec"]["volumes"])
+    said = "0/1 nodes are available: 1 Insufficient nvidia.com/gpu."
+    with observed(tmp_path, added(GPU_NODE[0], refused(wanted, said)), listed=True) as cluster:
+        told = why(cluster, POD, "default/p")
+    assert (told.agrees, told.not_judged) == (True, ())
+    assert "nvidia.com/gpu" in told.finding
+
+
+@pytest.mark.parametrize("namespace", ["default", "other"])
+@pytest.mark.parametrize(
+    ("user", "another", "verdict"),
+    [
+        (disk_user("p", "typo"), disk_claim("c", "disk"), VerdictKind.UNSCHEDULABLE),
+        (gpu_user("p", "typo"), claim("c"), VerdictKind.GATED),
+    ],
+)
+def test_a_claim_is_missing_only_if_those_of_its_namespace_were_read(
+    tmp_path: Path, user: Manifest, another: Manifest, verdict: VerdictKind, namespace: str
+) -> None:
+    with observed(
+        tmp_path, added(*GPU_NODE, created(another, 1, namespace), created(user, 2)), listed=True
+    ) as cluster:
+        told = why(cluster, POD, "default/p")
+    was_read = namespace == "default"
+    assert told.verdict is (verdict if was_read else VerdictKind.PENDING)
+    assert ("typo" if was_read else "cannot tell") in told.finding
+
+
+def test_devices_are_not_free_because_their_claims_were_not_read(tmp_path: Path) -> None:
+    holder = gpu_user("holder", "unread", node="n1", namespace="other")
+    with observed(
+        tmp_path, added(*GPU_NODE, holder, created(claim("c")), gpu_user("p", "c")), listed=True
+    ) as cluster:
+        assert "kubectl get resourceclaims -A" in why(cluster, POD, "default/p").finding
+
+
+def test_the_reason_of_the_scheduler_shows_that_limits_were_not_read(tmp_path: Path) -> None:
+    user = refused(disk_user("p", "c"), "0/1 nodes are available: 1 node(s) exceed max volume count.")
+    with observed(
+        tmp_path, added(GPU_NODE[0], delayed_class("disk"), created(disk_claim("c", "disk")), user)
+    ) as cluster:
+        assert "kubectl get csinodes,volumeattachments -A" in why(cluster, POD, "default/p").finding
+
+
+@pytest.mark.parametrize(
+    ("files", "holders", "subject"),
+    [
+        (CLUSTER, ["research/rerank-0", "research/rerank-1"], FINETUNE),
+        (THREE_FILES, ["ml/claims-0"], "Pod/ml/claims-1"),
+    ],
+)
+def test_whatif_judges_what_was_read(
+    tmp_path: Path, files: tuple[str, ...], holders: list[str], subject: str
+) -> None:
+    with observed(tmp_path, dump(files), listed=True) as cluster:
+        found = whatif(cluster, lambda fork: fork.delete([(POD, key) for key in holders]))
+    (own,) = (each for each in found.differences if each.entity == subject)
+    assert [each and each.verdict for each in (own.without, own.changed)] == ["Unschedulable", "Scheduled"]
+    assert found.not_judged == ()
+
+
+@pytest.mark.parametrize("without", ["PersistentVolume", "PersistentVolumeClaim"])
+def test_whatif_says_what_it_cannot_judge_even_after_a_new_claim(tmp_path: Path, without: str) -> None:
+    new = {**disk_claim("new", "disk"), "metadata": {"name": "new", "namespace": "research"}}
+    with observed(tmp_path, dump(CLUSTER, without), listed=True) as cluster:
+        found = whatif(cluster, lambda fork: fork.apply([new]))
+    assert [(each.entity, each.unread) for each in found.not_judged] == [(FINETUNE, (without,))]
+    assert f"Cannot tell whether {FINETUNE}" in str(render_whatif(found))
+
+
+def test_a_pod_which_was_not_read_keeps_its_devices_in_a_fork(tmp_path: Path) -> None:
+    changes = [each for each in dump(THREE_FILES) if each["object"]["metadata"]["name"] != "claims-0"]
+    with observed(tmp_path, changes, listed=True) as cluster:
+        assert "Pod/ml/claims-1" in [each.entity for each in whatif(cluster, lambda _: []).still_waiting]
+
+
+def test_the_manifests_of_a_disagreement_have_the_claims(tmp_path: Path) -> None:
+    user = gpu_user("p", "c", volumes=disk_user("p", "data")["spec"]["volumes"])
+    objects = added(
+        *GPU_NODE,
+        created(holding("other", "d0")),
+        created(claim("c")),
+        created(claim("unrelated")),
+        delayed_class("disk"),
+        created(disk_claim("data", "disk")),
+        refused(user, "0/1 nodes are available: 1 cannot allocate all claims."),
+    )
+    with observed(tmp_path, objects) as cluster:
+        (found,) = disagreements(cluster, limit=5).items
+    state = MemoryCluster(*found.manifests).settle().state
+    held = {
+        key: each.allocation and each.allocation.devices[0].device
+        for key, each in state.devices.claims.items()
+    }
+    assert held == {"default/c": "d1", "default/other": "d0"}
+    assert state.volumes.claims["default/data"].is_bound
+
+
+def test_the_manifests_of_a_disagreement_keep_a_gang_at_its_disks(tmp_path: Path) -> None:
+    changes = [each for each in dump(CLUSTER) if not each["object"]["metadata"]["name"].startswith("rerank")]
+    with observed(tmp_path, changes, listed=True) as cluster:
+        (found,) = disagreements(cluster, limit=5).items
+    state = MemoryCluster(*found.manifests).settle().state
+    assert [each.phase for each in state.volumes.claims.values()] == ["Bound", "Bound"]
+    assert len(state.members_of("research/finetune").bound) == 2
+
+
+def test_a_fork_makes_no_volume_which_the_real_provisioner_has_not_made(tmp_path: Path) -> None:
+    with observed(tmp_path, dump(THREE_FILES), listed=True) as cluster:
+        waiting = whatif(cluster, lambda _: []).still_waiting
+    assert "Pod/ml/notebook-alice-0" in [each.entity for each in waiting]
+
+
+@pytest.mark.parametrize("selected", [True, False])
+def test_a_pod_waits_for_its_volume_once_its_node_is_selected(tmp_path: Path, selected: bool) -> None:
+    wanted = created(disk_claim("c", "disk"))
+    wanted = with_selected_node(wanted, "n1") if selected else wanted
+    user = {**disk_user("p", "c"), "status": {"nominatedNodeName": "n1"}}
+    with observed(tmp_path, added(GPU_NODE[0], delayed_class("disk"), wanted, user)) as cluster:
+        told = why(cluster, POD, "default/p")
+        (queued,) = queue_of(cluster, cluster.state, cluster.state.at).waiters
+        waiting = whatif(cluster, lambda _: []).still_waiting
+    assert (told.verdict, queued.lane) == (
+        ("WaitingOnBinding", "binding") if selected else ("Pending", "active")
+    )
+    because = "disk.example.com (StorageClass disk) has yet to make a volume for PersistentVolumeClaim c"
+    assert [each.because for each in waiting] == [because] * selected
+    waits = ", but p waits for disk.example.com to make a volume for PersistentVolumeClaim c"
+    assert told.finding == f"1 Pod fits on n1{waits if selected else ''}"
+
+
+def _at_the_limit(*others: Manifest) -> list[Change]:
+    """The node `a1` can attach two volumes. Pod `old` has one, and the scheduler refuses `p`."""
+    disks = MemoryCluster(*(each for name in ("used", "unused", "x") for each in volumes.disk(name))).settle()
+    bound = [each.current() for kind in disks.state.other_objects.values() for each in kind.values()]
+    waiting = refused(volumes.user("p", "x"), "0/1 nodes are available: 1 node(s) exceed max volume count.")
+    old = volumes.user("old", "used", node="a1")
+    used = volumes.with_metadata(volumes.attachment("used", "a1"), finalizers=["external-attacher/ebs"])
+    return added(volumes.host("a1"), volumes.limit("a1", 2), *bound, old, used, *others, waiting)
+
+
+def test_an_attachment_ends_with_its_pod_but_an_unused_one_stays(tmp_path: Path) -> None:
+    with observed(tmp_path, _at_the_limit(volumes.attachment("unused", "a1"))) as cluster:
+        told = why(cluster, POD, "default/p")
+        assert whatif(cluster, lambda _: []).still_waiting
+        found = whatif(cluster, lambda fork: fork.delete([(POD, "default/old")], grace=0))
+    assert found.still_waiting == found.not_judged == ()
+    assert told.agrees
+    assert "has 2, it needs 1 more; no Pod on a1 uses 1 of its VolumeAttachments" in told.finding
+    assert "no Pod on a1 uses 1 of its VolumeAttachments: csi-unused" in told.findings[0].clauses
+
+
+def test_a_limit_which_in_tree_disks_reach_is_not_judged(tmp_path: Path) -> None:
+    other = pod("other", node="a1", volumes=[{"name": "d", "awsElasticBlockStore": {"volumeID": "d"}}])
+    with observed(tmp_path, _at_the_limit(other)) as cluster:
+        told = why(cluster, POD, "default/p")
+        text = str(render_whatif(whatif(cluster, lambda fork: fork.apply([volumes.local_class()]))))
+    assert "Cannot tell whether Pod/default/p would start" in text
+    assert (told.agrees, told.not_judged) == (None, ("volumes",))
+    assert told.finding.startswith("cannot tell")
+
+
+def test_later_objects_of_a_dump_do_not_make_a_refused_gang_active(tmp_path: Path) -> None:
+    with observed(tmp_path, dump(CLUSTER), listed=True) as cluster:
+        waiters = queue_of(cluster, cluster.state, cluster.state.at).waiters
+    assert [(each.lane, each.place) for each in waiters] == [("unschedulable", 1), ("unschedulable", 2)]

@@ -1,0 +1,126 @@
+"""A gang of which another scheduler, or Kueue, has preempted Pods: why says when, and for what."""
+
+from pathlib import Path
+
+import pytest
+
+from ganger.cli.named_objects import find_object
+from ganger.domain.explaining.event_summaries import summary_of
+from ganger.domain.explaining.figures import VerdictKind
+from ganger.domain.kube.kinds import POD, POD_GROUP
+from ganger.queries.why.question import why
+from ganger.store.engine import Store
+from support.objects.build import Manifest, group, node, pod
+from support.running.advising import Advising
+from support.running.observed import observed, recorded
+
+
+@pytest.mark.parametrize(
+    ("recording", "gang", "verdict", "text"),
+    [
+        pytest.param(
+            "coscheduling/preempted",
+            "default/batch",
+            VerdictKind.PARTLY_SCHEDULED,
+            "batch-0, batch-1 were preempted at 2026-12-17T07:27:14Z by PodGroup default/urgent",
+            id="some Pods",
+        ),
+        pytest.param(
+            "kueue/preempted",
+            "default/job-batch-96345",
+            VerdictKind.GATED,
+            "it was preempted at 2026-12-17T07:06:07Z by Job default/urgent",
+            id="the whole gang",
+        ),
+    ],
+)
+def test_what_preempted_a_gang(
+    recording: str, gang: str, verdict: VerdictKind, text: str, tmp_path: Path
+) -> None:
+    with observed(tmp_path, recorded(recording)) as cluster:
+        told = why(cluster, POD_GROUP, gang)
+    assert told.verdict is verdict
+    assert told.note.endswith(f"; {text}")
+
+
+@pytest.mark.parametrize("recording", ["coscheduling/preempted", "kueue/preempted", "volcano/preempted"])
+def test_the_preemptor_itself_was_not_preempted(recording: str, tmp_path: Path) -> None:
+    with observed(tmp_path, recorded(recording)) as cluster:
+        (gang,) = [key for key in cluster.state.groups if "urgent" in key]
+        assert "preempted" not in why(cluster, POD_GROUP, gang).note
+
+
+def test_what_preempted_one_member(tmp_path: Path) -> None:
+    with observed(tmp_path, recorded("coscheduling/preempted")) as cluster:
+        note = why(cluster, POD, "default/batch-0").note
+    assert note.endswith("it was preempted at 2026-12-17T07:27:14Z by PodGroup default/urgent")
+
+
+def _target(uid: str = "u", status: str = "True", reason: str = "PreemptionByScheduler") -> Manifest:
+    made = pod("p", node="n1")
+    made["metadata"]["uid"] = uid
+    return {
+        **made,
+        "status": {"conditions": [{"type": "DisruptionTarget", "status": status, "reason": reason}]},
+    }
+
+
+@pytest.mark.parametrize(
+    ("change", "then", "is_told"),
+    [
+        pytest.param("MODIFIED", _target(), True, id="still there"),
+        pytest.param("DELETED", _target(), True, id="deleted"),
+        pytest.param("MODIFIED", _target(status="False", reason=""), False, id="taken back"),
+        pytest.param("ADDED", _target("v", reason="EvictionByEvictionAPI"), False, id="another Pod, drained"),
+    ],
+)
+def test_a_single_pod_was_preempted(sqlite_store: Store, change: str, then: Manifest, is_told: bool) -> None:
+    record = Advising(sqlite_store, node("n1"), _target())
+    record.write([{"type": change, "object": then}])
+    assert ("it was preempted at " in why(record.cluster, POD, "default/p").note) is is_told
+
+
+@pytest.mark.parametrize(
+    ("reason", "author"),
+    [
+        ("PreemptionByScheduler", "default-scheduler"),
+        ("EvictionByEvictionAPI", "kube-apiserver"),
+        ("DeletionByTaintManager", "kube-controller-manager"),
+        ("TerminationByKubelet", "kubelet"),
+    ],
+)
+def test_history_names_what_has_disrupted_a_pod(sqlite_store: Store, reason: str, author: str) -> None:
+    cluster = Advising(sqlite_store, node("n1"), _target(reason=reason)).cluster
+    (said,) = cluster.log.of_type("VerdictObserved")
+    assert summary_of(cluster.event(said.position).payload, "Pod/default/p") == f"{author} says: {reason}"
+
+
+@pytest.mark.parametrize(
+    ("reason", "verb"), [("PreemptionByScheduler", "preempted"), ("EvictionByEvictionAPI", "evicted")]
+)
+def test_a_replacement_does_not_hide_what_ended_the_first_pod(
+    sqlite_store: Store, capsys: pytest.CaptureFixture[str], reason: str, verb: str
+) -> None:
+    record = Advising(sqlite_store, node("n1"))
+    pods = {"etl-a": _target("a", reason=reason), "etl2-a": _target("b", reason=reason), "etl-b": pod("p")}
+    for name, made in pods.items():
+        made["metadata"] |= {"name": name, "ownerReferences": [{"kind": "Job", "name": name[:-2]}]}
+    record.see(*pods.values())
+    record.write([{"type": "DELETED", "object": pods[name]} for name in ("etl-a", "etl2-a")])
+
+    assert find_object(record.cluster, ("job/default/etl",), "default", None) == (POD, "default/etl-b")
+    assert f"of its deleted Pods, etl-a was {verb} at " in capsys.readouterr().err
+    assert f"it was {verb} at " in why(record.cluster, POD, "default/etl-a").note
+
+
+@pytest.mark.parametrize(("phase", "verdict"), [("Succeeded", "Scheduled"), ("Failed", "PartlyScheduled")])
+def test_a_member_which_has_done_its_work_is_not_missing(
+    sqlite_store: Store, phase: str, verdict: str
+) -> None:
+    victim, stays, replacement = (pod(name, group="g", node="n1") for name in "abc")
+    record = Advising(
+        sqlite_store, node("n1"), group("g", 2), victim | {"status": _target()["status"]}, stays
+    )
+    record.write([{"type": "DELETED", "object": victim}])
+    record.see(replacement, replacement | {"status": {"phase": phase}})
+    assert why(record.cluster, POD_GROUP, "default/g").verdict == verdict

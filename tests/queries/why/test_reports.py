@@ -1,0 +1,59 @@
+"""The causes of public reports are named, and every code of a finding is in the docs."""
+
+import gzip
+import json
+import re
+
+import pytest
+
+from ganger.domain.findings.finding import Stage
+from ganger.queries.why.checks.registry import checks_of
+from support.commands.cli_world import Ganger
+from support.paths import REPO
+from support.questions.asking import REPORTS
+
+HEADLINES = {
+    "taint": "scheduling.resources",
+    "fragmented": "scheduling.resources",
+    "quota-half-created": "creation.quotaExceeded",
+    "suspended": "controller.suspended",
+    "kubelet-rejects": "startup.rejected",
+    "scale-from-zero": "scheduling.resourceAbsent",
+    "device-plugin-gone": "scheduling.devicePluginGone",
+    "two-half-started": "scheduling.deadlock",
+}
+SAID_TWICE = {
+    "absent-scheduler": "Cannot tell",
+    "gpus-unhealthy": "0 free",
+    "kubelet-rejects": "not enough",
+    "limitrange": "it is invalid",
+    "suspended": "Pods fit",
+    "two-half-started": "0 free",
+    "unknown-resource": "0 free",
+}
+
+
+@pytest.mark.sampled(every=9)
+@pytest.mark.parametrize("folder", sorted(REPORTS.glob("*/")), ids=lambda folder: folder.name)
+def test_a_report(folder, tmp_path, capsys, monkeypatch):
+    case, dump = json.loads((folder / "case.json").read_text()), tmp_path / "cluster.json"
+    dump.write_bytes(gzip.decompress((folder / "cluster.json.gz").read_bytes()))
+    ganger = Ganger(capsys, monkeypatch)
+    code, out, _ = ganger("why", *case["ask"], "-f", str(dump))
+    top = "\n".join(out.splitlines()[:12])
+    assert [each for each in case["must"] if not re.search(each, top, re.IGNORECASE)] == [], top
+    assert [each for each in case["must_not"] if re.search(each, top, re.IGNORECASE)] == [], top
+    assert code == case["exit"]
+    if folder.name in SAID_TWICE:
+        assert SAID_TWICE[folder.name] not in top.partition("\n\n")[0]
+    if folder.name in HEADLINES:
+        _, out, _ = ganger("why", *case["ask"], "-f", str(dump), "--level", "0", "-o", "json")
+        assert json.loads(out)["findings"][0]["code"] == HEADLINES[folder.name]
+
+
+def test_the_docs_have_each_code_of_the_registry_under_its_stage():
+    page = (REPO / "docs" / "causes.md").read_text()
+    sections = {part.partition("\n")[0].lower(): part for part in page.split("\n## ")}
+    for stage in Stage:
+        documented = re.findall(r"^### `(.+)`$", sections[stage], re.MULTILINE)
+        assert sorted(documented) == sorted({code for check in checks_of(stage) for code in check.codes})

@@ -1,0 +1,99 @@
+"""Why gangs wait on nodes as they are: cordoned, silent, partly used, or out of reach of their volumes."""
+
+from pathlib import Path
+
+import pytest
+
+from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.kube.kinds import kind_named
+from ganger.live.advising.unjudged_reasons import kind_of_reason, unjudged_reasons
+from ganger.queries.why.question import until, why
+from support.objects.build import group, node, pod
+from support.running.observed import added, observed, refused
+
+UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}
+ELSEWHERE = "2 node(s) didn't match PersistentVolume's node affinity"
+
+
+def test_nearly_suitable_nodes_are_named_and_the_least_harm_comes_first(tmp_path: Path) -> None:
+    objects = added(
+        node("a", gpu=8),
+        node("cordoned", gpu=8, unschedulable=True),
+        node("silent", gpu=8, taints=[UNREACHABLE]),
+        node("broken", gpu=7),
+        node("shared", gpu=8),
+        node("small", gpu=0),
+        pod("notebook", gpu=1, node="shared"),
+        group("train", 3),
+        *(pod(f"train-{number}", gpu=8, group="train") for number in range(3)),
+    )
+    with observed(tmp_path, objects) as cluster:
+        told = why(cluster, kind_named("podgroup"), "default/train", budget=until(60))
+    assert told.cause is not None
+    assert told.cause.kind is CauseKind.RESOURCES
+    assert told.cause.text.split("; ") == [
+        "it needs 3 nodes with 8 nvidia.com/gpu free, 1 has that",
+        "cordoned is cordoned",
+        "shared has 7 of 8 nvidia.com/gpu free, Pod default/notebook uses 1",
+        "silent is not ready (its kubelet does not answer)",
+        "broken has only 7 nvidia.com/gpu",
+    ]
+    assert told.cause.objects[-1] == "Pod/default/notebook"
+    assert [change.change for change in told.would_help][:2] == [
+        "add 2 nodes like a",
+        "uncordon node cordoned, and delete Pod default/notebook (priority 0, 1 nvidia.com/gpu)",
+    ]
+    (gpus, *_) = told.shapes[0].resources
+    assert (gpus.free_on_best_node, gpus.free_in_cluster, gpus.free_elsewhere) == ("7", "14", "16")
+
+
+@pytest.mark.parametrize("asked", ["podgroup/tune", "pod/tune-0"])
+def test_a_reason_that_ganger_does_not_judge_is_the_likely_cause(asked: str, tmp_path: Path) -> None:
+    volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
+    message = (
+        f"0/3 nodes are available: 1 Insufficient cpu, {ELSEWHERE}. preemption: 0/3 nodes are available: …"
+    )
+    objects = added(
+        node("a"), group("tune", 1), refused(pod("tune-0", group="tune", volumes=volumes), message)
+    )
+    kind, _, name = asked.partition("/")
+    with observed(tmp_path, objects) as cluster:
+        told = why(cluster, kind_named(kind), f"default/{name}")
+    assert told.finding == (
+        f"cannot tell: 1 Pod fits on a by what ganger judges, but its scheduler says: {ELSEWHERE}. "
+        "Save what was not read with `kubectl get persistentvolumeclaims,persistentvolumes,storageclasses"
+        " -A -o yaml` and give that file, too"
+    )
+    assert told.cause is not None
+    assert (told.cause.kind, told.cause.text) == (CauseKind.VOLUMES, f"probably its volumes: {ELSEWHERE}")
+    assert (told.agrees, told.not_judged) == (None, ("volumes",))
+
+
+@pytest.mark.parametrize(
+    ("message", "reasons"),
+    [
+        ("0/2 nodes are available: 1 Insufficient cpu, 1 Too many pods.", ()),
+        ("0/2 nodes are available: 2 node(s) had untolerated taint {gpu: yes}.", ()),
+        ("0/2 nodes are available: 2 cannot allocate all claims.", ("2 cannot allocate all claims",)),
+        (
+            "0/2 nodes are available: pod has unbound immediate PersistentVolumeClaims. preemption: …",
+            ("pod has unbound immediate PersistentVolumeClaims",),
+        ),
+        ("minCount (2) cannot be satisfied: 0 scheduled, 1 remaining", ()),
+        ("", ()),
+    ],
+)
+def test_which_reasons_ganger_does_not_judge(message: str, reasons: tuple[str, ...]) -> None:
+    assert unjudged_reasons([message, message]) == reasons
+
+
+@pytest.mark.parametrize(
+    ("reason", "kind"),
+    [
+        (ELSEWHERE, CauseKind.VOLUMES),
+        ("2 cannot allocate all claims", CauseKind.RESOURCE_CLAIMS),
+        ("2 node(s) are not licensed", CauseKind.PLUGIN),
+    ],
+)
+def test_what_a_reason_is_about(reason: str, kind: CauseKind) -> None:
+    assert kind_of_reason(reason) is kind

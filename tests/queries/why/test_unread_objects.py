@@ -1,0 +1,56 @@
+"""ganger says what a dump or a recording leaves out, and does not judge what it has not read."""
+
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
+from ganger.queries.why.answer.explanation import Explanation
+from ganger.queries.why.question import why
+from support.objects.build import node, pod
+from support.running.observed import RECORDINGS, Change, added, observed, read_changes
+
+LACKS_GPUS = read_changes(RECORDINGS / "gang-lacks-gpus.jsonl")
+UNTIL_REFUSED = next(
+    number
+    for number, change in enumerate(LACKS_GPUS, 1)
+    if change["object"]["metadata"]["name"] == "llm-0"
+    and change["object"].get("status", {}).get("conditions")
+)
+
+
+def _explained(
+    folder: Path, leave_out: Callable[[Change], bool], *, listed: bool = False, kind: Kind = POD_GROUP
+) -> Explanation:
+    changes = [change for change in LACKS_GPUS[:UNTIL_REFUSED] if not leave_out(change)]
+    with observed(folder, changes, listed=listed) as cluster:
+        name = "default/llm" if kind is POD_GROUP else "default/llm-0"
+        return why(cluster, kind, name, budget=SearchBudget(20))
+
+
+@pytest.mark.parametrize("listed", [False, True], ids=["watched", "listed"])
+@pytest.mark.parametrize("kind", [POD_GROUP, POD], ids=lambda kind: kind.name)
+def test_without_nodes_it_cannot_tell(listed: bool, kind: Kind, tmp_path: Path) -> None:
+    told = _explained(tmp_path, lambda change: change["object"]["kind"] == "Node", listed=listed, kind=kind)
+    assert told.scheduler is not None
+    assert told.finding.startswith("cannot tell: no Node was read. Save them with `kubectl get nodes")
+    assert (told.agrees, told.not_judged) == (None, ("unreadNodes",))
+    assert (told.cause, told.proof, told.shapes, told.would_help) == (None, None, (), ())
+
+
+def test_a_group_that_was_not_read(tmp_path: Path) -> None:
+    told = _explained(tmp_path, lambda change: change["object"]["kind"] == "PodGroup", listed=True, kind=POD)
+    assert told.scheduler is not None
+    assert told.finding == "cannot tell: PodGroup default/llm was not read. Save the groups, too"
+    assert told.agrees is None
+
+
+def test_pods_of_other_namespaces_may_hold_what_seems_to_be_free(tmp_path: Path) -> None:
+    refused = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/1 nodes"}
+    changes = added(node("n1", gpu=2), {**pod("web", gpu=1), "status": {"conditions": [refused]}})
+    with observed(tmp_path, changes, listed=True) as cluster:
+        told = why(cluster, POD, "default/web")
+    assert "the Pods of other namespaces, which were not read, may decide" in told.finding
+    assert told.agrees is None

@@ -1,0 +1,71 @@
+"""A job that `whatif` deletes gives back all that it holds."""
+
+import json
+
+import pytest
+
+from support.commands.cli_world import Ganger
+from support.objects.build import group
+from support.objects.job_objects import NODE, pod
+from support.questions.asking import named_case, report
+from support.questions.creating import job, spec_of, thing
+
+
+def _under_a_quota():
+    old, quota = job(spec_of({"cpu": "1"}), 1, name="old"), {"requests.cpu": "1"}
+    cap = thing("ResourceQuota", "cap", spec={"hard": quota}, status={"hard": quota, "used": quota})
+    return [NODE, cap, old, pod("old-0", old), job(spec_of({"cpu": "1"}), 1)]
+
+
+@pytest.fixture
+def whatif(tmp_path, capsys, monkeypatch):
+    def run(objects, *words):
+        file = tmp_path / "cluster.json"
+        file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+        return Ganger(capsys, monkeypatch)("whatif", "--from", str(file), *words)
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("objects", "deleted"),
+    [
+        pytest.param(report("two-half-started"), "job/team-bh/rival", id="nodes"),
+        pytest.param(named_case("own-queue-full"), "jobs/n02/old", id="quota of Kueue"),
+        pytest.param(_under_a_quota(), "job/team/old", id="a ResourceQuota"),
+    ],
+)
+def test_the_job_that_waits_for_it_starts(whatif, objects, deleted):
+    jobs = json.loads(whatif(objects, "--delete", deleted, "-o", "json").out)["jobs"]
+    started = [each["job"] for each in jobs if each["effect"] == "starts"]
+    assert len(started) == 1, jobs
+    assert any(name in started[0] for name in ("tune", "train"))
+
+
+def test_a_namespace_goes_with_its_jobs(whatif):
+    told = json.loads(whatif(report("two-half-started"), "--delete", "ns/team-bh", "-o", "json").out)
+    assert {each["job"]: each["effect"] for each in told["jobs"]} == {
+        f"Job/team-bh/{name}": "stops" for name in ("rival", "tune")
+    }
+
+
+def test_a_group_that_two_jobs_share_goes_once_with_their_namespace(whatif):
+    jobs = [job(spec_of(), 1, name=name) for name in "ab"]
+    pods = [pod(f"{each['metadata']['name']}-0", each) for each in jobs]
+    for each in pods:
+        each["spec"]["schedulingGroup"] = {"podGroupName": "both"}
+    objects = [
+        NODE,
+        thing("Namespace", "team", namespace=""),
+        group("both", 2, namespace="team"),
+        *jobs,
+        *pods,
+    ]
+    told = json.loads(whatif(objects, "--delete", "ns/team", "-o", "json").out)
+    assert [(each["job"], each["effect"]) for each in told["jobs"]] == [("PodGroup/team/both", "stops")]
+
+
+def test_a_job_that_does_not_exist_is_an_error_with_similar_names(whatif):
+    code, out, err = whatif(_under_a_quota(), "--delete", "job/olt", "-n", "team")
+    assert (code, out) == (2, "")
+    assert err.endswith("similar: job/old\n")

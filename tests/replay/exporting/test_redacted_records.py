@@ -1,0 +1,83 @@
+"""A pruned record can be redacted, and tells no more than the same window of the whole record."""
+
+from io import BytesIO
+from pathlib import Path
+
+import pytest
+
+from ganger.domain.log.events import KindListed, PodUpdated
+from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.redaction.rebuilt_state import can_be_rebuilt
+from ganger.domain.state.snapshots.codec import encode_state
+from ganger.replay.exporting.log_window import carried_positions, start_of_batch
+from ganger.replay.exporting.redact import redact_log
+from ganger.replay.exporting.retention import prune
+from ganger.replay.replay import StoredLog, replay
+from ganger.store.engine import Store
+from ganger.store.files.importing import import_log
+from ganger.worker.cluster import Cluster
+from support.objects.build import node, pod
+from support.running.advising import Advising, bound, refused
+from support.running.observed import FOREIGN, NATIVE, read_changes
+
+
+def _shared(cluster: Cluster, name: str, codes: dict[str, str], after: int = 0) -> Cluster:
+    """The cluster `name`, imported from a redacted export. `codes` gets its pseudonyms."""
+    file, store = BytesIO(), cluster.log.store
+    carried = carried_positions(cluster.log, cluster.state_at(after)) if after else ()
+    codes |= redact_log(cluster.log, file, codes=codes, spool=BytesIO, after=after, carried=carried)[1]
+    assert b"secret" not in file.getvalue()
+    file.seek(0)
+    import_log(store, name, file)
+    return Cluster.open(store, name, clock=cluster.clock)
+
+
+def _check_prunes(cluster: Cluster, *, step: int) -> None:
+    codes: dict[str, str] = {}
+    whole = _shared(cluster, "whole", codes)
+    last = start_of_batch(cluster.log, cluster.state.position - 1)
+    for cut in range(step, last + 1, step):
+        prune(cluster, cut)
+        for after in (0, last):
+            shared = _shared(cluster, f"cut-{cut}-{after}", codes, after)
+            begins = shared.log.begins_after()
+            assert begins == (after or cluster.log.begins_after())
+            assert encode_state(shared.state_at(begins)) == encode_state(whole.state_at(begins))
+            assert replay(StoredLog(shared.log)).same
+
+
+@pytest.mark.sampled(every=7)
+@pytest.mark.parametrize(
+    "path", [*NATIVE, *sorted(FOREIGN.glob("*/*.jsonl*"))][::8], ids=lambda path: path.stem
+)
+def test_recordings(sqlite_store: Store, path: Path) -> None:
+    record = Advising(sqlite_store)
+    for change in read_changes(path):
+        record.write([change])
+    _check_prunes(record.cluster, step=record.cluster.state.position // 3)
+
+
+def test_what_only_pruned_events_have_said(sqlite_store: Store) -> None:
+    host, runs = node("secret-node"), pod("secret-a", namespace="secret")
+    waits = pod("secret-b", cpu="999", namespace="secret")
+    record = Advising(sqlite_store, host, runs, waits)
+    record.writer.write((), {}, [KindListed(kind="ResourceClaim", namespace="secret-empty")])
+    record.see(bound(runs, "secret-node"), refused(waits, "a secret reason"))
+    record.write({"type": "DELETED", "object": each} for each in (host, waits))
+    record.see(waits)
+    ended = {**bound(runs, "secret-node"), "status": {"phase": "Succeeded"}}
+    record.see(ended)
+    record.writer.write((), {}, [PodUpdated(key="secret/secret-a", group="secret/late", node="secret-node")])
+    record.see(refused(waits))
+    _check_prunes(record.cluster, step=1)
+
+
+def test_a_state_which_does_not_follow_from_the_events_is_noticed(sqlite_store: Store) -> None:
+    record = Advising(sqlite_store, node("n1"), pod("a"))
+    record.see(bound(pod("a"), "n1"))
+    log, state = record.cluster.log, record.cluster.state
+    stored = log.read_positions(carried_positions(log, state))
+    events = [CURRENT.event(each.type, each.line) for each in stored if each.type != "Advised"]
+    assert can_be_rebuilt(state, events)
+    for missing in events:
+        assert not can_be_rebuilt(state, [each for each in events if each is not missing])

@@ -1,0 +1,48 @@
+"""A job among objects that were listed from a cluster: its Case, its findings, and the answer of `why`."""
+
+import gzip
+import json
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.findings.phrase import Ref
+from ganger.queries.why.answer.explanation import Explanation
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.question import why_job
+from support.objects.build import Manifest
+from support.paths import TESTS
+from support.running.observed import added, observed
+
+REPORTS = TESTS / "saved_clusters" / "reports"
+NAMED = TESTS / "saved_clusters" / "quota" / "named"
+
+
+def report(name: str) -> list[Manifest]:
+    """The objects of a folder of `REPORTS`, to be changed by a test."""
+    return json.loads(gzip.decompress((REPORTS / name / "cluster.json.gz").read_bytes()))["items"]
+
+
+@contextmanager
+def case_of(objects: Iterable[Manifest], subject: str) -> Iterator[Case]:
+    """The Case of `subject`, such as `Job/team/train`, at the time of the newest object."""
+    with TemporaryDirectory() as folder, observed(Path(folder), added(*objects), listed=True) as cluster:
+        yield Case(cluster, cluster.state.copy(), cluster.state.at, Ref.of(subject))
+
+
+def answer(objects: Iterable[Manifest], subject: str, *, forks: int = 0) -> Explanation:
+    """What `why` says of `subject`. Remedies are tested if there are `forks` for that."""
+    with case_of(objects, subject) as case:
+        return why_job(case.cluster, case.ref, now=case.now, budget=SearchBudget(forks) if forks else None)
+
+
+def codes(told: Explanation) -> list[tuple[str, str]]:
+    """Code and status of each finding, the headline first."""
+    return [(finding.code, finding.status.value) for finding in told.findings]
+
+
+def named_case(name: str) -> list[Manifest]:
+    """The objects of a folder of `NAMED`, when Kueue had come to rest."""
+    return json.loads(gzip.decompress((NAMED / name / "after.json.gz").read_bytes()))["items"]

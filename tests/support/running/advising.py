@@ -1,0 +1,66 @@
+"""A recorder without an API server: changes go through its writer and get advice."""
+
+from collections.abc import Iterable
+
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import ALL_ADVICE, Advised
+from ganger.live.advising.adviser import Adviser
+from ganger.live.advising.logged_advice import advice_in
+from ganger.live.needed_kinds import is_read
+from ganger.live.observer import Observation
+from ganger.live.recording.writer import RecordWriter
+from ganger.store.engine import Store
+from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.cluster import Cluster
+from support.objects.build import Manifest
+from support.running.observed import Change, added
+
+NO_CPU = "0/1 nodes are available: 1 Insufficient cpu."
+
+
+class Advising:
+    """The cluster `default` of `store`, as it is recorded. `listed` are the objects of its first list."""
+
+    def __init__(self, store: Store, *listed: Manifest) -> None:
+        self.clock = VirtualClock(START)
+        self.cluster = Cluster.open(store, "default", clock=self.clock)
+        self.writer = RecordWriter(self.cluster, "uid-of-kube-system")
+        self.adviser = Adviser(self.cluster)
+        self.write(added(*listed))
+
+    def see(self, *objects: Manifest, after_us: int = 3 * SECOND) -> list[Advised]:
+        """Write `objects` as one batch; the new advice."""
+        self.clock.advance_to(self.clock.now() + after_us)
+        return self.write(added(*objects))
+
+    def write(self, changes: Iterable[Change]) -> list[Advised]:
+        """Write `changes` as one batch; the new advice."""
+        seen = (
+            Observation(
+                each["type"],
+                each["object"]["apiVersion"].rpartition("/")[0],
+                each["object"]["kind"],
+                each["object"],
+            )
+            for each in changes
+        )
+        self.writer.write([each for each in seen if is_read(each.api_group, each.kind)], {})
+        advice = self.adviser.advice()
+        self.writer.write((), {}, advice)
+        return advice
+
+    @property
+    def advice(self) -> list[Advised]:
+        """All that the log has."""
+        return list(map(advice_in, self.cluster.log.history(ALL_ADVICE)))
+
+
+def refused(pod: Manifest, message: str = NO_CPU) -> Manifest:
+    """`pod` after its scheduler has refused it."""
+    condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}
+    return {**pod, "status": {"conditions": [condition]}}
+
+
+def bound(pod: Manifest, node: str) -> Manifest:
+    """`pod` after its scheduler has bound it."""
+    return {**pod, "spec": {**pod["spec"], "nodeName": node}}

@@ -1,0 +1,134 @@
+"""A scheduler's writer, decisions, binder and evictor, which a test turns step by step."""
+
+from itertools import count
+
+from ganger.domain.kube.times import SECOND
+from ganger.domain.scheduling.cycle import decide
+from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
+from ganger.live.recording.writer import RecordWriter
+from ganger.live.scheduling.binder import Binder
+from ganger.live.scheduling.carrier import Scene
+from ganger.live.scheduling.claims.readiness import ClaimsReady
+from ganger.live.scheduling.evictor import Evictor
+from ganger.live.scheduling.reconcile import Reconciling
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from support.api_servers.unreliable_api_server import UnreliableApiServer, key_of
+from support.objects.build import START
+from support.running.record_writing import listed_pod
+
+GROUPS = "scheduling.k8s.io/v1alpha3"
+
+
+class BindingWorld:
+    """Each Pod needs one cpu. `nodes` says how many each node has."""
+
+    def __init__(self, log, nodes):
+        self.log, self.nodes = log, nodes
+        self.server, self.clock = UnreliableApiServer(), VirtualClock(START)
+        self.readiness = {}
+        """What the claims of a Pod say, by its key."""
+        self.committed = []
+        self._uids = count()
+        for name, cpu in nodes.items():
+            status = {"allocatable": {"cpu": str(cpu), "pods": "99"}}
+            self.server.put(
+                {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}, "status": status}
+            )
+        self.restart()
+
+    @property
+    def state(self):
+        return self.cluster.state
+
+    def restart(self):
+        """A new process takes over. The requests of the old one are still on their way."""
+        self.cluster = Cluster.open(self.log.store, self.log.stream, clock=self.clock)
+        self._writer = RecordWriter(self.cluster, "uid", reconciler=Reconciling)
+        self._versions, self._told = {}, None
+        self._carriers = [Evictor(), Binder(lambda _, pod: self.readiness.get(pod.key, ClaimsReady()))]
+        self.committed += self._writer.write((), {}, self.state.observed.handed_to(("ganger",)))
+
+    def add_pod(self, name, spec=None, **metadata):
+        container = {"name": "c", "image": "i", "resources": {"requests": {"cpu": "1"}}}
+        spec = {"schedulerName": "ganger", "containers": [container], **(spec or {})}
+        self.server.put(listed_pod(f"ns/{name}", spec, uid=f"uid-{next(self._uids)}", **metadata))
+
+    def add_gang(self, name, size, priority=0):
+        for number in range(size):
+            labels = {GANG_NAME: name, GANG_MINIMUM: str(size)}
+            self.add_pod(f"{name}-{number}", {"priority": priority}, labels=labels)
+
+    def add_native_gang(self, name, size, priority=0, parent=None):
+        spec = {"schedulingPolicy": {"gang": {"minCount": size}}, "priority": priority}
+        self._add_group("PodGroup", name, spec | ({"parentCompositePodGroupName": parent} if parent else {}))
+        for number in range(size):
+            self.add_pod(
+                f"{name}-{number}", {"priority": priority, "schedulingGroup": {"podGroupName": name}}
+            )
+
+    def add_tree(self, name, size, priority=0):
+        """`size` groups of one Pod each, which are all needed."""
+        spec = {"schedulingPolicy": {"gang": {"minGroupCount": size}}, "priority": priority}
+        self._add_group("CompositePodGroup", name, spec)
+        for number in range(size):
+            self.add_native_gang(f"{name}-{number}", 1, priority, parent=name)
+
+    def watch(self, most=None):
+        """Record the next changes, or all."""
+        waiting = self.server.watch
+        changes = [waiting.popleft() for _ in range(min(most or len(waiting), len(waiting)))]
+        for _, body in changes:
+            self._versions[body["kind"], key_of(body)] = body["metadata"]["resourceVersion"]
+        if changes:
+            self.committed += self._writer.write([seen for seen, _ in changes], {})
+
+    def decide(self):
+        while (decision := decide(self.state, self.clock.now())) is not None:
+            self.committed += self.cluster.commit(decision)
+
+    def carry(self):
+        """Give each carrier a turn."""
+        told, self._told = self._told or [None] * len(self._carriers), []
+        for carrier, since in zip(self._carriers, told, strict=True):
+            self._told.append(len(self.committed))
+            scene = Scene(
+                cluster=self.cluster,
+                now=self.clock.now(),
+                events=[] if since is None else self.committed[since:],
+                is_first=since is None,
+                version_of=lambda kind, key: self._versions.get((kind, key), ""),
+                requests=self.server,
+            )
+            if facts := carrier.turn(scene):
+                self.commit(facts)
+
+    def commit(self, facts):
+        self.committed += self._writer.write((), {}, facts)
+
+    def turn(self):
+        self.watch()
+        self.decide()
+        self.carry()
+
+    def wait(self, seconds):
+        self.clock.advance_to(self.clock.now() + int(seconds * SECOND))
+
+    def run(self, turns=8, seconds=0):
+        """Nothing is lost or delayed for so many turns, each of which takes `seconds`."""
+        for _ in range(turns):
+            self.server.serve_all()
+            self.wait(seconds)
+            self.turn()
+
+    def end_deleted_pods(self):
+        for key, pod in self.server.pods().items():
+            if "deletionTimestamp" in pod["metadata"]:
+                self.server.remove("Pod", key)
+
+    def facts(self, kind):
+        return [event.payload for event in self.committed if type(event.payload) is kind]
+
+    def _add_group(self, kind, name, spec):
+        metadata = {"name": name, "namespace": "ns", "uid": f"uid-{next(self._uids)}"}
+        self.server.put({"apiVersion": GROUPS, "kind": kind, "metadata": metadata, "spec": spec})

@@ -1,0 +1,16 @@
+"""Takes a store back to an older schema."""
+
+from alembic import command
+from alembic.config import Config
+
+from ganger.store.engine import Store
+from support.paths import REPO
+
+
+def down_and_up(store: Store, revision: str) -> None:
+    """Downgrade to `revision`, then upgrade again."""
+    config = Config(REPO / "alembic.ini")
+    with store.writing() as connection:
+        config.attributes["connection"] = connection
+        command.downgrade(config, revision)
+        command.upgrade(config, "head")

@@ -1,0 +1,92 @@
+"""What every run of the tests has: Hypothesis profiles, and no test of PostgreSQL, in a browser or of a real
+kube-apiserver skipped unseen in CI.
+
+Loaded by `-p support.suite.plugins` (pyproject.toml). The profile is `ci` where the variable CI is set, else
+`dev`; HYPOTHESIS_PROFILE names another one.
+"""
+
+import gc
+import os
+from collections import defaultdict
+from collections.abc import Iterator
+from itertools import count
+
+import pytest
+from hypothesis import HealthCheck, settings
+
+from support.suite.rounds import IN_CI
+
+# How fast the machine is says nothing about a test, so neither profile minds slow examples.
+settings.register_profile("dev", max_examples=15, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+# Derandomized: a commit is green or red, whoever runs it. `dev` keeps looking elsewhere each time.
+settings.register_profile(
+    "ci",
+    max_examples=100,
+    deadline=None,
+    derandomize=True,
+    database=None,
+    print_blob=True,
+    suppress_health_check=[HealthCheck.too_slow],
+)
+settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE") or ("ci" if IN_CI else "dev"))
+
+
+NEEDED = ("postgres", "browser", "kube-apiserver")
+"""Words in the name of a test that CI must run, or in the reason why it was skipped."""
+
+
+class NeededMustRun:
+    """Fails the session if a test of PostgreSQL, in a browser or of a real kube-apiserver was skipped."""
+
+    def __init__(self) -> None:
+        self.skipped: list[str] = []
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if report.skipped and not hasattr(report, "wasxfail"):
+            self._note(report.nodeid, report.longrepr)
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        if report.skipped:
+            self._note(report.nodeid, report.longrepr)
+
+    def _note(self, nodeid: str, longrepr: object) -> None:
+        reason = longrepr[2] if isinstance(longrepr, tuple) else longrepr  # not the path of the checkout
+        if any(word in f"{nodeid} {reason}".lower() for word in NEEDED):
+            self.skipped.append(nodeid)
+
+    def pytest_sessionfinish(self, session: pytest.Session) -> None:
+        if self.skipped and session.exitstatus == pytest.ExitCode.OK:
+            session.exitstatus = pytest.ExitCode.TESTS_FAILED
+
+    def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
+        if self.skipped:
+            terminalreporter.section("tests were skipped that CI must run", red=True)
+            for nodeid in self.skipped:
+                terminalreporter.line(nodeid)
+
+
+def pytest_collection_finish() -> None:
+    gc.freeze()  # modules and tests stay to the end, so no collection of garbage needs to look through them
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    gc.set_threshold(50_000)  # as the command and the server do
+    config.addinivalue_line("markers", "sampled(every): outside CI, run the first case and one in `every`")
+    if IN_CI:
+        config.pluginmanager.register(NeededMustRun(), "needed-must-run")
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Leave out cases of the tests that are marked `sampled`, unless CI runs or tests were asked for."""
+    is_chosen = config.getoption("keyword") or any("::" in word for word in config.args)
+    if IN_CI or is_chosen or config.getoption("--rewrite-golden", default=False):
+        return
+    numbers: defaultdict[str, Iterator[int]] = defaultdict(count)
+    kept, left_out = [], []
+    for item in items:
+        mark = item.get_closest_marker("sampled")
+        number = next(numbers[item.nodeid.partition("[")[0]])
+        (left_out if mark and number % mark.kwargs["every"] else kept).append(item)
+    config.hook.pytest_deselected(items=left_out)
+    items[:] = kept
