@@ -8,6 +8,7 @@ from ganger.domain.kube.kinds import EVENT, NODE, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Advised
 from ganger.live.advising.adviser import Adviser
+from ganger.live.jobs.readers.batch import BatchJobReader
 from ganger.live.jobs.registry import READERS
 from ganger.live.needed_kinds import is_only_read
 from ganger.live.read_kinds.gang_queues import GANG_QUEUE_KINDS
@@ -19,6 +20,8 @@ PAUSE_AFTER_ERROR_US: Final = 60 * SECOND
 
 _NEEDED: Final = (NODE.plural, POD.plural)
 """There is no advice without these. Another kind that cannot be read is not waited for."""
+_JOBS: Final = BatchJobReader.declared.kind.resource
+"""There is no binding without these: the first Pod of a wave would pass for the last one."""
 _ABOUT_GANGS: Final = frozenset(
     each.kind.resource for each in (*(reader.declared for reader in READERS), *GANG_QUEUE_KINDS)
 )
@@ -35,6 +38,8 @@ class RecorderAdvice:
         self._now = cluster.clock.now
         self._gaps = gaps
         self._unlisted = {scope for scope in unlisted if is_decided_on(scope)}
+        self._failed: set[Scope] = set()
+        """Not listed either, but advice does not wait for them."""
         self._paused_until = 0
 
     def note(self, arrival: Arrival) -> None:
@@ -46,13 +51,17 @@ class RecorderAdvice:
                 self._unlisted.add(arrival.scope)
             case ListEnded() | WatchBegan(has_caught_up=True):
                 self._unlisted.discard(arrival.scope)
+                self._failed.discard(arrival.scope)
                 self._adviser.pause()
             case WatchBroke() if arrival.problem and arrival.scope.resource not in _NEEDED:
+                self._failed |= self._unlisted & {arrival.scope}
                 self._unlisted.discard(arrival.scope)
 
     def is_current(self) -> bool:
         """Whether the log is new enough to act on. Advice bears a short gap, and a binding does not."""
-        return not self._unlisted and all(map(self._gaps.is_caught_up, _NEEDED))
+        if self._unlisted or any(scope.resource == _JOBS for scope in self._failed):
+            return False
+        return all(map(self._gaps.is_caught_up, (*_NEEDED, _JOBS)))
 
     def due(self) -> list[Advised]:
         """The advice that the log must get now. An error is logged and pauses advice, but not recording."""

@@ -59,3 +59,18 @@ def test_an_error_is_said_and_advice_comes_later(record: Advising, caplog: pytes
     assert advice.due() == []
     record.clock.advance_to(record.clock.now() + PAUSE_AFTER_ERROR_US)
     assert len(advice.due()) == 1
+
+
+def test_nothing_is_bound_while_jobs_cannot_be_read(record: Advising) -> None:
+    """A kind that was never listed has no gap."""
+    gaps, jobs = Gaps(), Scope("jobs.batch", "Job")
+    advice = RecorderAdvice(record.cluster, gaps, [jobs])
+    advice.note(broke := WatchBroke(jobs, 1, "unreachable", "internal error"))
+    assert (advice.is_current(), len(advice.due())) == (False, 1)
+    advice.note(ListEnded(jobs, "1"))
+    assert advice.is_current()
+    advice.note(broke)
+    gaps.broke(broke)
+    assert not advice.is_current()
+    gaps.watched(jobs, 2)
+    assert advice.is_current()
