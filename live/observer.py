@@ -46,7 +46,6 @@ from ganger.domain.log.unchecked_names import as_name
 from ganger.domain.state.gating import GANG_NAME
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.live.foreign.adapter import Adapter, ForeignGang
-from ganger.live.foreign.gang_members import member_of
 from ganger.live.foreign.gang_terms import GangTerms
 from ganger.live.foreign.groups import MadeGroup, groups_of
 from ganger.live.foreign.labelled import Labelled
@@ -218,7 +217,7 @@ class Observer:
             if declared is not None:  # it may be a gang, too
                 key = yield from self._only_read.observe(declared, seen.object, seen.version, seen.change)
                 source = None if seen.change == "DELETED" else seen.object
-                yield from self._follow_terms(self._terms.put_job(declared.name, key, source))
+                yield from self._job(declared.name, key, source)
         except UNREADABLE as error:
             yield from self.refuse(seen, error)
             if kind is RESOURCE_SLICE:
@@ -297,7 +296,7 @@ class Observer:
             self._known[POD.name, key] = now
         if group is not None and pod.spec.scheduling_group is None:
             yield from self._set_priority(group, now.priority)
-        yield from self._follow_terms(self._terms.members.put(key, member_of(pod, group, self._schedules())))
+        yield from self._follow_terms(self._terms.put_pod(key, pod, group, self._schedules()))
         if verdicts:
             yield from self._add_verdicts(POD.name, key, verdicts, at)
         if known is not None and node is None and nominated != known.nominated:
@@ -314,6 +313,15 @@ class Observer:
         if group is None:
             return GANG_NAME in (pod.metadata.labels or ())
         return self._members.system_of(group) is None
+
+    def _job(self, kind: str, key: str, source: Source | None) -> Iterator[Payload]:
+        """Events for what a job changes for the gangs of its Pods."""
+        yield from self._follow_terms(self._terms.put_job(kind, key, source))
+        for pod in self._terms.loners_below(kind, key):
+            name = pod.metadata.key
+            group = yield from self._group_of(pod, name)
+            yield from self._update_groups([name])
+            yield from self._follow_terms(self._terms.put_pod(name, pod, group, self._schedules()))
 
     def _follow_terms(self, groups: Iterable[str]) -> Iterator[Payload]:
         """Events for the Pods that no longer count for `groups`, and for the terms of those."""
@@ -513,7 +521,7 @@ class Observer:
                 yield from self._only_read.drop_pod(key)
                 yield PodDeleted(key=key, group=known.group, node=known.node, uid=known.uid)
             yield from self._drop_unnamed(self._members.drop_pod(key))
-            yield from self._follow_terms(self._terms.members.drop(key))
+            yield from self._follow_terms(self._terms.drop_pod(key))
             yield from self._change_groups(self._of_workloads.drop_pod(key))
         elif known is not None:
             if kind is POD_GROUP:

@@ -9,6 +9,7 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.live.foreign.labelled import Labelled
 from ganger.live.foreign.registry import ADAPTERS
 from ganger.live.foreign.topologies import Required, required_of_pod
+from ganger.live.jobs.owners import JOB_NAME, JOB_UID
 from ganger.live.journal import Journal
 from ganger.live.kept_objects import KeptPod
 from ganger.live.read_kinds.keeping import owner_among
@@ -36,6 +37,8 @@ class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
     is_terminating: bool = False
     created: str = ""
     required: tuple[Required, ...] = ()
+    names_no_gang: bool = False
+    """Whether it is a pending member by its owner alone."""
 
     @property
     def ageless(self) -> "GangMember":
@@ -62,6 +65,14 @@ def owner_uid_of(pod: KeptPod) -> str:
     return next((each for each in owners if each.controller), owners[0]).uid if owners else ""
 
 
+def _maker_of(pod: KeptPod) -> tuple[str | None, str]:
+    """The owner and its uid. A Pod that its Job has left as an orphan still has them in its labels."""
+    owner, labels = owner_among(pod.metadata.owner_references), pod.metadata.labels or {}
+    if owner is None and JOB_NAME in labels and JOB_UID in labels:
+        return f"Job/{labels[JOB_NAME]}", labels[JOB_UID]
+    return owner, owner_uid_of(pod)
+
+
 def required_by(pod: KeptPod) -> tuple[Required, ...]:
     """The topologies that `pod` itself requires."""
     if not (annotations := pod.metadata.annotations):
@@ -78,7 +89,7 @@ def member_of(pod: KeptPod, group: str | None, schedules: Sequence[str]) -> Gang
     is_terminating = bool(metadata.deletion_timestamp)
     if not ours and (pod.spec.scheduling_group or (not succeeded and (is_bound or is_terminating))):
         return None
-    owner, owner_uid = owner_among(metadata.owner_references), owner_uid_of(pod)
+    owner, owner_uid = _maker_of(pod)
     if succeeded:
         return GangMember(group, owner, True, owner_uid=owner_uid)
     adapter = None if is_bound else next((each for each in ADAPTERS if each.gang_of(pod)), None)
@@ -97,6 +108,7 @@ def member_of(pod: KeptPod, group: str | None, schedules: Sequence[str]) -> Gang
         is_terminating=is_terminating,
         created=metadata.creation_timestamp or "",
         required=required_by(pod),
+        names_no_gang=not is_bound and adapter is None,
     )
 
 

@@ -99,6 +99,10 @@ class GangOwners:
         """The uids of the Jobs whose templates name `gang`."""
         return self._naming.get(gang, set())
 
+    def requires_topology(self, kind: str, key: str) -> bool:
+        owner = self._owners.get((kind, key))
+        return owner is not None and any(self.required_by(owner.uid))
+
     def required_by(self, uid: str) -> Iterator[Required]:
         """What an owner requires, and those above it."""
         for _ in range(MOST_OWNERS):

@@ -7,15 +7,17 @@ a log is decided again by the terms that it has.
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from msgspec.structs import replace
+
 from ganger.domain.log.unchecked_names import as_name
 from ganger.domain.state.stored_manifests import REFUSED_BECAUSE
-from ganger.live.foreign.gang_members import GangMembers, is_ours, owner_uid_of, required_by
+from ganger.live.foreign.gang_members import GangMembers, is_ours, member_of, owner_uid_of, required_by
 from ganger.live.foreign.gang_owners import GangOwners
 from ganger.live.foreign.minimums import minimum_of
 from ganger.live.foreign.topologies import Required, constraint_of
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.journal import Journal
-from ganger.live.kept_objects import KeptPod, Source
+from ganger.live.kept_objects import KeptPod, KeptPodSpec, Source
 from ganger.live.read_kinds.keeping import owner_among
 
 
@@ -25,6 +27,29 @@ class GangTerms:
     def __init__(self, journal: Journal) -> None:
         self.members = GangMembers(journal)
         self._owners = GangOwners(journal)
+        self._loners = journal.open("loners", str, KeptPod)
+        """Pending Pods of ganger without a gang. Their job can be seen later, and require a topology."""
+
+    def put_pod(self, key: str, pod: KeptPod, group: str | None, schedules: Sequence[str]) -> list[str]:
+        """Say what a Pod is now; return the groups that must be looked at again."""
+        is_alone = group is None and not pod.spec.node_name and pod.metadata.owner_references
+        if is_alone and not pod.metadata.deletion_timestamp and is_ours(pod.spec.scheduler_name, schedules):
+            self._loners[key] = _trimmed(pod)
+        else:
+            self._loners.pop(key)
+        return self.members.put(key, member_of(pod, group, schedules))
+
+    def drop_pod(self, key: str) -> list[str]:
+        """`put_pod` for a Pod that is gone."""
+        self._loners.pop(key)
+        return self.members.drop(key)
+
+    def loners_below(self, kind: str, key: str) -> list[KeptPod]:
+        """The Pods without a gang that need one, now that this job is known."""
+        if not self._owners.requires_topology(kind, key):
+            return []
+        loners = (self._loners[name] for name in sorted(self._loners))
+        return [each for each in loners if any(self._owners.required_by(owner_uid_of(each)))]
 
     def put_job(self, kind: str, key: str, source: Source | None) -> list[str]:
         """Say what an object is now, None if it is gone; return the groups that must be looked at again."""
@@ -73,3 +98,9 @@ class GangTerms:
             if refusal:
                 found[REFUSED_BECAUSE] = refusal
         return found
+
+
+def _trimmed(pod: KeptPod) -> KeptPod:
+    """What decides the gang of a Pod that names none."""
+    metadata = replace(pod.metadata, annotations=None, labels=None)
+    return KeptPod(metadata=metadata, spec=KeptPodSpec(scheduler_name=pod.spec.scheduler_name))

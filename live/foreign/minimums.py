@@ -17,7 +17,7 @@ def minimum_of(
     members: Mapping[GangMember, set[str]], owners: GangOwners, declared: int, *, has_object: bool
 ) -> int | None:
     """How many of `members` must be pending or bound; None if a minimum is unreadable."""
-    said = [each.minimum for each in members if each.is_pending]
+    said = [_said_by(each, owners) for each in members if each.is_pending]
     if said and not has_object:
         if None in said:
             return None
@@ -31,6 +31,12 @@ def minimum_of(
         ended = (each for each in members if each.succeeded and (each.owner, each.owner_uid) in present)
         wanted = declared - sum(len(members[each]) for each in ended)
     return min(declared, max(wanted, sum(len(members[each]) for each in active)))
+
+
+def _said_by(member: GangMember, owners: GangOwners) -> int | None:
+    """A Job that requires a topology and names no gang needs a domain for all the Pods that it wants."""
+    job = owners.progress_of(member.owner_uid) if member.names_no_gang else None
+    return member.minimum if job is None else job.wants(0)
 
 
 def _wanted_by_jobs(

@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 from ganger.domain.log.unchecked_names import as_name, as_owner_kind
 
 JOB_NAME: Final = "batch.kubernetes.io/job-name"
+JOB_UID: Final = "batch.kubernetes.io/controller-uid"
 JOB_SET_NAME: Final = "jobset.sigs.k8s.io/jobset-name"
 LEADER_WORKER_SET_NAME: Final = "leaderworkerset.sigs.k8s.io/name"
 RAY_CLUSTER_NAME: Final = "ray.io/cluster"
@@ -53,7 +54,7 @@ KIND_WORDS: Final = frozenset({*LABELS, *_SHORT.values()})
 
 VOLCANO_JOB: Final = "Job.batch.volcano.sh"
 
-_TELLING: Final = (*sorted(set(LABELS.values())), _TEMPLATE_HASH)
+_TELLING: Final = (*sorted(set(LABELS.values())), JOB_UID, _TEMPLATE_HASH)
 _LABELLED_ABOVE: Final = {
     "Job": ("JobSet.jobset.x-k8s.io", JOB_SET_NAME),
     "RayCluster": ("RayJob.ray.io", _RAY_ORIGIN),

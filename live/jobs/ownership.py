@@ -12,7 +12,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.live.jobs.makers import Makers
-from ganger.live.jobs.owners import VOLCANO_JOB, Maker, Owner, kind_word, named_above
+from ganger.live.jobs.owners import JOB_NAME, JOB_UID, VOLCANO_JOB, Maker, Owner, kind_word, named_above
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.events import KUBE_EVENT
 
@@ -103,9 +103,15 @@ class Ownership:
         labelled = Maker((), maker.labels)
         for kind in READER_OF if maker.labels else ():
             for name in labelled.names(kind_word(kind)):
-                if (kind, name) in self._read:
+                if (kind, name) in self._read and not self._is_orphan(maker):
                     return self._node(Owner(kind, name), maker, depth)
         return None
+
+    def _is_orphan(self, maker: Maker) -> bool:
+        """Whether an earlier Job with the name of a present one has left the object behind."""
+        labels = dict(maker.labels)
+        job = self._read.get(("Job.batch", labels.get(JOB_NAME, "")))
+        return job is not None and job.uid not in (labels.get(JOB_UID, job.uid), job.key, "")
 
     def _node(self, owner: Owner, below: Maker, depth: int) -> JobNode:
         """The node of `owner`, with those above it. `below` is the maker of something that it owns."""

@@ -99,6 +99,22 @@ def test_the_pods_of_an_earlier_run_do_not_count(way, old, old_first):
     assert world.nodes_after_a_run() == ["n"] * 4
 
 
+def test_the_orphans_of_an_earlier_run_do_not_count():
+    world = Gang(gpus=6)
+    orphans = world.pods("old", on="n", uid="deleted")
+    world.see(*orphans)
+    for each in orphans:
+        made_by = {"batch.kubernetes.io/job-name": "job", "batch.kubernetes.io/controller-uid": "deleted"}
+        each["metadata"] |= {"ownerReferences": [], "labels": {**world.labels, **made_by}}
+    world.see(*orphans, world.job(4, 0), *world.pods("new"))
+    assert world.run() == []
+    running = [{**each, "status": {"phase": "Running"}} for each in orphans]
+    job = world.job(4, 0)
+    job["spec"]["template"]["spec"] = manifests.pod("any", restartPolicy="Never")["spec"]
+    told = answer([node("n", 6), job, *running], "Job/default/job")
+    assert "controller.podsNotMade" in dict(codes(told))
+
+
 @each_way
 def test_one_terminating_member_is_replaced(way):
     world = Gang(way, gpus=5)
@@ -172,6 +188,25 @@ def test_a_job_set_above_the_job_can_require_a_rack():
     world.see(job, *world.pods("a"), job_set)
     assert world.run() == []
     assert "example.com/rak" in world.condition("a0")
+
+
+@pytest.mark.parametrize("on_the_job", [True, False])
+@pytest.mark.parametrize("job_first", [True, False])
+def test_a_job_without_a_gang_gets_a_rack_for_all_its_pods(on_the_job, job_first):
+    world = Gang()
+    world.labels = {}
+    world.add_racks(a1=3, b1=2)
+    job, pods = world.job(6, 0), world.pods("a", annotations={} if on_the_job else {REQUIRED: RACK})
+    job["metadata"]["annotations"] = {KAI: RACK} if on_the_job else {}
+    world.see(*([job, *pods] if job_first else [*pods, job]))
+    assert world.run() == []
+    world.add_racks(b2=2)
+    assert world.nodes_after_a_run() == ["b1", "b1", "b2", "b2"]
+    for each in pods:
+        each["spec"]["nodeName"] = world.pod(each["metadata"]["name"]).node
+        world.see({**each, "status": {"phase": "Succeeded"}})
+    world.see(*world.pods("b", 2, annotations={} if on_the_job else {REQUIRED: RACK}))
+    assert len(world.nodes_after_a_run()) == 2
 
 
 def test_pods_without_a_gang_stay_in_one_rack():
