@@ -2,9 +2,10 @@
 
 import pytest
 
-from support.commands.walkthrough import ROOT, Told, walk
+from support.commands.walkthrough import Told, walk
+from support.paths import REPO
 
-DOCS = ROOT / "docs"
+DOCS = REPO / "docs"
 
 
 @pytest.fixture(scope="module")

@@ -2,13 +2,14 @@
 
 import pytest
 
-from support.commands.walkthrough import ROOT, Told, lacking, walk
+from support.commands.walkthrough import Told, lacking, walk
+from support.paths import REPO
 
 
 @pytest.fixture(scope="module")
 def told(tmp_path_factory: pytest.TempPathFactory) -> list[Told]:
     """Each command of the quickstart with its exit code and output, run one after the other."""
-    page = ROOT / "docs" / "quickstart.md"
+    page = REPO / "docs" / "quickstart.md"
     return walk(page, tmp_path_factory.mktemp("quickstart"), "quickstart")
 
 

@@ -5,12 +5,13 @@ import re
 import pytest
 
 from examples.racks.nodes import nodes
-from support.commands.walkthrough import ROOT, Told, lacking, walk
+from support.commands.walkthrough import Told, lacking, walk
+from support.paths import REPO
 
 
 @pytest.fixture(scope="module")
 def told(tmp_path_factory: pytest.TempPathFactory) -> list[Told]:
-    page = ROOT / "examples" / "racks" / "README.md"
+    page = REPO / "examples" / "racks" / "README.md"
     return walk(page, tmp_path_factory.mktemp("racks"), "racks", "traces")
 
 

@@ -3,9 +3,10 @@
 import re
 from pathlib import Path
 
-from support.commands.walkthrough import ROOT, lacking, walk
+from support.commands.walkthrough import lacking, walk
+from support.paths import REPO
 
-PAGE = ROOT / "docs" / "volumes-and-devices.md"
+PAGE = REPO / "docs" / "volumes-and-devices.md"
 
 
 def test_the_gang_waits_until_the_notebook_is_deleted(tmp_path: Path) -> None:
