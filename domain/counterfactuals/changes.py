@@ -1,57 +1,50 @@
-"""A change that could help: a text for the user, and the edits that make the change."""
+"""What the searches share to make their remedies."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from typing import Any
 
-import msgspec
+from msgspec.structs import replace
 
-from ganger.domain.findings.edits import Edit, Manifest
+from ganger.domain.findings.edits import Manifest, RecreateObjects
+from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.phrase import joined
+from ganger.domain.kube.wording import number_of, pods_named
+from ganger.domain.state.objects import Pod
 
 _ASKED_METADATA = ("name", "namespace", "labels", "annotations")
-
-
-class CandidateChange(msgspec.Struct, frozen=True):
-    """A change to be tested: all of `edits` together, in order.
-
-    `kind` is the kind of change, `text` an instruction in the imperative. `subjects` are the changed objects;
-    `before` and `after` the value that changes, if there is one. A change of the waiting Pods has
-    `in_template`, the words that come before `the template of Job tune`. A deletion says what each subject
-    `frees`. A change that consists of several has their `parts`.
-    """
-
-    kind: str
-    text: str
-    edits: tuple[Edit, ...]
-    subjects: tuple[str, ...] = ()
-    before: str | None = None
-    after: str | None = None
-    in_template: str = ""
-    frees: tuple[str, ...] = ()
-    parts: tuple["CandidateChange", ...] = ()
-
-
-class TriedChange(msgspec.Struct, frozen=True):
-    """A change that was tested: it starts the object. For this, the Pods with the keys `evicted` are
-    preempted. `victims` names their gangs for the user."""
-
-    candidate: CandidateChange
-    evicted: tuple[str, ...] = ()
-    victims: str = ""
 
 
 def unchanged(manifest: Manifest) -> None:
     """The Rewrite for objects that are created again without a change."""
 
 
-def together(first: CandidateChange, second: CandidateChange) -> CandidateChange:
-    """Both changes as one."""
-    return CandidateChange(
-        kind=f"{first.kind}+{second.kind}",
-        text=f"{first.text}, and {second.text}",
-        edits=(*first.edits, *second.edits),
-        subjects=(*first.subjects, *second.subjects),
-        parts=(*(first.parts or (first,)), *(second.parts or (second,))),
+def together(*remedies: Remedy) -> Remedy:
+    """All of `remedies` as one, with the victims of the first."""
+    parts = tuple(part for each in remedies for part in each.parts or (each,))
+    if len(parts) == 1:
+        return parts[0]
+    has_commands = all(part.commands for part in parts)
+    return Remedy(
+        kind="+".join(part.kind for part in parts),
+        phrase=joined((part.phrase for part in parts), ", and "),
+        edits=tuple(edit for part in parts for edit in part.edits),
+        subjects=tuple(subject for part in parts for subject in part.subjects),
+        commands=tuple(each for part in parts for each in part.commands) if has_commands else (),
+        evicts=remedies[0].evicts,
+        parts=parts,
+    )
+
+
+def of_pods(remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
+    """`remedy` for the spec of `pods`. Its phrase lacks their names: `remove the nodeSelector from`."""
+    is_recreated = any(isinstance(each, RecreateObjects) for each in remedy.edits)
+    again = f", and create {number_of(len(pods), 'it', 'them')} again" if is_recreated else ""
+    return replace(
+        remedy,
+        phrase=(*remedy.phrase, f" {pods_named(pods)}{again}"),
+        subjects=remedy.subjects or tuple(pod.subject for pod in pods),
+        pods=tuple(pod.key for pod in pods),
     )
 
 

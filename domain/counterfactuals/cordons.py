@@ -2,12 +2,13 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
+from ganger.domain.counterfactuals.changes import of_pods
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import ChangeObject, Manifest
+from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.taints import PREFER_NO_SCHEDULE, Taint, taint_of, tolerated, written
-from ganger.domain.kube.wording import named, number_of, pods_named
+from ganger.domain.kube.wording import named, number_of
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
 
 _MARKS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
@@ -17,7 +18,7 @@ _MOST_NODES = 64
 _MOST_TAINTS = 8
 
 
-def uncordon(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def uncordon(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Uncordon as few nodes as are enough."""
     cordoned = (
         name
@@ -32,8 +33,8 @@ def fewest_nodes(
     context: SearchContext,
     prover: Prover,
     nodes: Iterable[str],
-    make: Callable[[Sequence[str]], CandidateChange],
-) -> Iterator[TriedChange]:
+    make: Callable[[Sequence[str]], Remedy],
+) -> Iterator[Remedy]:
     """The change that `make`s as few of `nodes` usable as are enough. Those with more room come first."""
     ordered, enough = context.shortfall.roomiest(nodes, _MOST_NODES)
     proved = prover.fewest(ordered, lambda names: make(sorted(names)), guess=enough)
@@ -41,11 +42,11 @@ def fewest_nodes(
         yield proved
 
 
-def uncordon_some(names: Sequence[str]) -> CandidateChange:
+def uncordon_some(names: Sequence[str]) -> Remedy:
     """The change that uncordons nodes."""
-    return CandidateChange(
+    return Remedy(
         kind="uncordon",
-        text=f"uncordon {f'{len(names)} nodes' if len(names) > 1 else 'node'} {named(names)}",
+        phrase=(f"uncordon {f'{len(names)} nodes' if len(names) > 1 else 'node'} {named(names)}",),
         edits=tuple(ChangeObject("Node", name, remove_cordon) for name in names),
         subjects=tuple(f"Node/{name}" for name in names),
         before="unschedulable",
@@ -64,7 +65,7 @@ def remove_cordon(node: Manifest) -> None:
         spec.pop("taints", None)
 
 
-def repair_nodes(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def repair_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Repair as few nodes as are enough, of those that Kubernetes has tainted because of a problem."""
     marked = _tainted(context, _is_mark)
     yield from fewest_nodes(context, prover, marked, lambda names: repair_some(context, names))
@@ -91,14 +92,14 @@ def _is_mark(taint: Taint) -> bool:
     return taint.key.startswith(_MARKS) and taint.key != CORDON.key and taint.effect != PREFER_NO_SCHEDULE
 
 
-def repair_some(context: SearchContext, names: Sequence[str]) -> CandidateChange:
+def repair_some(context: SearchContext, names: Sequence[str]) -> Remedy:
     """The change that repairs nodes, so that Kubernetes removes their taints."""
     taints = list(dict.fromkeys(written(taint) for name in names for taint in _marks(context, name)))
     nodes = number_of(len(names), "node", "nodes")
     word = number_of(len(taints), "taint", "taints")
-    return CandidateChange(
+    return Remedy(
         kind="untaint",
-        text=f"repair {nodes} {named(names)} ({word} {named(taints)})",
+        phrase=(f"repair {nodes} {named(names)} ({word} {named(taints)})",),
         edits=tuple(ChangeObject("Node", name, remove_problem_taints) for name in names),
         subjects=tuple(f"Node/{name}" for name in names),
         before=", ".join(taints),
@@ -112,7 +113,7 @@ def remove_problem_taints(node: Manifest) -> None:
         spec["taints"] = [taint for taint in spec["taints"] if not _is_mark(taint_of(taint))]
 
 
-def tolerate(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def tolerate(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Add a toleration to the waiting Pods, which is allowed for existing Pods."""
     for taint in _untolerated(context)[:_MOST_TAINTS]:
         proved = prover.prove(_tolerate(context, taint))
@@ -136,19 +137,11 @@ def _keeps_off(context: SearchContext, taint: Taint) -> bool:
     return any(not tolerated(taint, shape.tolerations) for shape in context.shapes)
 
 
-def _tolerate(context: SearchContext, taint: Taint) -> CandidateChange:
+def _tolerate(context: SearchContext, taint: Taint) -> Remedy:
     pods = [pod for pod in context.waiting if not tolerated(taint, pod.spec.shape.tolerations)]
-    tainted = _tainted(context, lambda each: each == taint)
-    return CandidateChange(
-        kind="tolerate",
-        text=f"let {pods_named(pods)} tolerate the taint {written(taint)} of {named(tainted)}",
-        edits=tuple(
-            ChangeObject("Pod", pod.key, lambda made: add_toleration(taint, made["spec"])) for pod in pods
-        ),
-        subjects=tuple(pod.subject for pod in pods),
-        after=written(taint),
-        in_template=f"add a toleration for {written(taint)} to",
-    )
+    edits = (ChangeObject("Pod", pod.key, lambda made: add_toleration(taint, made["spec"])) for pod in pods)
+    words = f"add a toleration for {written(taint)} to"
+    return of_pods(Remedy(kind="tolerate", phrase=(words,), edits=tuple(edits), after=written(taint)), pods)
 
 
 def add_toleration(taint: Taint, spec: Manifest) -> None:

@@ -6,32 +6,27 @@ from itertools import islice
 
 import msgspec
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
-from ganger.domain.explaining.figures import title
 from ganger.domain.findings.edits import DeleteObject, Edit
-from ganger.domain.kube.readable_amounts import readable, scarce_first
+from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.resources import PODS
-from ganger.domain.kube.wording import named, so_many
 from ganger.domain.state.objects import Pod
 
 _MOST = 64
 """No more of them are tried."""
 
-_SHOWN_RESOURCES = 3
-
 
 class _Unit(msgspec.Struct, frozen=True):
-    """Pods that are deleted together: their subject, all Pods, those on nodes, and the resources that these
-    hold. `claimed` describes their devices and volumes, if the waiting Pods may need those."""
+    """Pods that are deleted together, of which some are `running`. They have `claimed` devices or volumes
+    that the waiting Pods may need."""
 
     subject: str
     priority: int
     pods: tuple[Pod, ...]
     running: int
-    held: dict[str, int]
-    claimed: list[str]
+    claimed: bool
 
 
 class _Units:
@@ -58,7 +53,7 @@ class _Units:
         return self.of(sorted(pods, key=lambda pod: (pod.spec.priority, pod.group is not None, pod.key)))
 
 
-def remove_others(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def remove_others(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Delete as few others as are enough; lower priorities and fewer Pods come first.
 
     If the claims of some are in the way, those come before all others.
@@ -170,7 +165,7 @@ def _is_on_useful_node(context: SearchContext, unit: _Unit) -> bool:
     return any(map(context.claims.could_be_served_on, nodes))
 
 
-def delete_owners(context: SearchContext, pods: Iterable[Pod]) -> CandidateChange:
+def delete_owners(context: SearchContext, pods: Iterable[Pod]) -> Remedy:
     """The change that deletes `pods`, each with the whole group that it is in."""
     return _remove(context, sorted(_Units(context).of(pods), key=lambda unit: unit.pods[0].arrival))
 
@@ -184,42 +179,20 @@ def _unit_of(context: SearchContext, pod: Pod) -> _Unit:
     pods = sorted((state.pods[key] for key in keys), key=lambda each: (each.arrival, each.key))
     running = [each for each in pods if each.node is not None]
     priority = max(each.spec.priority for each in running)
-    return _Unit(
-        subject, priority, tuple(pods), len(running), _held(context, running), context.claims.held_by(running)
-    )
+    return _Unit(subject, priority, tuple(pods), len(running), context.claims.held_by(running))
 
 
-def _held(context: SearchContext, running: Sequence[Pod]) -> dict[str, int]:
-    """The held amounts of the resources that the waiting Pods request; else of all that nodes have."""
-    total: Counter[str] = Counter()
-    for pod in running:
-        for resource, amount in pod.spec.shape.requests:
-            total[resource] += int(amount)
-    asked = {resource for shape in context.shapes for resource, _ in shape.requests}
-    shown = context.shortfall.resources if asked.isdisjoint(total) else asked
-    return {name: total[name] for name in sorted(total) if name in shown}
-
-
-def _remove(context: SearchContext, units: Sequence[_Unit]) -> CandidateChange:
+def _remove(context: SearchContext, units: Sequence[_Unit]) -> Remedy:
     edits: list[Edit] = []
     for unit in units:
         edits += [DeleteObject("Pod", pod.key) for pod in unit.pods]
         edits += [DeleteObject(group.kind, group.key) for group in reversed(context.groups_as(unit.subject))]
-    described = [title(unit.subject) + _frees(unit) for unit in units]
-    return CandidateChange(
-        kind="delete",
-        text=f"delete {named(described)}",
-        edits=tuple(edits),
-        subjects=tuple(unit.subject for unit in units),
-        frees=tuple(map(_frees, units)),
+    return deletion_of([Ref.of(unit.subject) for unit in units], edits)
+
+
+def deletion_of(others: Sequence[Ref], edits: Iterable[Edit]) -> Remedy:
+    """The remedy to delete `others`: Pods, groups or jobs."""
+    phrase = ("delete ", *few_of((ref,) for ref in others))
+    return Remedy(
+        kind="delete", phrase=phrase, edits=tuple(edits), subjects=tuple(ref.subject for ref in others)
     )
-
-
-def _frees(unit: _Unit) -> str:
-    """What follows the name of `unit`: ` with its 2 Pods (priority 0, 8 cpu)`."""
-    pods = "" if unit.subject.startswith("Pod/") else f" with its {so_many(len(unit.pods), 'Pod')}"
-    shown = sorted(unit.held, key=scarce_first)[:_SHOWN_RESOURCES]
-    held = unit.claimed + [f"{readable(name, unit.held[name])} {name}" for name in shown]
-    if not held:
-        held = [f"{unit.running} {PODS}"]
-    return f"{pods} (priority {unit.priority}, {', '.join(held)})"

@@ -3,10 +3,11 @@
 from collections.abc import Iterator, Sequence
 from itertools import count, islice
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, subject_of, together
+from ganger.domain.counterfactuals.changes import of_pods, subject_of, together
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
+from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.wording import named, number_of, pods_named, so_many
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
@@ -16,40 +17,32 @@ _MOST = 256
 """No more Pods than that are created."""
 
 
-def releases(context: SearchContext) -> list[CandidateChange]:
+def releases(context: SearchContext) -> list[Remedy]:
     """The changes that remove what keeps the entity out of the queue: each part alone, then all together."""
     parts = [
         part
         for part in (_ungate(context), _create_above(context), _take_over(context), _create_missing(context))
         if part is not None
     ]
-    whole = parts[:1]
-    for part in parts[1:]:
-        whole = [together(whole[0], part)]
-    return [*parts, *whole] if len(parts) > 1 else parts
+    return [*parts, together(*parts)] if len(parts) > 1 else parts
 
 
-def _ungate(context: SearchContext) -> CandidateChange | None:
+def _ungate(context: SearchContext) -> Remedy | None:
     gated = [pod for pod in context.waiting if pod.spec.gates]
     if not gated:
         return None
     gates = list(dict.fromkeys(gate for pod in gated for gate in pod.spec.gates))
     which = number_of(len(gates), "gate", "gates")
-    return CandidateChange(
-        kind="removeGates",
-        text=f"remove the scheduling {which} {named(gates)} of {pods_named(gated)}",
-        edits=tuple(ChangeObject("Pod", pod.key, _open) for pod in gated),
-        subjects=tuple(pod.subject for pod in gated),
-        before=", ".join(gates),
-        in_template=f"remove the scheduling {which} {named(gates)} from",
-    )
+    words = f"remove the scheduling {which} {named(gates)} from"
+    edits = tuple(ChangeObject("Pod", pod.key, _open) for pod in gated)
+    return of_pods(Remedy(kind="removeGates", phrase=(words,), edits=edits, before=", ".join(gates)), gated)
 
 
 def _open(pod: Manifest) -> None:
     pod["spec"].pop("schedulingGates", None)
 
 
-def _create_above(context: SearchContext) -> CandidateChange | None:
+def _create_above(context: SearchContext) -> Remedy | None:
     """Create the group that the Pods refer to, if it does not exist."""
     entity = context.entity
     lost = (
@@ -63,9 +56,9 @@ def _create_above(context: SearchContext) -> CandidateChange | None:
     made = _group(context)
     if made is None:
         return None
-    return CandidateChange(
+    return Remedy(
         kind="create",
-        text=f"create the missing {entity.kind} {entity.key} (tested with the basic policy)",
+        phrase=(f"create the missing {entity.kind} {entity.key} (tested with the basic policy)",),
         edits=(PutObject(made),),
         subjects=(entity.name,),
     )
@@ -99,7 +92,7 @@ def _group(context: SearchContext) -> Manifest | None:
     }
 
 
-def _take_over(context: SearchContext) -> CandidateChange | None:
+def _take_over(context: SearchContext) -> Remedy | None:
     """Recreate members of another scheduler for this one."""
     state = context.state
     foreign = [state.pods[key] for leaf in context.leaves for key in state.members_of(leaf).foreign]
@@ -110,15 +103,15 @@ def _take_over(context: SearchContext) -> CandidateChange | None:
     def claim(pod: Manifest) -> None:
         pod["spec"]["schedulerName"] = scheduler
 
-    return CandidateChange(
+    return Remedy(
         kind="agree",
-        text=f"recreate {pods_named(foreign)} with schedulerName {scheduler}",
+        phrase=(f"recreate {pods_named(foreign)} with schedulerName {scheduler}",),
         edits=(context.recreated_pods(foreign, claim),),
         subjects=tuple(pod.subject for pod in foreign),
     )
 
 
-def fill_up(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def fill_up(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Create as many new Pods as groups lack. Pods that are being deleted do not count."""
     made = [manifest for group in context.groups for manifest in _short(context, group)]
     if 0 < len(made) <= _MOST:
@@ -136,22 +129,22 @@ def _short(context: SearchContext, group: Group) -> Iterator[Manifest]:
     yield from _members(context, group, group.name, group.min_count - len(members.bound) - tried)
 
 
-def _create_missing(context: SearchContext) -> CandidateChange | None:
+def _create_missing(context: SearchContext) -> Remedy | None:
     """Create the Pods that groups lack for their minimum, like an existing one. Missing groups are created
     like the first of their siblings."""
     made = [manifest for group in context.groups for manifest in _lacking(context, group)]
     return _create(made) if 0 < len(made) <= _MOST else None
 
 
-def _create(made: Sequence[Manifest]) -> CandidateChange:
+def _create(made: Sequence[Manifest]) -> Remedy:
     """The change that creates Pods, and groups for some of them."""
     pods = [manifest for manifest in made if manifest["kind"] == "Pod"]
     groups = [manifest for manifest in made if manifest["kind"] != "Pod"]
     what = [so_many(len(each), f"more {kind}") for each, kind in ((groups, POD_GROUP), (pods, "Pod")) if each]
     whose = list(dict.fromkeys(_whose(manifest) for manifest in pods))
-    return CandidateChange(
+    return Remedy(
         kind="create",
-        text=f"create {' with '.join(what)} for {named(whose)}",
+        phrase=(f"create {' with '.join(what)} for {named(whose)}",),
         edits=tuple(map(PutObject, made)),
         subjects=tuple(map(subject_of, made)),
         before="0",

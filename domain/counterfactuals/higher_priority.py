@@ -4,12 +4,16 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import NamedTuple
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, unchanged
+from msgspec.structs import replace
+
+from ganger.domain.counterfactuals.changes import of_pods, unchanged
 from ganger.domain.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.explaining.figures import title
 from ganger.domain.findings.edits import Manifest, PutObject
-from ganger.domain.state.objects import POD_GROUP, PREEMPT_LOWER
+from ganger.domain.findings.finding import Remedy
+from ganger.domain.state.objects import PREEMPT_LOWER
 
 
 class _Class(NamedTuple):
@@ -20,7 +24,7 @@ class _Class(NamedTuple):
     known: bool
 
 
-def raise_priority(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def raise_priority(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """The lowest PriorityClass that is enough, if possible an existing one.
 
     Before that, the same priority with preemption allowed is tried. None if the object would also start when
@@ -73,7 +77,7 @@ def _name(context: SearchContext, value: int) -> str:
     return name
 
 
-def _raise(context: SearchContext, classes: Sequence[_Class], rank: int) -> CandidateChange:
+def _raise(context: SearchContext, classes: Sequence[_Class], rank: int) -> Remedy:
     chosen = classes[rank - 1]
 
     def lift(manifest: Manifest) -> None:
@@ -85,29 +89,23 @@ def _raise(context: SearchContext, classes: Sequence[_Class], rank: int) -> Cand
     recreated = context.all_recreated(lift)
     assert recreated is not None, "looked at before"
     made = () if chosen.known else (_class(chosen),)
-    whose = f"{context.entity.kind} {context.entity.key}"
-    pods = (
-        ""
-        if context.entity.is_pod
-        else " and its Pods"
-        if context.entity.kind == POD_GROUP
-        else " and its tree"
-    )
     known = f"PriorityClass {chosen.name}" if chosen.known else ""
     example, source = known or str(chosen.value), known or "a new PriorityClass"
-    return CandidateChange(
+    words = f"set a higher priority, such as {example}, in"
+    if chosen.value == context.entity.priority:
+        words = f"set preemptionPolicy {PREEMPT_LOWER} (from {source}) in"
+    remedy = Remedy(
         kind="raisePriority",
-        text=f"recreate {whose}{pods} with a higher priority, such as {example}"
-        if chosen.value != context.entity.priority
-        else f"recreate {whose}{pods} with preemptionPolicy {PREEMPT_LOWER} (from {source})",
+        phrase=(words,),
         edits=(*made, recreated),
         subjects=(context.entity.name,),
         before=str(context.entity.priority),
         after=str(chosen.value),
-        in_template=f"set a higher priority, such as {example}, in"
-        if chosen.value != context.entity.priority
-        else f"set preemptionPolicy {PREEMPT_LOWER} (from {source}) in",
     )
+    if context.entity.is_pod:
+        return of_pods(remedy, context.waiting)
+    whole = f" {title(context.entity.name)} and all its members, and create them again"
+    return replace(remedy, phrase=(words, whole), pods=tuple(pod.key for pod in context.waiting))
 
 
 def _class(chosen: _Class) -> PutObject:

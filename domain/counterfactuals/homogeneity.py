@@ -2,19 +2,20 @@
 
 from collections.abc import Iterable, Iterator
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, subject_of
+from ganger.domain.counterfactuals.changes import subject_of
 from ganger.domain.counterfactuals.node_labels import with_labels
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.explaining.members_that_differ import differing_groups, differing_pods, places_of
 from ganger.domain.explaining.topology_domains import kind_of_domain
 from ganger.domain.findings.edits import DeleteObject, Manifest, RecreateObjects, Rewrite
+from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.wording import named, number_of, pods_named
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import LastOutcome
 
 
-def agree(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def agree(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Recreate the Pods or groups that differ, or move or delete those that run in another topology
     domain."""
     if context.entity.verdict is not LastOutcome.ERROR or not context.groups or not context.waiting:
@@ -25,7 +26,7 @@ def agree(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
             yield proved
 
 
-def _like_the_root(context: SearchContext) -> Iterator[CandidateChange]:
+def _like_the_root(context: SearchContext) -> Iterator[Remedy]:
     root = context.groups[0]
     groups = differing_groups(context.state, root)
     if groups:
@@ -36,7 +37,7 @@ def _like_the_root(context: SearchContext) -> Iterator[CandidateChange]:
         yield _recreated_pods(context, root, pods)
 
 
-def _recreated_pods(context: SearchContext, root: Group, pods: list[Pod]) -> CandidateChange:
+def _recreated_pods(context: SearchContext, root: Group, pods: list[Pod]) -> Remedy:
     """Recreate waiting Pods, and delete those on nodes."""
     waiting = [pod for pod in pods if pod.node is None]
     running = [pod for pod in pods if pod.node is not None]
@@ -52,9 +53,9 @@ def _recreated_pods(context: SearchContext, root: Group, pods: list[Pod]) -> Can
         pod["spec"]["schedulerName"] = scheduler
 
     recreated = (context.recreated_pods(waiting, alike),) if waiting else ()
-    return CandidateChange(
+    return Remedy(
         kind="agree",
-        text=", and ".join(parts),
+        phrase=(", and ".join(parts),),
         edits=(*recreated, *(DeleteObject("Pod", pod.key) for pod in running)),
         subjects=tuple(pod.subject for pod in pods),
     )
@@ -89,7 +90,7 @@ def _take_class(manifest: Manifest, name: str | None) -> None:
         spec["priorityClassName"] = name
 
 
-def _recreated_groups(context: SearchContext, root: Group, odd: list[Group]) -> Iterator[CandidateChange]:
+def _recreated_groups(context: SearchContext, root: Group, odd: list[Group]) -> Iterator[Remedy]:
     """Recreate groups with the PriorityClass of the root: PodGroups with their Pods, composites with the
     whole tree."""
     subjects = {group.subject for group in odd}
@@ -104,9 +105,9 @@ def _recreated_groups(context: SearchContext, root: Group, odd: list[Group]) -> 
         return
     names = named(f"{group.kind} {group.key}" for group in odd)
     what = "the whole tree" if not leaves else "its Pods" if len(odd) == 1 else "their Pods"
-    yield CandidateChange(
+    yield Remedy(
         kind="agree",
-        text=f"recreate {names} and {what} with {_class_words(context, root)}",
+        phrase=(f"recreate {names} and {what} with {_class_words(context, root)}",),
         edits=(recreated,),
         subjects=tuple(group.subject for group in odd),
     )
@@ -123,7 +124,7 @@ def _recreated_leaves(
     return RecreateObjects(pods, tuple((leaf.kind, leaf.key) for leaf in leaves), rewrite)
 
 
-def _together(context: SearchContext) -> Iterator[CandidateChange]:
+def _together(context: SearchContext) -> Iterator[Remedy]:
     """Bring running members into the topology domain that has most of them: label their nodes, or delete
     them."""
     for group in context.groups:
@@ -138,9 +139,9 @@ def _together(context: SearchContext) -> Iterator[CandidateChange]:
         if home is not None and nodes:
             yield with_labels({group.topology_key: home}, nodes)
         run, domain = number_of(len(apart), "runs", "run"), kind_of_domain(group.topology_key)
-        yield CandidateChange(
+        yield Remedy(
             kind="delete",
-            text=f"delete {pods_named(apart)}, which {run} in another {domain} than the rest",
+            phrase=(f"delete {pods_named(apart)}, which {run} in another {domain} than the rest",),
             edits=tuple(DeleteObject("Pod", pod.key) for pod in apart),
             subjects=tuple(pod.subject for pod in apart),
         )

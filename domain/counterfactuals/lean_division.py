@@ -3,23 +3,23 @@
 from collections.abc import Iterator
 
 from ganger.domain.admission.configuration.write import configuration_of
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import Configure
+from ganger.domain.findings.finding import Remedy
 from ganger.domain.state.objects import COMPOSITE
 
 
-def divide_lean(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def divide_lean(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Configure `siblings: lean`, if a tree waits and it is not set."""
     config = context.state.config
     if context.entity.kind != COMPOSITE or config.siblings == "lean":
         return
     document = configuration_of(config)
     document["ganger"] = {**document["ganger"], "siblings": "lean"}
-    candidate = CandidateChange(
+    candidate = Remedy(
         kind="configure",
-        text="configure siblings: lean (each group gets its minimum before any group gets more)",
+        phrase=("configure siblings: lean (each group gets its minimum before any group gets more)",),
         edits=(Configure(document),),
         subjects=("KubeSchedulerConfiguration",),
         before=config.siblings,

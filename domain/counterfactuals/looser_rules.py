@@ -4,13 +4,13 @@ from collections.abc import Callable, Collection, Iterator
 from functools import partial
 from typing import NamedTuple
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, unchanged
+from ganger.domain.counterfactuals.changes import of_pods, unchanged
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import Edit, Manifest
+from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.wording import pods_named
 from ganger.domain.state.objects import Group
 
 
@@ -22,7 +22,7 @@ class _Rule(NamedTuple):
     drop: Callable[[Manifest], object]
 
 
-def loosen(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def loosen(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """The first rule without which the object starts: rules of groups come first, then those of Pods."""
     for candidate, as_it_was in (*_without_constraints(context), *_without_rules(context)):
         proved = prover.prove(candidate)
@@ -31,7 +31,7 @@ def loosen(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
             return
 
 
-def _without_constraints(context: SearchContext) -> Iterator[tuple[CandidateChange, tuple[Edit, ...]]]:
+def _without_constraints(context: SearchContext) -> Iterator[tuple[Remedy, tuple[Edit, ...]]]:
     """Changes, each with the edits that recreate the same objects without a change."""
     for group in context.groups:
         if group.topology_key is not None:
@@ -40,9 +40,9 @@ def _without_constraints(context: SearchContext) -> Iterator[tuple[CandidateChan
             if recreated is not None and as_it_was is not None:
                 is_made = group.foreign and bool(context.state.schedules)  # there may be no such object
                 what = "its job" if is_made else f"{group.kind} {group.key}{_and_all(context)}"
-                candidate = CandidateChange(
+                candidate = Remedy(
                     kind="dropConstraint",
-                    text=f"recreate {what} without its topology constraint ({group.topology_key})",
+                    phrase=(f"recreate {what} without its topology constraint ({group.topology_key})",),
                     edits=(recreated,),
                     subjects=(group.subject,),
                     before=group.topology_key,
@@ -59,18 +59,13 @@ def _unconstrain(group: Group, manifest: Manifest) -> None:
         manifest["spec"].pop("schedulingConstraints", None)
 
 
-def _without_rules(context: SearchContext) -> Iterator[tuple[CandidateChange, tuple[Edit, ...]]]:
+def _without_rules(context: SearchContext) -> Iterator[tuple[Remedy, tuple[Edit, ...]]]:
     for rule in (_own_selector(context.imposed), *_RULES):
         pods = [pod for pod in context.waiting if rule.has(pod.spec.shape)]
         if pods:
-            whose = "its" if len(pods) == 1 else "their"
-            candidate = CandidateChange(
-                kind="dropConstraint",
-                text=f"recreate {pods_named(pods)} without {whose} {rule.name}",
-                edits=(context.recreated_pods(pods, rule.drop),),
-                subjects=tuple(pod.subject for pod in pods),
-                before=rule.name,
-                in_template=f"remove the {rule.name} from",
+            words, edits = f"remove the {rule.name} from", (context.recreated_pods(pods, rule.drop),)
+            candidate = of_pods(
+                Remedy(kind="dropConstraint", phrase=(words,), edits=edits, before=rule.name), pods
             )
             yield candidate, (context.recreated_pods(pods, unchanged),)
 

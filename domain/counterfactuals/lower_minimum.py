@@ -3,17 +3,17 @@
 from collections.abc import Iterator
 from functools import partial
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import ChangeObject, Edit, Manifest
+from ganger.domain.findings.finding import Remedy
 from ganger.domain.state.objects import POD_GROUP, Group
 
 _FIELDS = {POD_GROUP: "minCount", "CompositePodGroup": "minGroupCount"}
 _MOST_GROUPS = 8
 
 
-def lower_minimum(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def lower_minimum(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """The highest lower minimum that is enough. Of several groups, the lowest ones in the tree are tried
     first. In the alpha versions of 1.35 and 1.36, minCount cannot change."""
     leaves_first = sorted(context.groups, key=lambda group: group.kind != POD_GROUP)
@@ -28,7 +28,7 @@ def lower_minimum(context: SearchContext, prover: Prover) -> Iterator[TriedChang
             return
 
 
-def _lower(context: SearchContext, group: Group, by: int) -> CandidateChange:
+def _lower(context: SearchContext, group: Group, by: int) -> Remedy:
     minimum = group.min_count - by
     field = _FIELDS[group.kind]
     alone = len(context.groups) == 1
@@ -37,9 +37,9 @@ def _lower(context: SearchContext, group: Group, by: int) -> CandidateChange:
         what = f"recreate the tree of {context.entity.kind} {context.entity.key} with {field} of {group.name}"
     edit = _edit(context, group, minimum)
     assert edit is not None, "whether it can be recreated does not depend on the minimum"
-    return CandidateChange(
+    return Remedy(
         kind="lowerMinimum",
-        text=f"{what} {'to' if group.kind == POD_GROUP else 'lowered to'} {minimum}",
+        phrase=(f"{what} {'to' if group.kind == POD_GROUP else 'lowered to'} {minimum}",),
         edits=(edit,),
         subjects=(group.subject,),
         before=str(group.min_count),

@@ -5,13 +5,13 @@ from collections.abc import Iterator
 from functools import partial
 from itertools import count, islice
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
 from ganger.domain.counterfactuals.claims.node_drivers import NodeDrivers
 from ganger.domain.counterfactuals.cordons import remove_cordon, remove_problem_taints
 from ganger.domain.counterfactuals.node_labels import labels_for
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
+from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import readable, scarce_first
@@ -26,19 +26,19 @@ _MOST = 128
 _KINDS = 8
 
 
-def add_nodes(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def add_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Add as few nodes of one kind as are enough; if several kinds need as many, the first by name.
 
     If no kind is enough, and a Pod does not fit any kind, add one node with capacity for all waiting Pods.
     """
-    best: tuple[int, TriedChange] | None = None
+    best: tuple[int, Remedy] | None = None
     queued = (context.state.waiting_pods(name).pending for name in context.state.queue.entities)
     for_all = min(sum(map(len, queued)), _MOST)
     for model in islice(_models(context), _KINDS):
         guess, add = context.shortfall.nodes_like(model), partial(_add, context, model)
         if best is None:
             best = prover.least(min(len(context.waiting), _MOST), add, guess=guess, beyond=for_all)
-        elif guess < best[0] or len(context.shapes) > 1 or best[1].evicted:
+        elif guess < best[0] or len(context.shapes) > 1 or best[1].evicts:
             best = prover.least(best[0] - 1, add, guess=guess) or best
     made = None if best is None else best[1]
     if made is None and _lacks_a_kind(context):
@@ -49,7 +49,7 @@ def add_nodes(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
         yield made
 
 
-def _in_other_zone(context: SearchContext, prover: Prover) -> TriedChange | None:
+def _in_other_zone(context: SearchContext, prover: Prover) -> Remedy | None:
     """Nodes of the first kind that is large enough, in a zone that has only other kinds."""
     model, nodes = next(_models(context), None), context.state.nodes
     if model is None or ZONE not in nodes.facts(model).labels:
@@ -114,7 +114,7 @@ def _is_enough(context: SearchContext, facts: NodeFacts, shape: PodShape) -> boo
     return all(offered(resource) >= amount for resource, amount in asked.items())
 
 
-def _add(context: SearchContext, model: str, number: int, zone: str = "") -> CandidateChange:
+def _add(context: SearchContext, model: str, number: int, zone: str = "") -> Remedy:
     names = islice(
         (f"{model}-{n}" for n in count(1) if f"{model}-{n}" not in context.state.node_records), number
     )
@@ -124,9 +124,9 @@ def _add(context: SearchContext, model: str, number: int, zone: str = "") -> Can
     edits: list[ChangeObject] = []
     for name in names:
         edits += [ChangeObject("Node", model, partial(become_new_node, name, zone)), *drivers.copied_to(name)]
-    return CandidateChange(
+    return Remedy(
         kind="addNodes",
-        text=f"add {nodes} like {model}{where}",
+        phrase=(f"add {nodes} like {model}{where}",),
         edits=tuple(edits),
         subjects=(f"Node/{model}",),
         before="0",
@@ -157,7 +157,7 @@ def become_new_node(name: str, zone: str, node: Manifest) -> None:
     remove_problem_taints(node)
 
 
-def _fitting_node(context: SearchContext) -> CandidateChange:
+def _fitting_node(context: SearchContext) -> Remedy:
     """A node with the requested resources of all waiting Pods, and the labels that they select."""
     asked: Counter[str] = Counter()
     labels: dict[str, str] = {}
@@ -179,9 +179,9 @@ def _fitting_node(context: SearchContext) -> CandidateChange:
         "metadata": {"name": name, "labels": {HOSTNAME: name, **labels}},
         "status": {"allocatable": {**amounts, PODS: str(pods)}},
     }
-    return CandidateChange(
+    return Remedy(
         kind="addNodes",
-        text=f"add a node with {', '.join(what)}{text}",
+        phrase=(f"add a node with {', '.join(what)}{text}",),
         edits=(PutObject(node),),
         subjects=(f"Node/{name}",),
         before="0",

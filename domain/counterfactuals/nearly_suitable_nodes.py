@@ -1,10 +1,9 @@
 """Make nearly suitable nodes suitable: uncordon some, delete a few Pods on others, repair others."""
 
 from collections.abc import Iterator, Sequence
-from functools import reduce
 from itertools import islice
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, together
+from ganger.domain.counterfactuals.changes import together
 from ganger.domain.counterfactuals.cordons import has_problem_taints_only, repair_some, uncordon_some
 from ganger.domain.counterfactuals.deletions import delete_owners
 from ganger.domain.counterfactuals.search_context import SearchContext
@@ -12,11 +11,12 @@ from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.errors import PluginError
 from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.explaining.misfits.nearly_suitable import NearNode, Suitability
+from ganger.domain.findings.finding import Remedy
 
 _MOST_NODES = 16
 
 
-def clear_nodes(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def clear_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Make as few nearly suitable nodes suitable as are enough, those with the smallest change first."""
     clearable = (near for near in _nodes(context) if all(map(context.may_delete, near.pods)))
     proved = prover.fewest(list(islice(clearable, _MOST_NODES)), lambda nodes: _clear(context, nodes))
@@ -44,7 +44,7 @@ def _can_clear(context: SearchContext, near: NearNode) -> bool:
     return near.kind is CauseKind.CORDONS or bool(near.pods)
 
 
-def _clear(context: SearchContext, nodes: Sequence[NearNode]) -> CandidateChange:
+def _clear(context: SearchContext, nodes: Sequence[NearNode]) -> Remedy:
     """One change for all of `nodes`."""
     changes = []
     if cordoned := [near.node for near in nodes if near.kind is CauseKind.CORDONS]:
@@ -53,4 +53,4 @@ def _clear(context: SearchContext, nodes: Sequence[NearNode]) -> CandidateChange
         changes.append(delete_owners(context, pods))
     if tainted := [near.node for near in nodes if near.kind is CauseKind.TAINTS]:
         changes.append(repair_some(context, tainted))
-    return reduce(together, changes)
+    return together(*changes)

@@ -3,11 +3,11 @@
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
 from ganger.domain.counterfactuals.cordons import fewest_nodes
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import ChangeObject, Manifest
+from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import named, number_of
 
@@ -16,7 +16,7 @@ _ONLY_VALUE = "a"
 """The value for a label that no node has yet. Any value is possible."""
 
 
-def label_nodes(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def label_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Add the missing labels to as few nodes as are enough."""
     for labels in _wanted(context):
         nodes = (name for name in context.state.node_records if _lacks(context, name, labels))
@@ -76,16 +76,16 @@ def _lacks(context: SearchContext, name: str, labels: Mapping[str, str]) -> bool
     )
 
 
-def with_labels(labels: Mapping[str, str], names: Sequence[str]) -> CandidateChange:
+def with_labels(labels: Mapping[str, str], names: Sequence[str]) -> Remedy:
     """The change that sets labels of nodes."""
     written = " ".join(f"{key}={value}" for key, value in labels.items())
 
     def add(node: Manifest) -> None:
         node["metadata"]["labels"] = {**(node["metadata"].get("labels") or {}), **labels}
 
-    return CandidateChange(
+    return Remedy(
         kind="labelNodes",
-        text=f"label {number_of(len(names), 'node', 'nodes')} {named(names)} {written}",
+        phrase=(f"label {number_of(len(names), 'node', 'nodes')} {named(names)} {written}",),
         edits=tuple(ChangeObject("Node", name, add) for name in names),
         subjects=tuple(f"Node/{name}" for name in names),
         after=written,

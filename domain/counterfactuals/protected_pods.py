@@ -54,7 +54,7 @@ class ProtectedPods:
 
     def _hold_devices(self, pods: Sequence[Pod]) -> bool:
         requested = (pod.spec.shape.requested(name) for pod in pods for name in self._devices)
-        return any(requested) or bool(self._claims.held_by(pods))
+        return any(requested) or self._claims.held_by(pods)
 
     def _may_be_needed(self, other: Pod) -> bool:
         is_tied = any(

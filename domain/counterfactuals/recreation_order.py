@@ -2,23 +2,24 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, unchanged
+from ganger.domain.counterfactuals.changes import unchanged
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.wording import pods_named
 
 _MOST_SHAPES = 4
 
 
-def reorder(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def reorder(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """The Pods of one shape that must be tried after the others."""
     if len(context.shapes) < 2:
         return
     for shape in context.shapes[:_MOST_SHAPES]:
         pods = [pod for pod in context.waiting if pod.spec.shape == shape]
-        candidate = CandidateChange(
+        candidate = Remedy(
             kind="reorder",
-            text=f"recreate {pods_named(pods)}, to be tried after the others",
+            phrase=(f"recreate {pods_named(pods)}, to be tried after the others",),
             edits=(context.recreated_pods(pods, unchanged),),
             subjects=tuple(pod.subject for pod in pods),
         )

@@ -3,13 +3,13 @@
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, unchanged
+from ganger.domain.counterfactuals.changes import of_pods, unchanged
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import Manifest
+from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, quantity_of
-from ganger.domain.kube.wording import pods_named
 from ganger.domain.state.objects import Pod
 
 _MOST_SHAPES = 4
@@ -19,7 +19,7 @@ _STEPS = {CPU: (1000, 100, 10), MEMORY: (1024 * _MEBI, 64 * _MEBI, _MEBI), EPHEM
 request."""
 
 
-def lower_requests(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def lower_requests(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """The largest smaller request that is enough, for one resource of the Pods of one shape.
 
     None if it also helps to recreate the Pods without a change, which are then tried last.
@@ -64,7 +64,7 @@ def _asking(pod: Manifest, resource: str) -> Manifest | None:
 
 def _lower(
     context: SearchContext, pods: Sequence[Pod], resource: str, asked: int, step: int, by: int
-) -> CandidateChange:
+) -> Remedy:
     before, after = quantity_of(resource, asked), quantity_of(resource, asked - by * step)
 
     def lower(pod: Manifest) -> None:
@@ -74,15 +74,14 @@ def _lower(
         if resource in (asking.get("limits") or {}) and not _may_exceed(resource):
             asking["limits"][resource] = after
 
-    return CandidateChange(
+    remedy = Remedy(
         kind="lowerRequest",
-        text=f"recreate {pods_named(pods)} with a request of {after} {resource} instead of {before}",
+        phrase=(f"lower the request for {resource} from {before} to {after} in",),
         edits=(context.recreated_pods(pods, lower),),
-        subjects=tuple(pod.subject for pod in pods),
         before=f"{before} {resource}",
         after=f"{after} {resource}",
-        in_template=f"lower the request for {resource} from {before} to {after} in",
     )
+    return of_pods(remedy, pods)
 
 
 def _may_exceed(resource: str) -> bool:

@@ -9,8 +9,10 @@ from collections.abc import Callable, Sequence
 from itertools import combinations
 from typing import NamedTuple, Protocol, TypeVar
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
+from msgspec.structs import replace
+
 from ganger.domain.findings.edits import Edit
+from ganger.domain.findings.finding import Remedy
 
 T = TypeVar("T")
 
@@ -50,9 +52,9 @@ class Prover:
         self._before = before
         self._after = after
         self._contested = 0
-        self.not_helpful: list[CandidateChange] = []
+        self.not_helpful: list[Remedy] = []
 
-    def prove(self, candidate: CandidateChange) -> TriedChange | None:
+    def prove(self, candidate: Remedy) -> Remedy | None:
         """`candidate`, if the object starts with it."""
         proved = self._proved(candidate)
         if proved is None:
@@ -64,13 +66,13 @@ class Prover:
         return self._run(edits).started
 
     def least(
-        self, most: int, make: Callable[[int], CandidateChange], *, guess: int = 0, beyond: int = 0
-    ) -> tuple[int, TriedChange] | None:
+        self, most: int, make: Callable[[int], Remedy], *, guess: int = 0, beyond: int = 0
+    ) -> tuple[int, Remedy] | None:
         """The smallest number from 1 to `most` for which the change `make(number)` helps, or None.
 
         It takes two trials if that is `guess`. If `most` is contested, the search goes on up to `beyond`.
         """
-        best: tuple[int, TriedChange] | None = None
+        best: tuple[int, Remedy] | None = None
         first = (guess, guess - 1, most)
         spans, patience = [(1, most)], _MOST_CONTESTED  # the lowest span is last
         while spans:
@@ -80,7 +82,7 @@ class Prover:
             number = next((each for each in first if low <= each <= high), (low + high) // 2)
             result = self._run((candidate := make(number)).edits)
             if result.started:
-                best, spans = (number, TriedChange(candidate, result.evicted)), [(low, number - 1)]
+                best, spans = (number, replace(candidate, evicts=result.evicted)), [(low, number - 1)]
                 continue
             spans.append((number + 1, beyond if result.contested and number == most else high))
             if result.contested and patience:
@@ -93,11 +95,11 @@ class Prover:
     def fewest(
         self,
         items: Sequence[T],
-        make: Callable[[Sequence[T]], CandidateChange],
+        make: Callable[[Sequence[T]], Remedy],
         *,
         guess: int = 0,
         size: Callable[[Sequence[T]], int] = len,
-    ) -> TriedChange | None:
+    ) -> Remedy | None:
         """A change that helps with few of `items`, of which the first `guess` are likely to be enough.
 
         It uses the shortest prefix that helps, without the items that are not needed. Of few items whose room
@@ -117,9 +119,9 @@ class Prover:
                     return proved
         return best
 
-    def _proved(self, candidate: CandidateChange) -> TriedChange | None:
+    def _proved(self, candidate: Remedy) -> Remedy | None:
         result = self._run(candidate.edits)
-        return TriedChange(candidate, result.evicted) if result.started else None
+        return replace(candidate, evicts=result.evicted) if result.started else None
 
     def _run(self, edits: Sequence[Edit]) -> TrialResult:
         result = self._fork((*self._before, *edits, *self._after))

@@ -1,13 +1,12 @@
 """Searches changes that would help, cheapest first. Each result was tested on a fork."""
 
-from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping
 from itertools import combinations
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, together
+from ganger.domain.counterfactuals.changes import together
 from ganger.domain.counterfactuals.claims.device_taints import untaint_devices
 from ganger.domain.counterfactuals.claims.looser_claims import fewer_devices, loosen_claims
 from ganger.domain.counterfactuals.cordons import repair_nodes, tolerate, uncordon
@@ -26,8 +25,7 @@ from ganger.domain.counterfactuals.search_budget import CutOff
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.smaller_requests import lower_requests
 from ganger.domain.counterfactuals.trials import Prover, TrialFork
-from ganger.domain.explaining.figures import title
-from ganger.domain.kube.wording import named, so_many
+from ganger.domain.findings.finding import Remedy
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -37,7 +35,7 @@ MOST = 6
 
 _DELETE = "delete"
 
-Finder = Callable[[SearchContext, Prover], Iterator[TriedChange]]
+Finder = Callable[[SearchContext, Prover], Iterator[Remedy]]
 
 _SMALL: tuple[Finder, ...] = (agree, fill_up, uncordon, repair_nodes, untaint_devices, tolerate, label_nodes)
 """Changes that are one command each, in the order of their cost for the user."""
@@ -68,7 +66,7 @@ _MOST_PAIRS = 3
 class HelpfulChanges(NamedTuple):
     """The changes that would help, cheapest first; `cut_off`: the search ended before all were tried."""
 
-    changes: tuple[TriedChange, ...] = ()
+    changes: tuple[Remedy, ...] = ()
     cut_off: bool = False
 
 
@@ -92,26 +90,15 @@ def what_helps(
     if entity is None:
         return HelpfulChanges()
     context = SearchContext(state, entity, lambda of, name: dict(stored(of, name)), workload_of, imposed)
-    found: list[TriedChange] = []
+    found: list[Remedy] = []
     try:
         for proved in _search(context, fork):
-            found.append(replace(proved, victims=_victims(state, proved.evicted)))
+            found.append(proved)
             if len(found) == MOST:
                 break
     except CutOff:
         return HelpfulChanges(tuple(found), cut_off=True)
     return HelpfulChanges(tuple(found))
-
-
-def _victims(state: State, evicted: tuple[str, ...]) -> str:
-    """The gangs and single Pods that lose Pods, most first: `PodGroup default/train, 128 Pods`."""
-    jobs = Counter(
-        state.entity_name(state.pods[key]) if key in state.pods else f"Pod/{key}" for key in evicted
-    )
-    names = named(title(job) for job, _ in jobs.most_common())
-    if all(job.startswith("Pod/") for job in jobs):
-        return names
-    return f"{names}, {so_many(len(evicted), 'Pod')}{' in all' if len(jobs) > 1 else ''}"
 
 
 def waiting_entity(state: State, kind: str, key: str) -> Entity | None:
@@ -122,7 +109,7 @@ def waiting_entity(state: State, kind: str, key: str) -> Entity | None:
     return None if pod is None or pod.deletion is not None else state.entity_of(pod)
 
 
-def _search(context: SearchContext, fork: TrialFork) -> Iterator[TriedChange]:
+def _search(context: SearchContext, fork: TrialFork) -> Iterator[Remedy]:
     if not context.waiting or fork(()).started:
         return
     if context.entity.hold is None:
@@ -131,13 +118,13 @@ def _search(context: SearchContext, fork: TrialFork) -> Iterator[TriedChange]:
         yield from _releases(context, fork)
 
 
-def _changes(context: SearchContext, fork: TrialFork) -> Iterator[TriedChange]:
+def _changes(context: SearchContext, fork: TrialFork) -> Iterator[Remedy]:
     """Changes that start a refused entity.
 
     If no small change is enough, several small ones together come before the large ones. If nothing is
     enough, pairs are tried.
     """
-    not_helpful: list[tuple[Finder, CandidateChange]] = []
+    not_helpful: list[tuple[Finder, Remedy]] = []
     kinds: set[str] = set()
     for find in (*_SMALL, clear_nodes, *_LARGE, *_RECREATING):
         if find is _RECREATING[0] and len(kinds) >= _ENOUGH:
@@ -146,7 +133,7 @@ def _changes(context: SearchContext, fork: TrialFork) -> Iterator[TriedChange]:
             continue  # a smaller change of this kind was found
         prover = Prover(fork)
         for proved in find(context, prover):
-            kinds.add(proved.candidate.kind)
+            kinds.add(proved.kind)
             yield proved
         if find is not clear_nodes:
             not_helpful += [(find, candidate) for candidate in prover.not_helpful]
@@ -155,8 +142,8 @@ def _changes(context: SearchContext, fork: TrialFork) -> Iterator[TriedChange]:
 
 
 def _pairs(
-    context: SearchContext, fork: TrialFork, not_helpful: list[tuple[Finder, CandidateChange]]
-) -> Iterator[TriedChange]:
+    context: SearchContext, fork: TrialFork, not_helpful: list[tuple[Finder, Remedy]]
+) -> Iterator[Remedy]:
     """Pairs of changes that only help together, as small as possible.
 
     The later change is reduced first, next to the largest form of the earlier one. Then the earlier one is
@@ -167,14 +154,14 @@ def _pairs(
         if (first, second) in told or Prover(fork, before=one.edits).prove(other) is None:
             continue
         for later in second(context, Prover(fork, before=one.edits)):
-            for earlier in first(context, Prover(fork, after=later.candidate.edits)):
-                yield TriedChange(together(earlier.candidate, later.candidate), earlier.evicted)
+            for earlier in first(context, Prover(fork, after=later.edits)):
+                yield together(earlier, later)
         told.add((first, second))
         if len(told) == _MOST_PAIRS:
             return
 
 
-def _releases(context: SearchContext, fork: TrialFork) -> Iterator[TriedChange]:
+def _releases(context: SearchContext, fork: TrialFork) -> Iterator[Remedy]:
     """Changes that make a gated entity ready, and start it."""
     prover = Prover(fork)
     candidates = releases(context)
@@ -185,4 +172,4 @@ def _releases(context: SearchContext, fork: TrialFork) -> Iterator[TriedChange]:
         release = candidates[-1]
         for find in _AFTER_RELEASE:
             for proved in find(context, Prover(fork, before=release.edits)):
-                yield TriedChange(together(release, proved.candidate), proved.evicted)
+                yield replace(together(release, proved), evicts=proved.evicts)

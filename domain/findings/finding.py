@@ -72,6 +72,9 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     without `edits` it cannot be tested. `before` and `after` are the value that changes. `commands` are for a
     shell, and are never run. `loses` are the other jobs that it stops, `gains` those that wait and could use
     the room that it makes.
+
+    One that consists of several has their `parts`. If it changes the spec of waiting `pods`, its phrase is
+    the instruction and then their names, for which a job puts its template.
     """
 
     kind: str
@@ -86,6 +89,8 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     evicts: tuple[str, ...] = ()
     loses: tuple[Loss, ...] = ()
     gains: tuple[str, ...] = ()
+    parts: "tuple[Remedy, ...]" = ()
+    pods: tuple[str, ...] = ()
 
 
 class Finding(msgspec.Struct, frozen=True, kw_only=True):

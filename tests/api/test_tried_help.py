@@ -10,8 +10,8 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.live.files import Tally, opened_source
 from ganger.live.following import follow
-from ganger.queries.trials import help_search
 from ganger.queries.why.kept_help import MOST_KEPT, KeptAnswers
+from ganger.queries.why.remedies import help_search
 from ganger.replay.comparing import tried_help
 from ganger.worker.loop import Worker
 from support.objects.build import group, node, pod
@@ -46,7 +46,7 @@ def _tried(api: Api, path: str) -> dict[str, str]:
 def test_both_courses_as_json(api: Api, at: int) -> None:
     head = api.served.cluster.log.head()
     tried = api.get(f"{BOOK}{GANG}/whatif?at={at}&change=raisePriority")
-    assert tried["change"]["change"].endswith("(preempts PodGroup default/first, 2 Pods)")
+    assert tried["change"]["change"].endswith("(preempts PodGroup first)")
     assert [tried[each]["afterUs"] / SECOND for each in ("startWithout", "startWith")] == [9000, 30]
     (loses,), (gains,) = tried["losses"], tried["gains"]
     assert (loses["job"], loses["with"]["preemptedPods"]) == ("PodGroup/default/first", 2)

@@ -2,14 +2,14 @@
 
 from collections.abc import Iterator, Sequence
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import DeleteObject
+from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.wording import named
 
 
-def untaint_devices(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def untaint_devices(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Delete as few rules as are enough."""
     rules = sorted(context.state.devices.taint_rules) if context.claims.any_devices else []
     proved = prover.fewest(rules, _delete_rules)
@@ -17,10 +17,10 @@ def untaint_devices(context: SearchContext, prover: Prover) -> Iterator[TriedCha
         yield proved
 
 
-def _delete_rules(names: Sequence[str]) -> CandidateChange:
-    return CandidateChange(
+def _delete_rules(names: Sequence[str]) -> Remedy:
+    return Remedy(
         kind="untaintDevices",
-        text=f"delete {named(f'DeviceTaintRule {name}' for name in names)}",
+        phrase=(f"delete {named(f'DeviceTaintRule {name}' for name in names)}",),
         edits=tuple(DeleteObject("DeviceTaintRule", name) for name in names),
         subjects=tuple(f"DeviceTaintRule/{name}" for name in names),
     )

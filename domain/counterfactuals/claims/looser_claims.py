@@ -5,13 +5,14 @@ from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange, unchanged
+from ganger.domain.counterfactuals.changes import unchanged
 from ganger.domain.counterfactuals.cordons import add_toleration
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_claims import ClaimedDevices, DeviceRequest
 from ganger.domain.findings.edits import Edit, Manifest, RecreateObjects, Rewrite
+from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.kinds import RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE
 from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, Taint, taint_of, tolerated, written
 from ganger.domain.kube.wording import named, pods_named, so_many
@@ -33,16 +34,16 @@ class _EqualClaims(NamedTuple):
     def requests(self) -> list[DeviceRequest]:
         return [request for alternatives in self.spec.requests for request in alternatives]
 
-    def changed(self, kind: str, how: str, rewrite: Rewrite) -> CandidateChange:
-        return CandidateChange(
+    def changed(self, kind: str, how: str, rewrite: Rewrite) -> Remedy:
+        return Remedy(
             kind=kind,
-            text=f"recreate {named(map(' '.join, self.objects))} {how}{self.users_text}",
+            phrase=(f"recreate {named(map(' '.join, self.objects))} {how}{self.users_text}",),
             edits=(RecreateObjects((), self.objects, rewrite), *self.users),
             subjects=tuple(map("/".join, self.objects)),
         )
 
 
-def fewer_devices(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def fewer_devices(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """The largest smaller count that is enough, for one request."""
     for claims in _waiting_claims(context):
         for request in claims.requests[:_MOST_RULES]:
@@ -53,7 +54,7 @@ def fewer_devices(context: SearchContext, prover: Prover) -> Iterator[TriedChang
                 return
 
 
-def loosen_claims(context: SearchContext, prover: Prover) -> Iterator[TriedChange]:
+def loosen_claims(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """The first that is enough: one more toleration, one selector less, or no constraints."""
     for claims in _waiting_claims(context):
         for candidate in islice(_looser(claims, _taints(context.state.devices)), _MOST_RULES):
@@ -92,12 +93,12 @@ def _users(context: SearchContext, objects: tuple[tuple[str, str], ...]) -> tupl
     return (), ""
 
 
-def _lower_count(claims: _EqualClaims, request: str, count: int, by: int) -> CandidateChange:
+def _lower_count(claims: _EqualClaims, request: str, count: int, by: int) -> Remedy:
     how = f"with {so_many(count - by, 'device')} instead of {count} in request {request}"
     return claims.changed("lowerRequest", how, _in_request(request, lambda one: one.update(count=count - by)))
 
 
-def _looser(claims: _EqualClaims, taints: list[Taint]) -> Iterator[CandidateChange]:
+def _looser(claims: _EqualClaims, taints: list[Taint]) -> Iterator[Remedy]:
     for request in claims.requests:
         for taint in [one for one in taints if not tolerated(one, request.tolerations)][:_MOST_TAINTS]:
             how = f"with a toleration of the taint {written(taint)} in request {request.name}"

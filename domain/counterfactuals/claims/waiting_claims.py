@@ -9,7 +9,6 @@ from typing import Any
 
 from ganger.domain.devices.allocations import DeviceId
 from ganger.domain.devices.device_usage import DeviceUsage
-from ganger.domain.kube.wording import so_many
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimCycle, PodRefused
 from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
@@ -51,13 +50,11 @@ class WaitingClaims:
         cycles = (VolumeBinding().begin(unused), VolumeZone().begin(unused), DynamicResources().begin(unused))
         return list(dict.fromkeys(_demands_of(pod, cycles) for pod in self._claimants))[:_MOST_DEMANDS]
 
-    def held_by(self, pods: Sequence[Pod]) -> list[str]:
-        """What `pods` hold that the waiting Pods may need: `2 devices`, `PersistentVolumeClaim data`."""
+    def held_by(self, pods: Sequence[Pod]) -> bool:
+        """Whether `pods` hold devices or a ReadWriteOncePod claim that the waiting Pods may need."""
         used = {key for pod in pods if pod.spec.volumes for key in pod.spec.volumes.claim_keys(pod.key)}
-        held = [f"PersistentVolumeClaim {key.partition('/')[2]}" for key in sorted(used & self._for_one_pod)]
-        if self.any_devices and (devices := {device for pod in pods for device in self._devices_of(pod)}):
-            held.append(so_many(len(devices), "device"))
-        return held
+        devices = (device for pod in pods for device in self._devices_of(pod))
+        return not used.isdisjoint(self._for_one_pod) or (self.any_devices and any(devices))
 
     @cached_property
     def _for_one_pod(self) -> set[str]:

@@ -1,7 +1,6 @@
-"""Turns the results of the search, which are about Pods and groups, into remedies.
+"""Moves the remedies of the search, which change Pods and groups, to the objects that a user edits.
 
-Asked about a job, a remedy names and edits what its user edits: the template or the size of the job, or
-another job as a whole.
+For a job, that is its template or its size, or another job as a whole.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -11,14 +10,13 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.changes import CandidateChange, TriedChange
-from ganger.domain.explaining.figures import title
+from ganger.domain.counterfactuals.changes import together
+from ganger.domain.counterfactuals.deletions import deletion_of
 from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import Phrase, Private, Ref, few_of, joined
+from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.live.creation.as_created import as_created
 from ganger.live.jobs.reader import FieldPath, PodRole
@@ -38,21 +36,25 @@ from ganger.queries.why.remedies.edit_commands import commands_for
 from ganger.worker.object_views import record_of
 
 
-def remedy_of(case: Case, plan: PlannedJob, tried: TriedChange) -> Remedy | None:
-    """`tried`, which was found on `plan`; None if it only changes what exists there alone."""
-    whole, words = tried.candidate, _Rewording(case, plan)
-    parts = [part for each in whole.parts or (whole,) if (part := words.of(each)) is not None]
-    if len(parts) < len(whole.parts or (whole,)):
+def remedy_of(case: Case, plan: PlannedJob, found: Remedy) -> Remedy | None:
+    """`found` on `plan`, with its commands; None if it only changes what exists there alone."""
+    objects = _UsersObjects(case, plan)
+    parts = [objects.edited_by(each) for each in found.parts or (found,)]
+    if None in parts:
         return None
-    has_commands = all(part.commands for part in parts)
-    return replace(
-        parts[0] if len(parts) == 1 else _as_found(whole),
-        phrase=(*joined((part.phrase for part in parts), ", and "), *words.preempting(tried)),
-        edits=tuple(edit for part in parts for edit in part.edits),
-        subjects=tuple(subject for part in parts for subject in part.subjects),
-        commands=tuple(each for part in parts for each in part.commands) if has_commands else (),
-        evicts=tried.evicted,
-    )
+    return with_victims(case, replace(together(*filter(None, parts)), evicts=found.evicts))
+
+
+def with_victims(case: Case, remedy: Remedy, jobs: Sequence[Ref] = ()) -> Remedy:
+    """`remedy`, which says that it preempts `jobs`; without those, the jobs of the Pods that it evicts."""
+    victims = (case.state.pods[key] for key in remedy.evicts if key in case.state.pods)
+    if not (jobs := jobs or _jobs_of(case, victims)):
+        return remedy
+    return replace(remedy, phrase=(*remedy.phrase, " (preempts ", *few_of((ref,) for ref in jobs), ")"))
+
+
+def _jobs_of(case: Case, records: Iterable[Pod | Group]) -> list[Ref]:
+    return list(dict.fromkeys(job_of(case.cluster, case.state, each) for each in records))
 
 
 def only_bound_pods(case: Case, plan: PlannedJob) -> Remedy | None:
@@ -63,54 +65,26 @@ def only_bound_pods(case: Case, plan: PlannedJob) -> Remedy | None:
     return fewer_pods(case, by=len(plan.pods))
 
 
-def _as_found(change: CandidateChange) -> Remedy:
-    return Remedy(
-        kind=change.kind,
-        phrase=(change.text,),
-        edits=change.edits,
-        subjects=change.subjects,
-        before=change.before,
-        after=change.after,
-    )
-
-
-class _Rewording:
+class _UsersObjects:
     def __init__(self, case: Case, plan: PlannedJob) -> None:
         self._case, self._plan = case, plan
         self._top = case.job.parts[0] if is_about_job(case) else None
         facts = None if self._top is None else self._top.facts
         self._roles = () if facts is None else facts.roles
 
-    def of(self, change: CandidateChange) -> Remedy | None:
-        if change.frees:
-            return self._deletion(change)
-        if change.in_template and (self._top is not None or self._is_planned(change)):
+    def edited_by(self, change: Remedy) -> Remedy | None:
+        if change.pods and (self._top is not None or self._is_planned(change)):
             return self._of_template(change)
         if change.kind == LOWER_MINIMUM and not can_lower_group(self._case, change.subjects[0]):
             fewer = fewer_pods(self._case, by=int(change.before or 0) - int(change.after or 0))
-            return fewer or lower_own_minimum(self._case, _as_found(change))
-        return None if self._is_planned(change) else self._with_commands(change)
+            return fewer or lower_own_minimum(self._case, change)
+        if self._is_planned(change):
+            return None
+        if change.kind == "delete" and self._top is not None:
+            return self._deletion(change)
+        return replace(change, commands=commands_for(self._case, change.edits))
 
-    def _with_commands(self, change: CandidateChange) -> Remedy:
-        return replace(_as_found(change), commands=commands_for(self._case, change.edits))
-
-    def preempting(self, tried: TriedChange) -> Phrase:
-        state = self._case.state
-        victims = [state.pods[key] for key in tried.evicted if key in state.pods]
-        if not tried.evicted:
-            return ()
-        if self._top is not None and victims:
-            jobs = few_of((ref,) for ref in self._jobs_of(victims))
-            return (f" (preempts {so_many(len(tried.evicted), 'Pod')} of ", *jobs, ")")
-        elsewhere = {pod.namespace: pod for pod in victims if pod.namespace != self._case.ref.namespace}
-        if len(elsewhere) > 1:
-            units = dict.fromkeys(state.entity_name(pod) for pod in victims)
-            named = few_of((_hidable(each),) for each in units)
-            return (" (preempts ", *named, f", {so_many(len(tried.evicted), 'Pod')} in all)")
-        about = next((Ref.of(pod.subject) for pod in elsewhere.values()), self._case.ref)
-        return (" (preempts ", Private(about, tried.victims, so_many(len(tried.evicted), "Pod")), ")")
-
-    def _is_planned(self, change: CandidateChange) -> bool:
+    def _is_planned(self, change: Remedy) -> bool:
         """Whether `change` edits what exists only on the Trial."""
         made = {*self._plan.roles, self._plan.gang}
         return any(key in made for edit in change.edits for key in _keys_in(edit))
@@ -122,13 +96,10 @@ class _Rewording:
 
     # Other jobs
 
-    def _deletion(self, change: CandidateChange) -> Remedy:
-        if self._top is None:
-            each = ((_hidable(*unit),) for unit in zip(change.subjects, change.frees, strict=True))
-            return replace(self._with_commands(change), phrase=("delete ", *few_of(each)))
+    def _deletion(self, change: Remedy) -> Remedy:
         state = self._case.state
         records = (record_of(state, *subject.split("/", 1)) for subject in change.subjects)
-        jobs = self._jobs_of(each for each in records if isinstance(each, Pod | Group))
+        jobs = _jobs_of(self._case, (each for each in records if isinstance(each, Pod | Group)))
         edits, commands = list(change.edits), []
         for ref in jobs:
             job = view_of(state, self._case.manifests_at, ref)
@@ -141,24 +112,14 @@ class _Rewording:
         if len(commands) < len(jobs):
             is_bare = all(ref.kind in SCHEDULED_KINDS for ref in jobs)  # else its Pods would be made again
             commands = list(commands_for(self._case, change.edits)) if is_bare else []
-        return Remedy(
-            kind=change.kind,
-            phrase=("delete ", *few_of((ref,) for ref in jobs)),
-            edits=tuple(edits),
-            subjects=tuple(ref.subject for ref in jobs),
-            commands=tuple(commands),
-        )
-
-    def _jobs_of(self, records: Iterable[Pod | Group]) -> list[Ref]:
-        return list(dict.fromkeys(job_of(self._case.cluster, self._case.state, each) for each in records))
+        return replace(deletion_of(jobs, edits), commands=tuple(commands))
 
     # The job itself
 
-    def _of_template(self, change: CandidateChange) -> Remedy:
+    def _of_template(self, change: Remedy) -> Remedy:
         ref, top = self._case.ref, self._top
         of_pods = [edit for edit in change.edits if isinstance(edit, ChangeObject | RecreateObjects)]
-        keys = [key for edit in of_pods for key in _pods_in(edit)]
-        roles = self._roles_of(keys)
+        roles = self._roles_of(change.pods)
         groups = [each for edit in of_pods if isinstance(edit, RecreateObjects) for each in edit.others]
         edits = change.edits
         is_editable = roles and all(role.path for role in roles)
@@ -173,11 +134,9 @@ class _Rewording:
             edits = (*others, ChangeObject(top.declared.name, ref.key, rewrite))
         name = f" {roles[0].name}" if len(roles) == 1 < len(self._roles) else ""
         what = "Pods" if ref.kind == POD_GROUP else f"template{name}"
-        phrase = (f"{change.in_template} the {what} of ", ref, *then_delete(self._case, is_template=True))
+        phrase = (change.phrase[0], f" the {what} of ", ref, *then_delete(self._case, is_template=True))
         commands = commands_for(self._case, edits) if ref.kind == POD_GROUP else ()
-        return replace(
-            _as_found(change), phrase=phrase, edits=edits, subjects=(ref.subject,), commands=commands
-        )
+        return replace(change, phrase=phrase, edits=edits, subjects=(ref.subject,), commands=commands)
 
     def _roles_of(self, keys: Sequence[str]) -> list[PodRole]:
         """The roles of the Pods with `keys`."""
@@ -202,15 +161,6 @@ class _Rewording:
             pod = {"kind": POD.name, "metadata": {}, "spec": self._completed(template)}
             rewrite(pod)
             template["spec"] = pod["spec"]
-
-
-def _hidable(subject: str, more: str = "") -> Private:
-    ref = Ref.of(subject)
-    return Private(ref, title(subject) + more, f"a {ref.kind} in another namespace{more}")
-
-
-def _pods_in(edit: ChangeObject | RecreateObjects) -> tuple[str, ...]:
-    return edit.pods if isinstance(edit, RecreateObjects) else (edit.key,)
 
 
 def _keys_in(edit: Edit) -> Iterator[str]:

@@ -9,7 +9,7 @@ from ganger.domain.counterfactuals.search_budget import CutOff, SearchBudget
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.harm import least_harm_first
-from ganger.domain.findings.phrase import Ref, few_of
+from ganger.domain.findings.phrase import Ref
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.checks.runner import findings_of
@@ -139,10 +139,10 @@ class _RemedyTests:
         found = help_on(trial, goal.kind, goal.key, self._budget, job=own, imposed=selected_by_queue(case))
         self._cut_off |= found.cut_off
         for tried in found.changes:
-            if own.isdisjoint(tried.evicted) and (remedy := remedy_of(case, plan, tried)) is not None:
+            if own.isdisjoint(tried.evicts) and (remedy := remedy_of(case, plan, tried)) is not None:
                 yield self._through_other_stages(remedy, is_job=bool(own))
         smaller = only_bound_pods(case, plan)
-        if smaller is not None and all(each.candidate.kind != smaller.kind for each in found.changes):
+        if smaller is not None and all(each.kind != smaller.kind for each in found.changes):
             yield from (each for each in (self._tested(smaller),) if each.proved)
 
     def _through_other_stages(self, remedy: Remedy, *, is_job: bool) -> Remedy:
@@ -164,9 +164,10 @@ def _with_victims(remedy: Remedy, after: Case) -> Remedy:
     """`remedy`, which says whom Kueue would preempt `after` it."""
     if (queued := queued_workload(after)) is None or not queued.victims:
         return remedy
-    phrase = (*remedy.phrase, " (preempts ", *few_of((job,) for job in queued.victims), ")")
+    from ganger.queries.why.remedies.job_remedies import with_victims
+
     pods = (pod.key for each in queued.admission.victims for pod in queued.pods_of(each.workload))
-    return replace(remedy, phrase=phrase, evicts=tuple(pods))
+    return with_victims(after, replace(remedy, evicts=tuple(pods)), queued.victims)
 
 
 def _without_useless(finding: Finding) -> Finding:

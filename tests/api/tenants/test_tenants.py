@@ -332,7 +332,7 @@ def test_answers_keep_their_amounts_and_the_own_names(api: Api) -> None:
     assert whole["overtakenBy"][0]["object"] == f"Pod/{THEIRS}/twin-0"
     assert shown["overtakenBy"] == [each | hidden for each in whole["overtakenBy"]]
     assert (shown["object"], shown["shapes"]) == (whole["object"], whole["shapes"])
-    assert "delete a Pod in another namespace (priority 0, 6 cpu)" in str(shown["wouldHelp"])
+    assert "delete a Pod in another namespace" in str(shown["wouldHelp"])
     page = Page(api.client.get("/ui/namespaces/default/podgroups/train", headers=READER).text)
     assert "a job in another namespace (6 cpu since" in page.text
     assert "a job in another namespace 6 cpu runs since" in page.text

@@ -211,7 +211,7 @@ def test_what_kueue_admits_starts_one_by_one(tmp_path: Path) -> None:
     with observed(tmp_path, objects) as cluster:
         told = why(cluster, POD_GROUP, "default/w")
     assert told.finding.endswith(
-        "a does not fit: it requests 2 nvidia.com/gpu, the largest node has only 1 in total; Kueue has admitted it"
+        "it requests 2 nvidia.com/gpu, the largest node has only 1 in total; Kueue has admitted it"
     )
 
 

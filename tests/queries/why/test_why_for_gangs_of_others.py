@@ -134,7 +134,7 @@ MOMENTS = [
         PARTLY,
         "1 Insufficient nvidia.com/gpu",
         "2 of the 3 Pods it needs fit, train-2-f2vzz does not: it "
-        "requests 2 nvidia.com/gpu, the best node has 0 free",
+        "requests 2 nvidia.com/gpu, the best node has 0 free; Kueue has admitted it",
         agrees=True,
     ),
     Moment(

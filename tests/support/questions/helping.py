@@ -1,7 +1,7 @@
 """Changes that are offered, made by a user of a real cluster."""
 
-from ganger.domain.counterfactuals.changes import TriedChange
 from ganger.domain.counterfactuals.goal import goal_for
+from ganger.domain.findings.finding import Remedy
 from ganger.queries.why.trial.editing import make
 from ganger.queries.why.trial.trial import LONGEST
 from ganger.worker.batch import Request
@@ -10,10 +10,10 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
 
 
-def starts(cluster: Cluster, clock: VirtualClock, kind: str, key: str, proved: TriedChange) -> bool:
+def starts(cluster: Cluster, clock: VirtualClock, kind: str, key: str, proved: Remedy) -> bool:
     """Whether the object starts once a user has made the change."""
     goal = goal_for(cluster.state, kind, key)
-    (made,) = cluster.answer([Request(lambda batch: [make(batch, edit) for edit in proved.candidate.edits])])
+    (made,) = cluster.answer([Request(lambda batch: [make(batch, edit) for edit in proved.edits])])
     assert isinstance(made, list), f"the change is refused: {made}"
     worker, end = Worker(cluster), clock.now() + LONGEST
     while not goal.reached(cluster.state):

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.counterfactuals.would_help import HelpfulChanges
+from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import kind_named
 from ganger.queries.times.moments import Moment
 from ganger.queries.why.kept_help import HelpQuestion, KeptHelp, change_names
@@ -52,7 +53,7 @@ def offered(live: Live, subject: str, budget: SearchBudget | None = None) -> Hel
 
 
 def texts(help_: HelpfulChanges) -> list[str]:
-    return [proved.candidate.text for proved in help_.changes]
+    return [Audience().text(proved.phrase) for proved in help_.changes]
 
 
 def gang(members: int, **spec: object) -> list[Manifest]:
@@ -106,7 +107,7 @@ CASES = [
             [group("trainer", 2), *gang(2, gpu=8)],
         ),
         GANG,
-        ["delete Pod default/notebook (priority 0, 1 nvidia.com/gpu)", "add a node like n1"],
+        ["delete Pod default/notebook", "add a node like n1"],
         id="a Pod on a node that is nearly free",
     ),
     pytest.param(
@@ -209,7 +210,12 @@ CASES = [
             ]
         ),
         "Pod/default/a",
-        ["recreate Pod default/a with preemptionPolicy PreemptLowerPriority (from a new PriorityClass)"],
+        [
+            (
+                "set preemptionPolicy PreemptLowerPriority (from a new PriorityClass) in Pod a, "
+                "and create it again"
+            )
+        ],
         id="leave to preempt",
     ),
     pytest.param(
@@ -246,13 +252,13 @@ CASES = [
     pytest.param(
         then([node("n1", gpu=8, taints=[TAINT]), pod("a", gpu=8)]),
         "Pod/default/a",
-        ["let Pod a tolerate the taint dedicated=gpu:NoSchedule of n1"],
+        ["add a toleration for dedicated=gpu:NoSchedule to Pod a"],
         id="a taint",
     ),
     pytest.param(
         then([node("n1", gpu=8), node("n2", gpu=8), pod("a", gpu=8, nodeSelector={"disk": "ssd"})]),
         "Pod/default/a",
-        ["label node n1 disk=ssd", "recreate Pod a without its nodeSelector"],
+        ["label node n1 disk=ssd", "remove the nodeSelector from Pod a, and create it again"],
         id="a label that Pods select by",
     ),
     pytest.param(
@@ -271,9 +277,12 @@ CASES = [
         ),
         GANG,
         [
-            "delete Pod default/notebook (priority 0, 5 nvidia.com/gpu)",
-            "recreate Pod trainer-0 with a request of 1 nvidia.com/gpu instead of 4",
-            "recreate PodGroup default/trainer and its Pods with a higher priority, such as 1",
+            "delete Pod default/notebook",
+            "lower the request for nvidia.com/gpu from 4 to 1 in Pod trainer-0, and create it again",
+            (
+                "set a higher priority, such as 1, in PodGroup default/trainer and all its members, "
+                "and create them again"
+            ),
         ],
         id="others, requests and priority",
     ),
@@ -283,7 +292,7 @@ CASES = [
             [pod("a", gpu=8)],
         ),
         "Pod/default/a",
-        ["recreate Pod default/a with a higher priority, such as PriorityClass high"],
+        ["set a higher priority, such as PriorityClass high, in Pod a, and create it again"],
         id="an existing PriorityClass",
     ),
     pytest.param(
@@ -295,13 +304,13 @@ CASES = [
             ]
         ),
         "Pod/default/b",
-        ["recreate Pod b without its host ports"],
+        ["remove the host ports from Pod b, and create it again"],
         id="host ports",
     ),
     pytest.param(
         then([node("n1"), group("trainer", 2), *gang(2, gates=["example.com/quota"])]),
         GANG,
-        ["remove the scheduling gate example.com/quota of 2 Pods (trainer-0, trainer-1)"],
+        ["remove the scheduling gate example.com/quota from 2 Pods (trainer-0, trainer-1)"],
         id="gates",
     ),
     pytest.param(
@@ -346,7 +355,7 @@ CASES = [
         GANG,
         [
             (
-                "remove the scheduling gate example.com/quota of 2 Pods (trainer-0, trainer-1), "
+                "remove the scheduling gate example.com/quota from 2 Pods (trainer-0, trainer-1), "
                 "and add a node like n1"
             )
         ],
@@ -357,8 +366,8 @@ CASES = [
         "Pod/default/a",
         [
             (
-                "let Pod a tolerate the taint dedicated=gpu:NoSchedule of n1, "
-                "and let Pod a tolerate the taint slow:NoSchedule of n1"
+                "add a toleration for dedicated=gpu:NoSchedule to Pod a, "
+                "and add a toleration for slow:NoSchedule to Pod a"
             )
         ],
         id="two taints of one node",
@@ -375,13 +384,13 @@ CASES = [
         GANG,
         [
             (
-                "let 2 Pods (trainer-0, trainer-1) tolerate the taint dedicated=gpu:NoSchedule of n1, "
+                "add a toleration for dedicated=gpu:NoSchedule to 2 Pods (trainer-0, trainer-1), "
                 "and add a node like n1"
             ),
             (
-                "let 2 Pods (trainer-0, trainer-1) tolerate the taint dedicated=gpu:NoSchedule of n1, and "
-                "delete Pod default/notebook (priority 0, 5 nvidia.com/gpu), "
-                "Pod default/train (priority 0, 1 nvidia.com/gpu)"
+                "add a toleration for dedicated=gpu:NoSchedule to 2 Pods (trainer-0, trainer-1), and "
+                "delete Pod default/notebook, "
+                "Pod default/train"
             ),
         ],
         id="a taint, and room behind it",
@@ -395,10 +404,13 @@ CASES = [
         ),
         "Pod/default/a",
         [
-            "add a node with 16 nvidia.com/gpu, and recreate Pod a without its required pod affinity",
             (
-                "recreate Pod a with a request of 8 nvidia.com/gpu instead of 16, "
-                "and recreate Pod a without its required pod affinity"
+                "add a node with 16 nvidia.com/gpu, and remove the required pod affinity from Pod a, "
+                "and create it again"
+            ),
+            (
+                "lower the request for nvidia.com/gpu from 16 to 8 in Pod a, and create it again, "
+                "and remove the required pod affinity from Pod a, and create it again"
             ),
         ],
         id="two changes of one Pod",
@@ -419,7 +431,7 @@ def test_what_is_offered(store: Store, make: Make, subject: str, expected: list[
     kind, _, key = subject.partition("/")
     for proved in help_.changes:
         again = a_cluster(store, make)
-        assert starts(again.cluster, again.clock, kind, key, proved), proved.candidate.text
+        assert starts(again.cluster, again.clock, kind, key, proved), Audience().text(proved.phrase)
 
 
 @pytest.mark.sampled(every=9)
@@ -455,7 +467,7 @@ def test_a_new_start_that_helps_by_itself_is_not_credited_to_a_change(store: Sto
             ]
         ),
     )
-    offered_kinds = [proved.candidate.kind for proved in offered(live, GANG).changes]
+    offered_kinds = [proved.kind for proved in offered(live, GANG).changes]
     assert "reorder" in offered_kinds
     assert change not in offered_kinds
 
@@ -477,7 +489,7 @@ def test_nothing_is_offered(store: Store, make: Make, subject: str) -> None:
 def test_who_would_be_evicted(store: Store) -> None:
     live = a_cluster(store, then([node("n1", gpu=8), pod("notebook", gpu=8)], [pod("a", gpu=8)]))
     raised = offered(live, "Pod/default/a").changes[-1]
-    assert (raised.candidate.kind, raised.evicted) == ("raisePriority", ("default/notebook",))
+    assert (raised.kind, raised.evicts) == ("raisePriority", ("default/notebook",))
 
 
 def test_a_job_that_will_end_is_no_help(store: Store) -> None:
@@ -555,6 +567,6 @@ def test_whatever_is_offered_is_true(store: Store, batches: list[list[Manifest]]
     event(f"{len(help_.changes)} changes")
     for proved in help_.changes:
         again = a_cluster(store, make)
-        assert starts(again.cluster, again.clock, "PodGroup", "default/trainer", proved), (
-            proved.candidate.text
+        assert starts(again.cluster, again.clock, "PodGroup", "default/trainer", proved), Audience().text(
+            proved.phrase
         )

@@ -6,12 +6,12 @@ import pytest
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.counterfactuals.changes import CandidateChange
 from ganger.domain.counterfactuals.cordons import remove_cordon
 from ganger.domain.counterfactuals.goal import goal_for
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.counterfactuals.trials import Prover, TrialResult
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, PutObject
+from ganger.domain.findings.finding import Remedy
 from ganger.queries.why.remedies.help_search import help_on
 from ganger.queries.why.trial.trial import Trial
 from ganger.store.engine import open_store
@@ -44,7 +44,7 @@ def trial_after(store, *batches):
 def offered(trial, **options):
     found = help_on(trial, *WANTED, SearchBudget(), **options)
     assert not found.cut_off
-    return {each.candidate.kind: each.candidate for each in found.changes}
+    return {each.kind: each for each in found.changes}
 
 
 def helps(trial, edits):
@@ -111,7 +111,9 @@ def test_the_least_number_is_found_among_contested_ones(rest, too_small, guess):
         result = results[len(edits) - 1]
         return TrialResult(result == "helps", contested=result == "contested")
 
-    found = Prover(fork).least(len(results), lambda n: CandidateChange("", "", (None,) * n), guess=guess)
+    found = Prover(fork).least(
+        len(results), lambda n: Remedy(kind="", phrase=(), edits=(None,) * n), guess=guess
+    )
     assert (found and found[0]) == (results.index("helps") + 1 if "helps" in results else None)
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import KINDS, PRIORITY_CLASS, RESOURCE_CLAIM_TEMPLATE
 from ganger.queries.why.remedies.help_search import help_for
 from ganger.store.engine import Store, open_store
@@ -24,7 +25,7 @@ HOLDER = pod("holder", resourceClaims=OWN_GPU)
 ONE_GPU = [node("n1"), pool(gpus(1))]
 TWO_GPUS = [{"name": "gpu", "resourceClaimTemplateName": "two"}]
 BY_UUID = [{"cel": {"expression": f'device.attributes["{DRIVER}"].uuid == "GPU-1"'}}]
-DELETE_HOLDER = "delete Pod default/holder (priority 0, 1 device"
+DELETE_HOLDER = "delete Pod default/holder"
 
 _streams = count()
 
@@ -54,7 +55,7 @@ CASES: dict[str, tuple[list[Manifest], list[Manifest], list[str]]] = {
     "a group holds the device": (
         [*ONE_GPU, group("h", 1, resourceClaims=OWN_GPU), pod("h-0", group="h", resourceClaims=OWN_GPU)],
         claiming(),
-        ["add a node", "delete PodGroup default/h with its 1 Pod (priority 0, 1 device"],
+        ["add a node", "delete PodGroup default/h"],
     ),
     "each new node has its own devices": (ONE_GPU, claiming(3), ["add 2 nodes like n1 (1 device)", "lower"]),
     "nodes differ only in their devices": (
@@ -116,7 +117,7 @@ CASES: dict[str, tuple[list[Manifest], list[Manifest], list[str]]] = {
     "a ReadWriteOncePod claim": (
         [host("a1"), *disk("x", accessModes=["ReadWriteOncePod"]), user("old", "x")],
         gang("x"),
-        ["delete Pod default/old (priority 0, PersistentVolumeClaim x"],
+        ["delete Pod default/old"],
     ),
     "the zone of the disk, among many zones": (
         [*(host(f"{zone}1", gpu=1) for zone in "abcdefghij"), *disk("x", "j")],
@@ -155,7 +156,7 @@ def test_what_is_offered(
 
     live = refused()
     found = help_for(live.cluster, live.cluster.state, *GANG, now=live.clock.now(), budget=SearchBudget())
-    texts = [proved.candidate.text for proved in found.changes]
+    texts = [Audience().text(proved.phrase) for proved in found.changes]
     assert len(texts) == len(beginnings), texts
     assert all(map(str.startswith, texts, beginnings)), texts
     for proved in found.changes:
@@ -175,4 +176,4 @@ def test_a_recreated_pod_needs_its_device_also_if_its_template_was_not_read(
     dump = added(*(each for kind in read for each in live.cluster.shown_all(kind)))
     with observed(tmp_path, dump, listed=True) as cluster:
         found = help_for(cluster, cluster.state, *GANG, now=cluster.state.at, budget=SearchBudget())
-    assert [proved.candidate.kind for proved in found.changes] == ["addNodes", "lowerMinimum"]
+    assert [proved.kind for proved in found.changes] == ["addNodes", "lowerMinimum"]

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.findings.phrase import Audience
 from ganger.queries.why.remedies.help_search import help_for
 from ganger.replay.simulating.scenarios import Scenario, read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
@@ -64,5 +65,5 @@ def test_what_is_offered_starts_it(store: Store, path: Path) -> None:
         offers += len(help_.changes)
         for number, proved in enumerate(help_.changes):
             stream = f"{scenario.name}: {kind} {key} {number}"
-            assert starts(*ended(store, scenario, stream), kind, key, proved), proved.candidate.text
+            assert starts(*ended(store, scenario, stream), kind, key, proved), Audience().text(proved.phrase)
     assert bool(offers) != (scenario.path.stem in HOPELESS) or not waiting(cluster)
