@@ -41,7 +41,7 @@ def test_nearly_suitable_nodes_are_named_and_the_least_harm_comes_first(tmp_path
     assert told.cause.objects[-1] == "Pod/default/notebook"
     assert [change.change for change in told.would_help][:2] == [
         "add 2 nodes like a",
-        "uncordon node cordoned, and delete Pod default/notebook",
+        "uncordon node cordoned, and delete Pod notebook",
     ]
     (gpus, *_) = told.shapes[0].resources
     assert (gpus.free_on_best_node, gpus.free_in_cluster, gpus.free_elsewhere) == ("7", "14", "16")
