@@ -23,7 +23,7 @@ def write_dump(path: Path, nodes: int, *, daemons: int = 10, settings: int = 25)
 
     Each node has `daemons` Pods of DaemonSets, and each Pod has `settings` variables.
     """
-    objects = _with_identity(_objects(nodes, daemons, settings))
+    objects = with_identity(_objects(nodes, daemons, settings))
     with path.open("w") as file:
         if path.suffix == ".yaml":
             file.write("apiVersion: v1\nitems:\n")
@@ -38,7 +38,7 @@ def write_dump(path: Path, nodes: int, *, daemons: int = 10, settings: int = 25)
         file.write('], "kind": "List"}\n')
 
 
-def _with_identity(objects: Iterator[Manifest]) -> Iterator[Manifest]:
+def with_identity(objects: Iterator[Manifest]) -> Iterator[Manifest]:
     for number, each in enumerate(objects, 1):
         each["metadata"] |= {
             "creationTimestamp": "2026-01-05T08:00:00Z",
@@ -51,9 +51,9 @@ def _with_identity(objects: Iterator[Manifest]) -> Iterator[Manifest]:
 def _objects(nodes: int, daemons: int, settings: int) -> Iterator[Manifest]:
     names = [f"gpu-{number:05}" for number in range(nodes)]
     for number, name in enumerate(names):
-        yield _node(name, number)
+        yield gpu_node(name, number)
         for app in (f"agent-{each}" for each in range(daemons)):
-            pod = _pod("kube-system", app, number, name, 0, settings)
+            pod = gpu_pod("kube-system", app, number, name, 0, settings)
             owner = {
                 "apiVersion": "apps/v1",
                 "controller": True,
@@ -64,7 +64,7 @@ def _objects(nodes: int, daemons: int, settings: int) -> Iterator[Manifest]:
             pod["metadata"]["ownerReferences"] = [owner]
             yield pod
         if number in WITH_NOTEBOOK:
-            yield _pod("notebooks", "notebook", number, name, 1, settings)
+            yield gpu_pod("notebooks", "notebook", number, name, 1, settings)
     start, sizes, teams = WITH_NOTEBOOK.stop, cycle((1, 2, 2, 4, 8, 16, 32)), count()
     while busy := names[start : start + next(sizes)]:
         yield from _gang(f"team-{next(teams) % 20}", f"run-{start}", busy, settings)
@@ -74,7 +74,7 @@ def _objects(nodes: int, daemons: int, settings: int) -> Iterator[Manifest]:
     yield from _gang("research", "wanted", [""] * 12, settings)
 
 
-def _node(name: str, number: int) -> Manifest:
+def gpu_node(name: str, number: int) -> Manifest:
     room = {"cpu": "96", "memory": "1024Gi", GPU: "8", "pods": "110"}
     keys = [GPU, "node.kubernetes.io/unschedulable"] if number in CORDONED else [GPU]
     return {
@@ -101,12 +101,12 @@ def _gang(namespace: str, name: str, nodes: list[str], settings: int) -> Iterato
         "spec": {"priority": 0, "schedulingPolicy": {"gang": {"minCount": len(nodes)}}},
     }
     for number, node in enumerate(nodes):
-        pod = _pod(namespace, name, number, node, 8, settings)
+        pod = gpu_pod(namespace, name, number, node, 8, settings)
         pod["spec"]["schedulingGroup"] = {"podGroupName": name}
         yield pod
 
 
-def _pod(namespace: str, app: str, number: int, node: str, gpus: int, settings: int) -> Manifest:
+def gpu_pod(namespace: str, app: str, number: int, node: str, gpus: int, settings: int) -> Manifest:
     of_gpus = {"cpu": str(10 * gpus), "memory": f"{100 * gpus}Gi", GPU: str(gpus)}
     amounts = of_gpus if gpus else {"cpu": "100m", "memory": "128Mi"}
     container = {

@@ -1,0 +1,47 @@
+"""The store of `ganger schedule` for a full GPU cluster, in which equal gangs wait in a line."""
+
+import json
+from contextlib import closing
+from pathlib import Path
+from typing import Final
+
+from benchmarks.busy_dump import Manifest, gpu_node, gpu_pod, with_identity
+from ganger.cli.settings import DEFAULT_CLUSTER
+from ganger.domain.scheduling.cycle import decide
+from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
+from ganger.live.observer import Observation
+from ganger.live.recording.writer import RecordWriter
+from ganger.live.scheduling.reconcile import Reconciling
+from ganger.store.engine import open_store
+from ganger.worker.clocks import SystemClock
+from ganger.worker.cluster import Cluster
+
+NODES: Final = 1000
+GANGS: Final = 200
+SIZE: Final = 16
+
+
+def write_store(path: Path) -> None:
+    """Each node has a Pod with all its GPUs. `research/queued-0` is the first gang in the line."""
+    names = [f"gpu-{number:05}" for number in range(NODES)]
+    objects = [
+        *map(gpu_node, names, range(100, 100 + NODES)),
+        *(_member(f"run-{number // 8}", 8, number, name) for number, name in enumerate(names)),
+        *(_member(f"queued-{gang}", SIZE, number, "") for gang in range(GANGS) for number in range(SIZE)),
+    ]
+    with closing(open_store(str(path), create=True, durable=False)) as store:
+        cluster = Cluster.open(store, DEFAULT_CLUSTER, clock=SystemClock())
+        writer = RecordWriter(cluster, "uid", reconciler=Reconciling)
+        assert cluster.state.observed is not None
+        writer.write((), {}, cluster.state.observed.handed_to(("ganger",)))
+        bodies = with_identity(iter(objects))
+        writer.write([Observation("ADDED", "", each["kind"], json.dumps(each).encode()) for each in bodies], {})
+        while (decision := decide(cluster.state, cluster.clock.now())) is not None:
+            cluster.commit(decision)
+
+
+def _member(gang: str, size: int, number: int, node: str) -> Manifest:
+    pod = gpu_pod("research", gang, number, node, 8, settings=0)
+    pod["metadata"]["labels"] |= {GANG_NAME: gang, GANG_MINIMUM: str(size)}
+    pod["spec"]["schedulerName"] = "ganger"
+    return pod
