@@ -276,7 +276,7 @@ class Batch:
         before = self.get(kind.name, key)
         assert before is not None
         if kind is POD:
-            before = self._with_group(key, before)
+            before = self.with_group(key, before)
         if removal.object is not None:
             if removal.changed:
                 self.payloads.append(self._marking(removal, before))
@@ -292,7 +292,7 @@ class Batch:
             self._release_parent_of(before)
         return RequestOutcome(kind, key, "deleted", None)
 
-    def _with_group(self, key: str, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
+    def with_group(self, key: str, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
         """A Pod's manifest with its group. Members of the gangs of other systems do not name it there."""
         pod = self._state.pods.get(key)
         if pod is None or pod.group is None or pod.uid != manifest["metadata"].get("uid"):
