@@ -35,7 +35,9 @@ def write_store(path: Path) -> None:
         assert cluster.state.observed is not None
         writer.write((), {}, cluster.state.observed.handed_to(("ganger",)))
         bodies = with_identity(iter(objects))
-        writer.write([Observation("ADDED", "", each["kind"], json.dumps(each).encode()) for each in bodies], {})
+        writer.write(
+            [Observation("ADDED", "", each["kind"], json.dumps(each).encode()) for each in bodies], {}
+        )
         while (decision := decide(cluster.state, cluster.clock.now())) is not None:
             cluster.commit(decision)
 

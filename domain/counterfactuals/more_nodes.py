@@ -17,6 +17,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.resources import PODS, quantity_of
 from ganger.domain.kube.wording import so_many
+from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.topology_counts import HOSTNAME
 from ganger.domain.volumes.topology import ZONE
 
@@ -34,12 +35,17 @@ def add_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     best: tuple[int, Remedy] | None = None
     queued = (context.state.waiting_pods(name).pending for name in context.state.queue.entities)
     for_all = min(sum(map(len, queued)), _MOST)
+    taken: set[tuple[object, ...]] = set()
     for model in islice(_models(context), _KINDS):
+        if taken and _use_for_others(context, model) in taken:
+            continue
         guess, add = context.shortfall.nodes_like(model), partial(_add, context, model)
         if best is None:
             best = prover.least(min(len(context.waiting), _MOST), add, guess=guess, beyond=for_all)
         elif guess < best[0] or len(context.shapes) > 1 or best[1].evicts:
             best = prover.least(best[0] - 1, add, guess=guess) or best
+        if best is None and prover.outnumbered:
+            taken.add(_use_for_others(context, model))
     made = None if best is None else best[1]
     if made is None and _lacks_a_kind(context):
         made = prover.prove(_fitting_node(context))
@@ -47,6 +53,13 @@ def add_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
         made = _in_other_zone(context, prover)
     if made is not None:
         yield made
+
+
+def _use_for_others(context: SearchContext, model: str) -> tuple[object, ...]:
+    """The size of a node, and which refused Pods could use it. Their line takes all nodes that agree in this."""
+    state, facts = context.state, context.state.nodes.facts(model)
+    shapes = (shape for each in state.queue.wake_conditions() for shape in each.shapes)
+    return *sorted(facts.allocatable.items()), *(could_have(facts, shape, ()) for shape in shapes)
 
 
 def _in_other_zone(context: SearchContext, prover: Prover) -> Remedy | None:

@@ -3,6 +3,7 @@
 More is not always better: another gang that waits can take the room which a larger change makes. So a trial
 that fails tells one of two things. If no other Pod started by the change, it was too small, and so are all
 smaller ones. If others started, it was *contested*, and both smaller and larger changes can still help.
+But a larger one must first satisfy the line: the jobs ahead, each of which could have taken the same room.
 """
 
 from collections.abc import Callable, Sequence
@@ -25,11 +26,12 @@ _FEW_ITEMS = 5
 
 class TrialResult(NamedTuple):
     """Whether the object has `started`, the Pods `evicted` for that, and whether the edits have started Pods
-    of others."""
+    of others. `line` is how many times the jobs ahead of it could fill the room."""
 
     started: bool
     evicted: tuple[str, ...] = ()
     contested: bool = False
+    line: int = 0
 
 
 class TrialFork(Protocol):
@@ -45,6 +47,7 @@ class Prover:
     """Tests changes on forks, each between the edits `before` and `after`.
 
     `not_helpful` are those that did not help, in order. Of a number or a set, only the largest form is there.
+    `outnumbered` says that the last number was given up, since no change was large enough for the line.
     """
 
     def __init__(self, fork: TrialFork, before: Sequence[Edit] = (), after: Sequence[Edit] = ()) -> None:
@@ -52,6 +55,7 @@ class Prover:
         self._before = before
         self._after = after
         self._contested = 0
+        self.outnumbered = False
         self.not_helpful: list[Remedy] = []
 
     def prove(self, candidate: Remedy) -> Remedy | None:
@@ -73,6 +77,7 @@ class Prover:
         It takes two trials if that is `guess`. If `most` is contested, the search goes on up to `beyond`.
         """
         best: tuple[int, Remedy] | None = None
+        self.outnumbered = False
         first = (guess, guess - 1, most)
         spans, patience = [(1, most)], _MOST_CONTESTED  # the lowest span is last
         while spans:
@@ -84,7 +89,10 @@ class Prover:
             if result.started:
                 best, spans = (number, replace(candidate, evicts=result.evicted)), [(low, number - 1)]
                 continue
-            spans.append((number + 1, beyond if result.contested and number == most else high))
+            if result.contested and number * result.line > max(most, beyond):
+                self.outnumbered = True
+            else:
+                spans.append((number + 1, beyond if result.contested and number == most else high))
             if result.contested and patience:
                 patience -= 1
                 spans.append((low, number - 1))

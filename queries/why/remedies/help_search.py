@@ -10,7 +10,7 @@ from ganger.domain.counterfactuals.would_help import HelpfulChanges, waiting_ent
 from ganger.domain.errors import Refused
 from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.log.events import PodBound
+from ganger.domain.log.events import PodAssumed, PodBound
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.owners import owner_of
@@ -65,12 +65,13 @@ def help_on(
         except Refused:
             return TrialResult(started=False)
         evicted = changed.run(goal, budget)
-        bound = {each.pod for each in changed.payloads[len(trial.payloads) :] if isinstance(each, PodBound)}
+        happened = changed.payloads[len(trial.payloads) :]
+        bound = {each.pod for each in happened if isinstance(each, PodBound | PodAssumed)}
         if not edits:
             start_anyway.update(bound)
         others = (pod for pod in bound - start_anyway if pod in state.pods)
         contested = any(state.entity_of(state.pods[pod]) is not own for pod in others)
-        return TrialResult(evicted is not None, evicted or (), contested)
+        return TrialResult(evicted is not None, evicted or (), contested, changed.line or 0)
 
     def workload_of(pod: Pod) -> str | None:
         return f"{kind}/{key}" if pod.key in job else owner_of(trial.manifest_at(pod.manifest)["metadata"])

@@ -17,7 +17,14 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.log.events import GroupAttempted, Payload, PodBound, PodUpdated
+from ganger.domain.log.events import (
+    BindingCompleted,
+    GroupAttempted,
+    Payload,
+    PodAssumed,
+    PodBound,
+    PodUpdated,
+)
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.scheduling.reprieve import remove_units
@@ -108,6 +115,18 @@ class HopelessEntities:
             aside, self._aside = self._aside, []
             yield from (self._refused(entity, at) for entity, at in aside)
 
+    def line_before(self, own: Entity) -> int:
+        """How many times those could fill the room which are woken, come before `own`, and may each fit."""
+        queue, last = self._state.queue, own.order()
+        ahead = (each for each in queue.entities.values() if each.hold is None and each.order() < last)
+        demands = ((self._demands.of(self._state, each), each) for each in ahead if queue.awake(each))
+        shares = (
+            demand.needed * 1000 // sum(self._places_for(shape, demand, each) for shape, _ in demand.counts)
+            for demand, each in demands
+            if demand is not None and self._may_fit(demand, each)
+        )
+        return sum(shares) // 1000
+
     def put_back(self) -> None:
         """Let those that are still set aside be due again."""
         while self._aside:
@@ -115,14 +134,14 @@ class HopelessEntities:
 
     def _wakes_none(self, payload: Payload) -> bool:
         """Whether it is an attempt, the binding of a plain Pod, or the start of a Pod."""
-        if isinstance(payload, PodBound):
+        if isinstance(payload, PodBound | PodAssumed):
             bound = self._state.pods[payload.pod]
             return bound.spec.peer.terms is None and bound.nominated is None
         if isinstance(payload, PodUpdated):
             pod = self._state.pods.get(payload.key)
             is_report = payload.object is UNSET and payload.deletion is None
             return is_report and pod is not None and pod.phase == "Pending" and pod.deletion is None
-        return isinstance(payload, GroupAttempted)
+        return isinstance(payload, GroupAttempted | BindingCompleted)
 
     def _refused(self, entity: Entity, at: int) -> GroupAttempted:
         return GroupAttempted(
@@ -141,13 +160,17 @@ class HopelessEntities:
             return None
         if state.nominated and any(pod.nominated is not None for pod in state.pending_of(entity)):
             return None
-        places = 0
-        for shape, count in demand.counts:
-            key = shape, demand.scheduler, entity.priority
-            if key not in self._places:
-                self._places[key] = _places(state, *key)
-            places += min(count, self._places[key])
-        return demand if places < demand.needed else None
+        return None if self._may_fit(demand, entity) else demand
+
+    def _may_fit(self, demand: PlacesNeeded, entity: Entity) -> bool:
+        places = (min(count, self._places_for(shape, demand, entity)) for shape, count in demand.counts)
+        return sum(places) >= demand.needed
+
+    def _places_for(self, shape: PodShape, demand: PlacesNeeded, entity: Entity) -> int:
+        key = shape, demand.scheduler, entity.priority
+        if key not in self._places:
+            self._places[key] = _places(self._state, *key)
+        return self._places[key]
 
 
 def _places(state: State, shape: PodShape, scheduler: str, priority: int) -> int:

@@ -13,6 +13,7 @@ from msgspec import UNSET
 
 from ganger.domain.counterfactuals.goal import Goal
 from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.counterfactuals.would_help import waiting_entity
 from ganger.domain.findings.edits import ChangeObject, Edit, PutObject
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Added, Event, Payload, PodAdded, PodEvicted, PodUpdated, Updated
@@ -36,7 +37,8 @@ class Trial:
     """`state` of `cluster` at `now`, in microseconds. The given State is forked before the first change.
 
     If `state` is that of another Trial, `made` are the manifests which the log does not have. `payloads` are
-    all that has happened on it.
+    all that has happened on it. `line` is how many times the jobs ahead of its goal could fill the room, when a
+    run first gave some of it away.
     """
 
     def __init__(
@@ -50,6 +52,7 @@ class Trial:
         self._logged: dict[int, Mapping[str, Any]] = {}
         self._owns_state = False
         self._uids = 0
+        self.line: int | None = None
         self._demands = Demands(state.position)
 
     def fork(self) -> "Trial":
@@ -151,6 +154,8 @@ class Trial:
                     continue
                 refusal = hopeless.refusal(entity, self.now)
                 batch.payloads += [refusal] if refusal else decide_for(state, entity, self.now).payloads
+                if self.line is None and len(batch.payloads) > 1:
+                    self.line = hopeless.line_before(waiting_entity(state, goal.kind, goal.key) or entity)
             self._append(hopeless.before(batch.payloads))
             events = self._append(batch.payloads)
             for each in batch.payloads:
