@@ -28,6 +28,7 @@ MODULES = {
     "devices": ("P38",),
     "quota": ("P39",),
     "why": ("P60", "P61", "P62", "P63", "P64", "P65"),
+    "why_waiting": ("P67", "P68"),
     "why_large": ("P66",),
     "schedule": ("P70", "P74", "P75"),
     "metrics": ("P71", "P72", "P73"),

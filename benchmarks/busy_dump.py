@@ -1,6 +1,7 @@
 """The dump of a full GPU cluster, in which four plain changes would start the gang `research/wanted`.
 
 It needs 12 nodes, and 8 are free. 4 more are cordoned, and 4 have a notebook. Larger gangs wait, too.
+Its Pods are of the Job `train`.
 """
 
 import json
@@ -71,7 +72,11 @@ def _objects(nodes: int, daemons: int, settings: int) -> Iterator[Manifest]:
         start += len(busy)
     for number, size in zip(range(nodes // 10), cycle((20, 24, 32))):
         yield from _gang(f"team-{number % 20}", f"queued-{number}", [""] * size, settings)
-    yield from _gang("research", "wanted", [""] * 12, settings)
+    group, *pods = _gang("research", "wanted", [""] * 12, settings)
+    owner = {"apiVersion": "batch/v1", "controller": True, "kind": "Job", "name": "train", "uid": "train"}
+    for pod in pods:
+        pod["metadata"]["ownerReferences"] = [owner]
+    yield from (group, *pods)
 
 
 def gpu_node(name: str, number: int) -> Manifest:
