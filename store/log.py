@@ -13,6 +13,7 @@ from ganger.domain.errors import CorruptLog, Expired, GangerError, PositionConfl
 from ganger.domain.log.envelope import Draft
 from ganger.store.append import Appended, EventBatch, Guard, KeyUse, PendingAppends
 from ganger.store.beginnings import Beginning, Start, read_checksums, read_start
+from ganger.store.catalog import keys_with
 from ganger.store.chain import EMPTY_HEAD, Head, StoredEvent
 from ganger.store.databases.backend import StreamRow
 from ganger.store.engine import Store
@@ -278,6 +279,10 @@ class EventLog:
             for start in range(0, len(positions), PAGE):
                 for event in self.read_positions(positions[start : start + PAGE]):
                     yield from ((name, event) for name in about[event.position])
+
+    def keys_with(self, kind: str, part: str, *, page: int, newest_first: bool = False) -> Iterator[str]:
+        """The keys with `part` in them of all objects of `kind` which events name."""
+        return keys_with(self.store, self.stream, kind, part, page=page, newest_first=newest_first)
 
     def of_type(
         self,

@@ -77,6 +77,11 @@ class UnwrittenLog(EventLog):
     def histories(self, names: Sequence[str], *, until: int) -> Iterator[tuple[str, StoredEvent]]:
         return ((name, event) for name in names for event in self.history(name, until=until))
 
+    def keys_with(self, kind: str, part: str, *, page: int, newest_first: bool = False) -> Iterator[str]:
+        named = (subject.partition("/") for subject in self._index() if part in subject)
+        keys = [key for of, _, key in named if of == kind and part in key]
+        return iter(keys[::-1] if newest_first else sorted(keys, key=lambda key: (len(key), key)))
+
     def _pages(
         self,
         query: object,

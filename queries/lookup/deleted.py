@@ -15,7 +15,6 @@ from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_pod
 from ganger.queries.past.history import ends_pod
-from ganger.store.catalog import keys_with
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
@@ -47,9 +46,7 @@ def deleted_like(
     """What was deleted before `state` and has `part` in its name: groups first, each kind newest first."""
     for kind in kinds:
         present = records_of(state, kind.name)
-        keys = keys_with(
-            cluster.log.store, cluster.log.stream, kind.name, part, page=NEWEST, newest_first=True
-        )
+        keys = cluster.log.keys_with(kind.name, part, page=NEWEST, newest_first=True)
         found = (
             _deleted(cluster, kind, key, state.position)
             for key in keys

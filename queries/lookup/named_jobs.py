@@ -24,7 +24,6 @@ from ganger.queries.lookup.find import MOST_LISTED, FoundObject, found_in
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.lookup.made_by import is_workload, made_by
 from ganger.queries.lookup.named_like import named_like
-from ganger.store.catalog import keys_with
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
@@ -155,7 +154,7 @@ class JobFinder:
         found: list[Ref] = []
         kinds = (kind for kind in READER_OF if kind in self._state.read_objects)
         for kind in dict.fromkeys(each.partition(".")[0] for each in kinds if _is_called(each, word)):
-            keys = keys_with(log.store, log.stream, kind, name, page=NEWEST, newest_first=True)
+            keys = log.keys_with(kind, name, page=NEWEST, newest_first=True)
             refs = (Ref.of(f"{kind}/{key}") for key in keys)
             named = (ref for ref in refs if name == ref.name or (in_part and name in ref.name))
             near = (ref for ref in named if namespace in (None, ref.namespace) and self._is_gone(ref))

@@ -15,7 +15,6 @@ from ganger.live.jobs.owners import kind_word
 from ganger.live.jobs.ownership import namespaces_in, ownership_in
 from ganger.queries.lookup.find import FoundObject, groups_above
 from ganger.queries.lookup.made_by import is_workload, owned_like
-from ganger.store.catalog import keys_with
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
 
@@ -105,7 +104,7 @@ def _named(
     def matches(key: str) -> bool:
         return part in (key if "/" in part else key.rpartition("/")[2]) and sees(f"{kind.name}/{key}")
 
-    logged = keys_with(cluster.log.store, cluster.log.stream, kind.name, part, page=CANDIDATES)
+    logged = cluster.log.keys_with(kind.name, part, page=CANDIDATES)
     keys = {*islice(filter(matches, logged), CANDIDATES), *filter(matches, records_of(state, kind.name))}
     for key in sorted(keys, key=lambda key: (len(key), key)):
         yield FoundObject(kind, key, "")

@@ -18,7 +18,6 @@ from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.owners import Maker, kind_word, named_above
 from ganger.live.jobs.registry import READERS
 from ganger.live.jobs.viewing import view_of
-from ganger.store.catalog import keys_with
 from ganger.store.log import PAGE
 from ganger.worker.cluster import Cluster
 
@@ -85,7 +84,7 @@ def _named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
     subjects = [
         f"{kind}/{key}"
         for kind in sorted(kinds)
-        for key in keys_with(log.store, log.stream, kind, part, page=PAGE)
+        for key in log.keys_with(kind, part, page=PAGE)
         if key.startswith(f"{job.namespace}/")
     ]
     for subject, stored in log.histories(subjects, until=log.head().position):

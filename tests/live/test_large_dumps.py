@@ -178,6 +178,8 @@ def test_a_log_in_memory_answers_like_a_stored_one(tmp_path):
             events = [[each[:3] for each in part] for part in found]
             assert all(events)
             past = sorted(cluster.state_at(5).pods)
-            return head.position, log.position_at(head.at), cluster.manifests_at([4]), past, events
+            keys = [list(log.keys_with("Pod", "t/p-", page=2, newest_first=each)) for each in (False, True)]
+            assert len(keys[0]) == 5
+            return keys, head.position, log.position_at(head.at), cluster.manifests_at([4]), past, events
 
         assert answers(listed) == answers(stored)
