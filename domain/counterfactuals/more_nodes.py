@@ -56,7 +56,7 @@ def add_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
 
 
 def _use_for_others(context: SearchContext, model: str) -> tuple[object, ...]:
-    """The size of a node, and which refused Pods could use it. Their line takes all nodes that agree in this."""
+    """A node's size, and which refused Pods could use it. A line takes all nodes that agree in this."""
     state, facts = context.state, context.state.nodes.facts(model)
     shapes = (shape for each in state.queue.wake_conditions() for shape in each.shapes)
     return *sorted(facts.allocatable.items()), *(could_have(facts, shape, ()) for shape in shapes)

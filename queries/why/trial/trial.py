@@ -37,8 +37,8 @@ class Trial:
     """`state` of `cluster` at `now`, in microseconds. The given State is forked before the first change.
 
     If `state` is that of another Trial, `made` are the manifests which the log does not have. `payloads` are
-    all that has happened on it. `line` is how many times the jobs ahead of its goal could fill the room, when a
-    run first gave some of it away.
+    all that has happened on it. `line` is how many times the jobs ahead of its goal could fill the room,
+    when a run first gave some of it away.
     """
 
     def __init__(

@@ -15,6 +15,8 @@ from ganger.domain.findings.finding import Remedy
 from ganger.queries.why.remedies.help_search import help_on
 from ganger.queries.why.trial.trial import Trial
 from ganger.store.engine import open_store
+from ganger.store.log import EventLog
+from support.running.binding_world import BindingWorld
 from support.objects.build import group, node, pod
 from support.running.live_cluster import Live
 from support.suite.rounds import rounds
@@ -162,3 +164,42 @@ def test_a_selector_that_a_queue_adds_is_not_removed(store, selector, is_offered
     nodes = [node("n1", gpu=8, labels={"pool": "b", "zone": "z"})]
     trial = trial_after(store, nodes, gang("wanted", 1, nodeSelector=selector))
     assert ("dropConstraint" in offered(trial, imposed={("pool", "a"), ("zone", "z")})) is is_offered
+
+
+def behind_a_line(store, length, *others):
+    full = [node(f"n{n}", gpu=8, labels={"rack": f"r{n}"}) for n in range(8)]
+    full += [pod(f"busy{n}", gpu=8, node=f"n{n}") for n in range(8)]
+    line = [
+        each
+        for n in range(length)
+        for each in gang(f"rival{n}", 2, nodeSelector={"rack": "r9"} if others else {})
+    ]
+    return trial_after(store, [*full, *others], line, gang("wanted", 2))
+
+
+def test_room_that_a_long_line_would_take_is_given_up_at_once(store, monkeypatch):
+    trial = behind_a_line(store, 70)
+    forks, fork = [], Trial.fork
+    monkeypatch.setattr(Trial, "fork", lambda self: forks.append(self) or fork(self))
+    assert list(offered(trial)) == ["raisePriority"]
+    assert len(forks) <= 12
+
+
+def test_new_nodes_are_offered_for_a_short_line_and_the_job(store):
+    assert offered(behind_a_line(store, 9))["addNodes"].after == "20"
+
+
+def test_nodes_that_a_long_line_cannot_use_are_still_offered(store):
+    theirs = node("a", gpu=8, labels={"rack": "r9"}), pod("busy", gpu=8, node="a")
+    found = offered(behind_a_line(store, 70, *theirs))["addNodes"]
+    assert (found.after, found.subjects) == ("2", ("Node/n0",))
+
+
+def test_a_gang_by_labels_is_offered_a_priority_where_ganger_schedules(store):
+    world = BindingWorld(EventLog(store, "scheduled"), {"a": 1, "b": 1})
+    for name in ("running", "wanted"):
+        world.add_gang(name, 2)
+        world.run()
+    trial = Trial(world.cluster, world.state.copy(), world.clock.now())
+    found = help_on(trial, "PodGroup", "ns/wanted", SearchBudget()).changes
+    assert {each.candidate.kind for each in found} == {"addNodes", "delete", "raisePriority"}
