@@ -132,7 +132,7 @@ class Trial:
         from ganger.worker.kubelet import Kubelet
         from ganger.worker.loop import earliest
 
-        state, end = self.state, self.now + LONGEST
+        state, end, self.line = self.state, self.now + LONGEST, None
         changing = starting_or_ending(state.pods.values())
         for key in () if run_times else changing:
             state.pod_to_change(key).run_us = None

@@ -16,8 +16,8 @@ from ganger.queries.why.remedies.help_search import help_on
 from ganger.queries.why.trial.trial import Trial
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
-from support.running.binding_world import BindingWorld
 from support.objects.build import group, node, pod
+from support.running.binding_world import BindingWorld
 from support.running.live_cluster import Live
 from support.suite.rounds import rounds
 
@@ -202,4 +202,4 @@ def test_a_gang_by_labels_is_offered_a_priority_where_ganger_schedules(store):
         world.run()
     trial = Trial(world.cluster, world.state.copy(), world.clock.now())
     found = help_on(trial, "PodGroup", "ns/wanted", SearchBudget()).changes
-    assert {each.candidate.kind for each in found} == {"addNodes", "delete", "raisePriority"}
+    assert {each.kind for each in found} == {"addNodes", "delete", "raisePriority"}
