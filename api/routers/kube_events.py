@@ -1,5 +1,6 @@
 """The routes of Kubernetes Events, in both of their APIs. They can only be read."""
 
+from functools import cache
 from typing import Annotated
 
 from fastapi import APIRouter, Query, Request
@@ -19,6 +20,7 @@ Get = Annotated[GetQuery, Query()]
 List = Annotated[ListQuery, Query()]
 
 
+@cache
 def routers() -> list[APIRouter]:
     """The routes of Events in each of their APIs."""
     return [_router(CORE_EVENTS), _router(GROUP_EVENTS)]

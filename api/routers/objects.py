@@ -1,6 +1,6 @@
 """The routes of objects at Kubernetes' paths: create, get, list, watch, replace, patch and delete."""
 
-from functools import partial
+from functools import cache, partial
 from typing import Annotated, Any
 
 from fastapi import APIRouter, Query, Request
@@ -68,6 +68,7 @@ DryRun = Annotated[list[str] | None, Query(alias="dryRun", description=DRY_RUN)]
 Grace = Annotated[int | None, Query(alias="gracePeriodSeconds", description=GRACE)]
 
 
+@cache
 def routers() -> list[APIRouter]:
     """The routes of all kinds, in all their versions."""
     return [_router(resource) for resource in resources()]
