@@ -3,10 +3,12 @@
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help demo demo-cluster test lint format bench soak pictures lock clean force
+.PHONY: help demo demo-cluster test test-quick lint format bench soak pictures lock clean force
 
 # No setting of one's own shell or pip sends packages, or Python's eyes, elsewhere than to .venv.
 unexport PYTHONHOME PYTHONPATH PYTHONSAFEPATH PIP_CONSTRAINT PIP_PREFIX PIP_ROOT PIP_TARGET
+# Without bytecode, each process of the tests would compile ganger again, and each run all tests.
+unexport PYTHONDONTWRITEBYTECODE
 export PIP_DISABLE_PIP_VERSION_CHECK := 1
 export PIP_NO_DEPS := 0
 export PIP_NO_INPUT := 1
@@ -17,6 +19,7 @@ export PIP_USER := 0
 PYTHON := python3.13 python3.12 python3.11 python3 python
 VENV_PYTHON := .venv/bin/python
 INSTALL := $(VENV_PYTHON) -m pip install --quiet
+PYTEST := $(VENV_PYTHON) -m pytest --numprocesses=auto --dist=worksteal
 COMPILE := .venv/bin/uv pip compile --quiet --upgrade --universal --fork-strategy fewest \
 	--python-version 3.11 --generate-hashes --no-header --annotation-style line
 
@@ -29,8 +32,12 @@ demo: .venv/runtime ## run the trace of a real GPU cluster, and ask why a gang h
 demo-cluster: .venv/dev ## run two Jobs on a real control plane, with kube-scheduler and with ganger
 	@PYTHONPATH=tests $(VENV_PYTHON) -m real_cluster.two_jobs
 
-test: lint ## check everything: style, types, imports, tests; CI=true runs all rounds; ARGS=-x goes to pytest
-	$(VENV_PYTHON) -m pytest --numprocesses=auto --dist=worksteal $(ARGS)
+test: .venv/dev ## check everything: style, types, imports, tests; CI=true runs all rounds; ARGS=-x goes to pytest
+	@$(MAKE) --no-print-directory --jobs=2 lint .venv/collected
+	$(PYTEST) $(ARGS)
+
+test-quick: .venv/dev ## run the tests that start no process, without lint; ARGS as above
+	$(PYTEST) -m 'not processes' $(ARGS)
 
 lint: .venv/dev ## check style, types and imports only
 	$(VENV_PYTHON) -m ruff check .
@@ -87,6 +94,11 @@ endif
 
 .venv/dev: .venv/runtime requirements/dev.lock
 	@$(INSTALL) --require-hashes --requirement requirements/dev.lock
+	@touch $@
+
+# While mypy has one core, the other compiles the tests. If that fails, the run of the tests says why.
+.venv/collected: .venv/dev
+	@$(VENV_PYTHON) -m pytest --collect-only >/dev/null 2>&1 || true
 	@touch $@
 
 .venv/lock: .venv/place requirements/lock.lock

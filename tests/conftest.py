@@ -1,10 +1,20 @@
 """Fixtures that more than one room's tests use."""
 
 import re
+from pathlib import Path
+from tempfile import mkdtemp
 
+import pytest
 import yaml
 
-pytest_plugins = ("support.suite.golden", "support.stores.store_fixtures")
+pytest_plugins = ("support.suite.golden", "support.suite.processes", "support.stores.store_fixtures")
 
 # Tests write manifests for kubectl's YAML, in which a name such as `n` needs quotes.
 yaml.SafeDumper.add_implicit_resolver("tag:yaml.org,2002:bool", re.compile("^[yYnN]$"), list("yYnN"))
+
+
+@pytest.fixture
+def tmp_path(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """As pytest's own, which lists the folders of all earlier tests to number the next one."""
+    name = re.sub(r"\W", "_", request.node.name)[:24]
+    return Path(mkdtemp(prefix=name, dir=tmp_path_factory.getbasetemp()))

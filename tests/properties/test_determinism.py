@@ -20,6 +20,8 @@ from ganger.testing.strategies import memory_clusters
 from support.objects.books import Lines, MemoryCluster, lines_of
 from support.objects.build import group, node, pod
 
+pytestmark = pytest.mark.processes
+
 
 @pytest.fixture(scope="module")
 def processes() -> Iterator[Processes]:

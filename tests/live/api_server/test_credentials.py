@@ -106,10 +106,12 @@ def test_a_file_with_a_token_is_read_again(server: ScriptedApiServer, tmp_path: 
 
 
 @pytest.mark.parametrize("version", [V1, V1BETA1])
+@pytest.mark.processes
 def test_a_command_prints_credentials_once(server: ScriptedApiServer, tmp_path: Path, version: str) -> None:
     assert set(_shown(tmp_path, server, _plugin(tmp_path, version))) == {"Bearer alice-1"}
 
 
+@pytest.mark.processes
 def test_a_command_runs_again_when_its_credentials_have_expired(
     server: ScriptedApiServer, tmp_path: Path
 ) -> None:
@@ -117,11 +119,13 @@ def test_a_command_runs_again_when_its_credentials_have_expired(
     assert shown[:3] == ["Bearer alice-1", "Bearer alice-3", "Bearer alice-4"]  # the handshake has asked, too
 
 
+@pytest.mark.processes
 def test_a_command_runs_again_when_its_token_is_refused(server: ScriptedApiServer, tmp_path: Path) -> None:
     server.answer("/api/v1/nodes", "refused/unauthorized-401", "list/nodes")
     assert set(_shown(tmp_path, server, _plugin(tmp_path))) == {"Bearer alice-1", "Bearer alice-2"}
 
 
+@pytest.mark.processes
 def test_a_command_is_told_which_cluster_it_is(server: ScriptedApiServer, tmp_path: Path) -> None:
     extension = {"name": "client.authentication.k8s.io/exec", "extension": {"audience": "prod"}}
     user = _plugin(tmp_path, provideClusterInfo=True)
@@ -136,6 +140,7 @@ def test_a_command_is_told_which_cluster_it_is(server: ScriptedApiServer, tmp_pa
     }
 
 
+@pytest.mark.processes
 def test_a_command_is_told_the_authority_in_a_file(server: ScriptedApiServer, tmp_path: Path) -> None:
     (tmp_path / "ca.crt").write_bytes(b64decode(trusting()["certificate-authority-data"]))
     in_file = {"certificate-authority": "ca.crt", "certificate-authority-data": None}
@@ -147,6 +152,7 @@ def test_a_command_is_told_the_authority_in_a_file(server: ScriptedApiServer, tm
 
 
 @pytest.mark.parametrize("has", ["token", "tokenFile", "username", "certificate"])
+@pytest.mark.processes
 def test_a_command_does_not_run_for_a_user_with_credentials(
     server: ScriptedApiServer, tmp_path: Path, has: str
 ) -> None:
@@ -233,6 +239,7 @@ def _printing(version: str) -> dict[str, Any]:
         pytest.param({"interactiveMode": "Always"}, "run it in a terminal", id="no terminal"),
     ],
 )
+@pytest.mark.processes
 def test_a_command_that_does_not_help(
     server: ScriptedApiServer, tmp_path: Path, changes: dict[str, Any], text: str
 ) -> None:
