@@ -4,7 +4,6 @@ import os
 import signal
 import stat
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -12,6 +11,7 @@ import pytest
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
 from support.commands.cli_world import SETTINGS, Ganger, MemoryCluster
+from support.commands.forking import Forked, python
 
 PROGRAM = "from ganger.cli.main import main; main()"
 LITTLE_DISK = f"import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (1000, 1000)); {PROGRAM}"
@@ -30,7 +30,7 @@ def call(program: str, *words: str, stdin: bytes = b"") -> subprocess.CompletedP
     """Run a command line in a process of its own."""
     settings = {name: value for name, value in os.environ.items() if name not in SETTINGS}
     return subprocess.run(
-        [sys.executable, "-c", program, *words], input=stdin, capture_output=True, env=settings, check=False
+        [*python(), "-c", program, *words], input=stdin, capture_output=True, env=settings, check=False
     )
 
 
@@ -89,9 +89,8 @@ def test_a_backup_that_was_killed_is_none(book: MemoryCluster, ganger: Ganger, f
 
 
 def test_two_at_a_time_do_not_mix(book: MemoryCluster, ganger: Ganger) -> None:
-    writing = subprocess.Popen(
+    writing = Forked(
         [
-            sys.executable,
             "-c",
             KILLED.replace("os.kill(os.getpid(), signal.SIGKILL)", "print(flush=True); input()"),
         ],

@@ -2,9 +2,7 @@
 kubectl."""
 
 import json
-import os
 import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -14,6 +12,7 @@ import yaml
 from ganger.cli.main import KUBECTL_PLUGIN, run
 from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
 from support.commands.cli_world import Ganger
+from support.commands.forking import search_path
 from support.commands.serving import serving
 from support.objects.build import Manifest, group, node, pod
 from support.running.observed import RECORDINGS, read_changes
@@ -176,7 +175,7 @@ def test_kubectl_finds_the_plugin(folder: Path) -> None:
         for each in GANG[1:]:
             server.post("/api/v1/namespaces/default/pods", each)
         kubeconfig = write_kubeconfig(folder, server.url)
-        path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+        path = search_path()
         done = subprocess.run(
             ["kubectl", "ganger", "why", "llama"],
             capture_output=True,

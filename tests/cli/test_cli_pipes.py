@@ -14,6 +14,7 @@ from ganger.store.files.archive import export_log
 from ganger.store.leases import acquire
 from ganger.store.log import EventLog
 from support.commands.cli_world import SETTINGS, Ganger, MemoryCluster
+from support.commands.forking import Forked
 from support.objects.build import node
 
 GENEROUS_S = 120
@@ -37,13 +38,13 @@ def large_log(tmp_path_factory: pytest.TempPathFactory) -> bytes:
 
 
 def _program(*words: str) -> list[str]:
-    return [sys.executable, "-c", "from ganger.cli.main import main; main()", *words]
+    return ["-c", "from ganger.cli.main import main; main()", *words]
 
 
 @pytest.mark.sampled(every=2)
 def test_an_import_waits_without_a_lock(location: str, store: Store, large_log: bytes) -> None:
     settings = {name: value for name, value in os.environ.items() if name not in SETTINGS}
-    importing = subprocess.Popen(
+    importing = Forked(
         _program("--store", location, "log", "import", "-"),
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
@@ -67,7 +68,7 @@ def test_a_pipe_that_has_a_name_is_read_once(tmp_path: Path, large_log: bytes) -
     """As the shell makes them for `ganger replay <(zstd -dc log.zst)`."""
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
-    replaying = subprocess.Popen(_program("replay", str(pipe)), stdout=subprocess.PIPE)
+    replaying = Forked(_program("replay", str(pipe)), stdout=subprocess.PIPE)
     pipe.write_bytes(large_log)
     out, _ = replaying.communicate(timeout=GENEROUS_S)
     assert out.startswith(b"12 events replayed")

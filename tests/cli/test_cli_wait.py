@@ -3,9 +3,7 @@
 import math
 import signal
 import subprocess
-import sys
 from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
 
@@ -15,6 +13,7 @@ from ganger.cli.settings import Settings
 from ganger.cli.targets import AskedName
 from support.api_servers.real_api_server import needs_assets, real_api_server, wait_until
 from support.commands.cli_world import Ganger
+from support.commands.forking import BIN, Forked
 from support.commands.serving import serving
 from support.objects.job_objects import NODE
 from support.questions.creating import spec_of
@@ -43,8 +42,8 @@ def job(name, cpu="1", **more):
 @contextmanager
 def waits(*words):
     """A process of `why`, and the first line of its first answer."""
-    command = [Path(sys.executable).with_name("ganger"), "why", *words]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+    command = [BIN / "ganger", "why", *words]
+    with Forked(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         try:
             yield process, process.stdout.readline()
         finally:

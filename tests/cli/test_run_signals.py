@@ -1,9 +1,7 @@
 """SIGTERM and SIGINT end `ganger run` in order, whatever it is doing."""
 
-import os
 import re
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -11,6 +9,7 @@ import pytest
 from ganger.store.engine import open_store
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
+from support.commands.forking import python
 from support.objects.build import node, pod
 from support.stores.leasing import current_lease
 from support.suite.rounds import rounds, sample
@@ -31,13 +30,12 @@ def test_a_signal_ends_it_at_any_moment(number: int, code: int, sqlite_path: Pat
         f"{number} 0 {seed}" for seed in range(1, rounds(3, ci=6))
     ]
     ran = subprocess.run(
-        [sys.executable, HERE / "interrupting.py", sqlite_path],
+        [*python(), HERE / "interrupting.py", sqlite_path],
         input="\n".join(tasks),
         capture_output=True,
         text=True,
         timeout=TIMEOUT_S,
         check=True,
-        env=os.environ | {"PYTHONPATH": str(HERE.parents[1])},
     )
     codes = [int(line) for line in re.findall(r"^-?\d+$", ran.stdout, re.MULTILINE)]
     assert dict(zip(tasks, codes, strict=True)) == dict.fromkeys(tasks, code)

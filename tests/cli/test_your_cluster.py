@@ -2,7 +2,6 @@
 
 import gzip
 import json
-import os
 import re
 import subprocess
 import sys
@@ -13,6 +12,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from support.api_servers.scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
+from support.commands.forking import search_path
 from support.running.observed import RECORDINGS, as_listed, read_changes, recorded
 from support.suite.golden import GoldenBlock
 
@@ -100,7 +100,7 @@ def test_the_page_shows_what_a_command_prints(
     environment = {
         "HOME": str(tmp_path),
         "KUBECONFIG": str(write_kubeconfig(tmp_path, prod.url)),
-        "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
+        "PATH": search_path(),
         "PYTHONPATH": str(ROOT),
         "TZ": "UTC",
     }
@@ -143,7 +143,7 @@ def test_the_saved_file_answers_as_the_cluster_does(prod: ScriptedApiServer, tmp
     environment = {
         "HOME": str(tmp_path),
         "KUBECONFIG": str(write_kubeconfig(tmp_path, prod.url)),
-        "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
+        "PATH": search_path(),
         "PYTHONPATH": str(ROOT),
     }
     subprocess.run(["bash", "-c", command], cwd=tmp_path, env=environment, check=True)

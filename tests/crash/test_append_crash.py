@@ -3,7 +3,6 @@
 import os
 import signal
 import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -14,12 +13,12 @@ from ganger.domain.log.envelope import decode_line
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
+from support.commands.forking import Forked
 from support.suite.rounds import rounds
 
 pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork and SIGKILL")
 
 HERE = Path(__file__).resolve().parent
-ENVIRONMENT = os.environ | {"PYTHONPATH": os.pathsep.join((str(HERE.parents[1]), str(HERE.parent)))}
 MOST_STEPS = 200
 
 
@@ -28,12 +27,8 @@ class Crasher:
 
     def __init__(self, location: str) -> None:
         self.location = location
-        self._process = subprocess.Popen(
-            [sys.executable, str(HERE / "crashing.py"), location],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
-            env=ENVIRONMENT,
+        self._process = Forked(
+            [str(HERE / "crashing.py"), location], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
 
     def killed(self, stream: str, scenario: str, step: int) -> bool:
@@ -97,12 +92,7 @@ def check(location: str, stream: str, scenario: str, *, whole: bool = False) -> 
 @pytest.mark.parametrize("acknowledged", rounds([7], ci=[1, 7, 40]))
 def test_killed_at_some_moment(location: str, acknowledged: int) -> None:
     """Not between statements but anywhere; the process says what was acknowledged until it dies."""
-    process = subprocess.Popen(
-        [sys.executable, str(HERE / "acknowledging.py"), location, "default"],
-        stdout=subprocess.PIPE,
-        text=True,
-        env=ENVIRONMENT,
-    )
+    process = Forked([str(HERE / "acknowledging.py"), location, "default"], stdout=subprocess.PIPE, text=True)
     assert process.stdout is not None
     for _ in range(acknowledged):
         process.stdout.readline()

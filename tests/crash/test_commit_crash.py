@@ -2,7 +2,6 @@
 
 import os
 import subprocess
-import sys
 from collections.abc import Iterator
 from itertools import count
 from pathlib import Path
@@ -19,6 +18,7 @@ from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
+from support.commands.forking import Forked
 from support.objects.books import missed_retries
 from support.objects.build import START, Manifest, group, node, pod
 from support.suite.rounds import rounds
@@ -26,7 +26,6 @@ from support.suite.rounds import rounds
 pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork and SIGKILL")
 
 HERE = Path(__file__).resolve().parent
-ENVIRONMENT = os.environ | {"PYTHONPATH": os.pathsep.join((str(HERE.parents[1]), str(HERE.parent)))}
 MOST_STEPS = 400
 
 RUNS = {"ganger.dev/run-seconds": "30"}
@@ -46,12 +45,8 @@ class Killer:
     """Runs `working.py` on a store."""
 
     def __init__(self, location: str) -> None:
-        self._process = subprocess.Popen(
-            [sys.executable, str(HERE / "working.py"), location],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
-            env=ENVIRONMENT,
+        self._process = Forked(
+            [str(HERE / "working.py"), location], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
 
     def killed(self, stream: str, step: int) -> bool:

@@ -2,10 +2,8 @@
 
 import hashlib
 import io
-import os
 import signal
 import subprocess
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from pathlib import Path
@@ -26,11 +24,11 @@ from ganger.store.fork_origins import Origin, read_origin
 from ganger.store.leases import acquire
 from ganger.store.log import EventLog, stream_names
 from ganger.store.verify import verify
+from support.commands.forking import Forked, python
 from support.stores.drafts import any_drafts, draft, drafts
 from support.suite.rounds import rounds
 
 TESTS = Path(__file__).resolve().parents[1]
-ENVIRONMENT = os.environ | {"PYTHONPATH": os.pathsep.join((str(TESTS.parent), str(TESTS)))}
 
 
 @pytest.fixture(params=["sqlite", "postgres"])
@@ -120,11 +118,8 @@ def contents(backup: bytes) -> list[bytes]:
 @pytest.mark.sampled(every=4)
 def test_a_store_that_is_written_to(location: str, store: Store, other: Store) -> None:
     """A backup is a prefix of what another process appends as fast as it can, and does not hold it up."""
-    writer = subprocess.Popen(
-        [sys.executable, str(TESTS / "crash" / "acknowledging.py"), location, "busy"],
-        stdout=subprocess.PIPE,
-        text=True,
-        env=ENVIRONMENT,
+    writer = Forked(
+        [str(TESTS / "crash" / "acknowledging.py"), location, "busy"], stdout=subprocess.PIPE, text=True
     )
     assert writer.stdout is not None
     try:
@@ -219,9 +214,7 @@ def test_a_restore_that_is_killed_leaves_an_empty_store(location: str, store: St
     with closing(open_store(str(tmp_path / "source.db"), create=True, durable=False)) as source:
         EventLog(source, "a").append(drafts(3000), at=1)
         (tmp_path / "backup").write_bytes(backup_of(source))
-    killed = subprocess.run(
-        [sys.executable, "-c", KILLED, location, str(tmp_path / "backup")], env=ENVIRONMENT, check=False
-    )
+    killed = subprocess.run([*python(), "-c", KILLED, location, str(tmp_path / "backup")], check=False)
     assert killed.returncode == -signal.SIGKILL
     assert stream_names(store) == []
     (saved,) = restored(store, (tmp_path / "backup").read_bytes())

@@ -1,11 +1,8 @@
 """Subscribers are told of every stream that grows, whichever process appends, also after lost connections."""
 
-import subprocess
-import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
-from pathlib import Path
 
 import psycopg
 import pytest
@@ -13,11 +10,11 @@ from sqlalchemy import make_url
 
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
+from support.commands.forking import Forked
 from support.stores.drafts import draft
 from support.stores.growing import Heard, wait_for
 from support.stores.postgres import Postgres
 
-ROOT = Path(__file__).resolve().parents[2]
 NewLog = Callable[[], EventLog]
 
 
@@ -64,7 +61,7 @@ def test_another_process_is_heard(heard: Heard, log: EventLog) -> None:
         "log.append([Draft(type='T', version=1, subjects=(), payload=b'{}', actor='t')], at=1)"
     )
     location = log.store.url.render_as_string(hide_password=False)
-    with subprocess.Popen([sys.executable, "-c", code, location, log.stream], cwd=ROOT) as process:
+    with Forked(["-c", code, location, log.stream]) as process:
         assert heard.wait(1)
     assert process.returncode == 0
 

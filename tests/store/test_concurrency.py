@@ -1,8 +1,6 @@
 """Many writers on one stream, in threads and in processes: one log, without gaps, each batch whole."""
 
-import os
 import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -12,20 +10,19 @@ from ganger.domain.errors import PositionConflict
 from ganger.domain.log.envelope import decode_line
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
+from support.commands.forking import Forked
 from support.stores.drafts import draft
 
 HERE = Path(__file__).resolve().parent
-ENVIRONMENT = os.environ | {"PYTHONPATH": os.pathsep.join((str(HERE.parents[1]), str(HERE.parent)))}
 BATCHES = 20
 
 
 @pytest.mark.sampled(every=2)
 def test_processes(log: EventLog) -> None:
     location = log.store.url.render_as_string(hide_password=False)
-    command = [sys.executable, str(HERE / "appending.py"), location, log.stream]
+    command = [str(HERE / "appending.py"), location, log.stream]
     processes = [
-        subprocess.Popen([*command, name, str(BATCHES)], stdout=subprocess.PIPE, text=True, env=ENVIRONMENT)
-        for name in ("one", "two")
+        Forked([*command, name, str(BATCHES)], stdout=subprocess.PIPE, text=True) for name in ("one", "two")
     ]
     said = [line.split() for process in processes for line in process.communicate()[0].splitlines()]
     assert [process.returncode for process in processes] == [0, 0]

@@ -1,7 +1,6 @@
 """The migrations make the tables of `store.tables`, can be undone, and bear being run by two processes."""
 
 import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -18,6 +17,7 @@ from ganger.store.location import parse_location
 from ganger.store.log import EventLog
 from ganger.store.schema_revision import REVISION
 from ganger.store.tables import ATTEMPT, PLACEMENT, VERSION_TABLE, metadata
+from support.commands.forking import python
 from support.stores.drafts import draft
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -91,7 +91,7 @@ def test_many_open_a_new_file_at_once(tmp_path: Path) -> None:
             "log = EventLog(open_store(sys.argv[1], create=True), 'default');"
             "log.append([Draft(type='T', version=1, subjects=(), payload=b'{}', actor='t')], at=1)"
         )
-        return subprocess.run([sys.executable, "-c", code, path], cwd=ROOT, check=False).returncode
+        return subprocess.run([*python(), "-c", code, path], cwd=ROOT, check=False).returncode
 
     with ThreadPoolExecutor(3) as pool:
         assert list(pool.map(open_and_append, range(3))) == [0] * 3

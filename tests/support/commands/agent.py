@@ -11,6 +11,7 @@ from ganger.cli.agents.server import AgentServer
 from ganger.cli.agents.source import ServedSource
 from ganger.cli.agents.tools import Tools
 from ganger.cli.settings import ObservedCluster, Settings
+from support.commands.forking import python
 from support.commands.serving import GANGER
 
 
@@ -49,7 +50,8 @@ def _connected(server):
 def over_stdio(*words):
     """A client of `ganger WORDS`."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("GANGER_")}
-    return _connected(StdioServerParameters(command=str(GANGER), args=list(map(str, words)), env=environment))
+    command, *arguments = map(str, (*python(), GANGER, *words))
+    return _connected(StdioServerParameters(command=command, args=arguments, env=environment))
 
 
 @contextmanager

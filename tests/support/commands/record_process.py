@@ -1,10 +1,10 @@
 """`ganger record` as a process of its own."""
 
 import signal
-import subprocess
 from pathlib import Path
 
 from support.api_servers.scripted_api_server import write_kubeconfig
+from support.commands.forking import Forked
 from support.commands.serving import GANGER, TIMEOUT_S
 from support.stores.growing import wait_for
 
@@ -20,7 +20,7 @@ class RecordProcess:
     def start(self, *options: str) -> None:
         """Return when it records."""
         with self._notes.open("wb") as notes:
-            self._process = subprocess.Popen([*self._command, *options], stderr=notes)
+            self._process = Forked([*self._command, *options], stderr=notes)
         self.wait_for_note("recording the API server")
 
     def wait_for_note(self, text: str) -> None:

@@ -13,6 +13,7 @@ from typing import Any
 
 import httpx2
 
+from support.commands.forking import Forked
 from support.running.api_world import BOOK
 
 GANGER = Path(os.environ.get("GANGER") or Path(sys.executable).with_name("ganger"))
@@ -63,19 +64,20 @@ class Server:
 
 
 def start(
-    folder: Path, *words: str, store: str = "ganger.db", through: Sequence[str] = ()
+    folder: Path, *words: str, store: str = "ganger.db", through: Sequence[str] | None = None
 ) -> subprocess.Popen[str]:
-    """Start `ganger serve` on a free port; `through` is the command that starts it, if not ganger itself."""
+    """Start `ganger serve` on a free port: a fork, or else a new process, started by `through`."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("GANGER_")}
-    command = [*through, str(GANGER), "--store", store, "serve", "--port", "0", *words]
-    return subprocess.Popen(
+    command = [*(through or ()), str(GANGER), "--store", store, "serve", "--port", "0", *words]
+    starting = Forked if through is None and "GANGER" not in os.environ else subprocess.Popen
+    return starting(
         command, cwd=folder, env=environment, stderr=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True
     )
 
 
 @contextmanager
 def serving(
-    folder: Path, *words: str, store: str = "ganger.db", through: Sequence[str] = ()
+    folder: Path, *words: str, store: str = "ganger.db", through: Sequence[str] | None = None
 ) -> Iterator[Server]:
     """A server that has begun to listen; it is killed at the end if it still runs."""
     process = start(folder, *words, store=store, through=through)

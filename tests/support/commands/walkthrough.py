@@ -4,13 +4,12 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 from typing import NamedTuple
 
+from support.commands.forking import search_path
 from support.paths import REPO
 
-BIN = Path(sys.executable).parent
 _COMMAND = re.compile(r"^    ((?:ganger|python3) .*)$", re.MULTILINE)
 
 
@@ -27,7 +26,7 @@ def walk(page: Path, folder: Path, *examples: str) -> list[Told]:
     for name in examples:
         shutil.copytree(REPO / "examples" / name, folder / name)
     environment = {key: value for key, value in os.environ.items() if not key.startswith("GANGER_")}
-    environment["PATH"] = os.pathsep.join((str(BIN), os.environ["PATH"]))
+    environment["PATH"] = search_path()
     found = []
     for command in _COMMAND.findall(page.read_text(encoding="utf-8")):
         done = subprocess.run(

@@ -1,0 +1,75 @@
+"""Processes that are forked from one which has imported ganger already, which saves a second for each.
+
+They are real processes, with their own streams, signals and exit codes. But they share their modules and
+their hash seed, and ignore variables such as PYTHONPATH. A test of those starts a new interpreter.
+"""
+
+import atexit
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from support.paths import TESTS
+
+BIN = Path(sys.executable).parent
+_STAND_IN = (sys.executable, "-I", "-S", str(Path(__file__).with_name("stand_in.py")))
+
+
+class Forked(subprocess.Popen):
+    """As `Popen([sys.executable, *words])`. Signals go to the fork, but `pid` is that of its stand-in."""
+
+    def __init__(self, words: Sequence[str | Path], **options: Any) -> None:
+        address = _warm() / "socket"
+        reading, writing = os.pipe()
+        with os.fdopen(reading) as told:
+            with os.fdopen(writing, "w"):
+                super().__init__([*_STAND_IN, address, str(writing), *words], pass_fds=[writing], **options)
+            self._fork = int(told.readline())
+
+    def send_signal(self, sig: int) -> None:
+        if self.poll() is None:
+            with suppress(ProcessLookupError):  # it has just ended
+                os.kill(self._fork, sig)
+
+
+def python() -> list[str]:
+    """In place of `[sys.executable]`, before `-c` or a file, for a command that runs to its end."""
+    return [*_STAND_IN, str(_warm() / "socket"), "-"]
+
+
+def search_path() -> str:
+    """A PATH for shells, on which `ganger` is forked."""
+    return os.pathsep.join((str(_warm()), str(BIN), os.environ["PATH"]))
+
+
+@cache
+def _warm() -> Path:
+    """Starts the warm process; the folder with its socket and its commands."""
+    folder = Path(tempfile.mkdtemp(prefix="ganger-"))
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("GANGER_")}
+    command = [sys.executable, "-m", "support.commands.warm", folder / "socket"]
+    process = subprocess.Popen(
+        command,
+        cwd=folder,
+        env=environment | {"PYTHONPATH": str(TESTS)},
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+    )
+    atexit.register(shutil.rmtree, folder)
+    atexit.register(process.wait)
+    atexit.register(process.stdin.close)
+    with process.stdout:
+        assert process.stdout.readline() == b"ready\n"
+    for name in ("ganger", "kubectl-ganger"):
+        words = shlex.join([*_STAND_IN, str(folder / "socket"), "-", str(BIN / name)])
+        (folder / name).write_text(f'#!/bin/sh\nexec {words} "$@"\n')
+        (folder / name).chmod(0o755)
+    return folder

@@ -1,0 +1,101 @@
+"""`warm.py SOCKET`: imports ganger once, and forks for each `stand_in.py`. It ends with its input."""
+
+import gc
+import marshal
+import os
+import runpy
+import select
+import signal
+import socket
+import sys
+import threading
+from contextlib import suppress
+from importlib import import_module
+from pathlib import Path
+
+
+def import_ganger() -> None:
+    gc.disable()
+    os.environ["OPENBLAS_NUM_THREADS"] = "1"  # a fork has no other thread
+    from ganger.api.routers import kube_events, objects
+    from ganger.cli.main import COMMANDS, ganger
+
+    with ganger.make_context("ganger", ["version"]) as context:
+        for name in COMMANDS:
+            ganger.get_command(context, name)
+    for name in ("ganger.api.app", "alembic.command", "psycopg", "uvicorn"):
+        import_module(name)
+    objects.routers()
+    kube_events.routers()
+    gc.freeze()
+    gc.enable()
+
+
+def fork_for_each(listener: socket.socket) -> socket.socket:
+    """Returns in each fork, with the connection of its stand-in."""
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+    while sys.stdin not in select.select([listener, sys.stdin], [], [])[0]:
+        connection, _ = listener.accept()
+        if os.fork() == 0:
+            signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+            return connection
+        connection.close()
+    os._exit(0)
+
+
+def fork_and_report(connection: socket.socket) -> None:
+    """Returns in a fork. Its parent tells its id and its exit code, and kills it if the stand-in ends."""
+    if (pid := os.fork()) == 0:
+        return
+
+    def kill_when_alone() -> None:
+        with suppress(ConnectionError):
+            connection.recv(1)
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+
+    os.closerange(0, 3)
+    try:
+        connection.sendall(b"%d\n" % pid)
+        threading.Thread(target=kill_when_alone).start()
+        connection.sendall(b"%d\n" % os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
+    finally:
+        os._exit(0)
+
+
+def take_over(connection: socket.socket) -> list[str]:
+    """Take the streams, folder and variables of the stand-in; its words."""
+    for number, stream in enumerate(socket.recv_fds(connection, 1, 3)[1]):
+        os.dup2(stream, number)
+        os.close(stream)
+    with connection.makefile("rb") as request:
+        words, folder, variables = marshal.load(request)
+    os.chdir(folder)
+    os.environ.clear()
+    os.environ.update(variables)
+    sys.stdin = os.fdopen(0, closefd=False)
+    sys.stdout = os.fdopen(1, "w", closefd=False)
+    sys.stderr = os.fdopen(2, "w", buffering=1, errors="backslashreplace", closefd=False)
+    return words
+
+
+def run(words: list[str]) -> None:
+    """As `python -c CODE ...` or `python FILE ...`."""
+    if words[0] == "-c":
+        sys.argv = ["-c", *words[2:]]
+        exec(words[1], {"__name__": "__main__"})
+    else:
+        sys.argv = words
+        sys.path.insert(0, str(Path(words[0]).parent))
+        runpy.run_path(words[0], run_name="__main__")
+
+
+if __name__ == "__main__":
+    with socket.create_server(sys.argv[1], family=socket.AF_UNIX) as listener:
+        import_ganger()
+        print("ready", flush=True)
+        connection = fork_for_each(listener)
+    with connection:
+        words = take_over(connection)
+        fork_and_report(connection)
+    run(words)
