@@ -5,28 +5,29 @@ A test in which ganger itself starts a process is marked by hand. Without the ma
 """
 
 import inspect
-import sys
+import subprocess
 from collections.abc import Iterator
 from functools import cache
 from types import CodeType, FunctionType, ModuleType
+from typing import Any
 
 import pytest
 
 from support.paths import TESTS
 
 _STARTERS = frozenset({"subprocess", "embedded_postgres", "sync_playwright", "assert_deterministic"})
-_EVENTS = frozenset({"subprocess.Popen", "os.fork", "os.posix_spawn", "os.system"})
 _started: list[str] = []
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "processes: starts a process, or uses one that a fixture starts")
-    sys.addaudithook(_note)
+    start = subprocess.Popen.__init__
 
+    def noting(self: subprocess.Popen, args: object, *more: Any, **options: Any) -> None:
+        _started.append(str(args))
+        start(self, args, *more, **options)
 
-def _note(event: str, arguments: tuple[object, ...]) -> None:
-    if event in _EVENTS:
-        _started.append(f"{event}{arguments[:2]}")
+    subprocess.Popen.__init__ = noting  # an audit hook would slow each `id` and `open` of all tests
 
 
 def pytest_itemcollected(item: pytest.Function) -> None:
