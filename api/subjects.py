@@ -4,8 +4,9 @@ from fastapi import Request
 
 from ganger.api.auth.access import access_of
 from ganger.api.auth.rights import right_to_see
-from ganger.api.tenants.names import is_restricted, is_volume, namespace_of
+from ganger.api.tenants.names import namespace_of
 from ganger.domain.errors import BadRequest, NotFound
+from ganger.domain.findings.phrase import OF_ANY_NAMESPACE
 from ganger.domain.kube.kinds import Kind, kind_named
 
 
@@ -37,6 +38,6 @@ def subject_of(request: Request, text: str, field: str = "entity") -> str:
     access, namespace = access_of(request), namespace_of(subject)
     if namespace is not None and not access.sees_all:
         access.require(right_to_see(namespace))
-    if is_volume(subject) or is_restricted(subject):
+    if kind.name in OF_ANY_NAMESPACE:
         access.require(right_to_see())
     return subject

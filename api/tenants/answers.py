@@ -21,10 +21,11 @@ from ganger.api.auth.rights import ResourceRight
 from ganger.api.cluster_prefix import KEY
 from ganger.api.errors import status_reply
 from ganger.api.tenants.common_words import WORD
-from ganger.api.tenants.names import NameIndex, is_restricted, is_volume, namespace_of
+from ganger.api.tenants.names import NameIndex, namespace_of
 from ganger.api.tenants.records import filtered
 from ganger.api.tenants.texts import RefusalFilter, TextFilter, in_plain_words
 from ganger.domain.errors import Forbidden, GangerError
+from ganger.domain.findings.phrase import OF_ANY_NAMESPACE, Ref
 from ganger.domain.kube.wording import HIDDEN
 
 _ANSWER: Final = "ganger.filtered_answer"
@@ -82,7 +83,7 @@ def sight_of(request: Mapping[str, Any]) -> Callable[[str], bool]:
     access = access_of(request)
 
     def sees(subject: str) -> bool:
-        if is_volume(subject) or is_restricted(subject):
+        if Ref.of(subject).kind in OF_ANY_NAMESPACE:
             return access.sees_all
         home = namespace_of(subject)
         return home is None or access.sees(home)

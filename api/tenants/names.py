@@ -11,9 +11,9 @@ import msgspec
 
 from ganger.api.tenants.common_words import WORD, may_be_name
 from ganger.api.tenants.limited_words import LimitedWords
-from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
+from ganger.domain.findings.phrase import OF_ANY_NAMESPACE, Ref
+from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME
 from ganger.domain.log.events import ObjectObserved, VerdictObserved
-from ganger.live.read_kinds.policies import WEBHOOK_CONFIGURATIONS
 from ganger.store.log import EventLog
 
 _NOTHING: Final = msgspec.Raw(b"")
@@ -22,9 +22,6 @@ _NUMBER_AS_NAME: Final = re.compile(r'"name":"(\d+)"')
 _OF_KUBELET: Final = re.compile(rb'"by":"kubelet"|"kind":"PodStatus"')
 _MISSING_HERE: Final = re.compile(rb'(?:configmap|secret) \\"([\w.-]+)\\" not found')
 """A kubelet looks for these only in the namespace of the Pod, whose kept fields lack their names."""
-_RESTRICTED: Final = tuple(
-    f"{kind.name}/" for kind in (VOLUME_ATTACHMENT, *(each.kind for each in WEBHOOK_CONFIGURATIONS))
-)
 
 
 class _NamingManifest(msgspec.Struct):
@@ -53,17 +50,10 @@ def namespace_of(subject: str) -> str | None:
     return key[0] if len(key) > 1 or (key and kind == NAMESPACE.name) else None
 
 
-def is_volume(subject: str) -> bool:
-    """A PersistentVolume has no namespace, but its name and its handle often tell of its claim."""
-    return subject.startswith(f"{PERSISTENT_VOLUME.name}/")
-
-
 def is_restricted(subject: str) -> bool:
-    """Whether the object is only for users who see all namespaces, since it can tell of any of them.
-
-    A VolumeAttachment names a volume, and the configuration of a webhook names a Service.
-    """
-    return subject.startswith(_RESTRICTED)
+    """Whether only users who see all namespaces see the object. A volume is also for those that claim it."""
+    kind, slash, _ = subject.partition("/")
+    return bool(slash) and kind in OF_ANY_NAMESPACE and kind != PERSISTENT_VOLUME.name
 
 
 class _NamespaceWords:
@@ -182,7 +172,7 @@ class NameIndex:
 def _claiming_namespace(event: _NamingLine) -> str | None:
     """The namespace in the `claimRef` of a PersistentVolume."""
     volume = event.payload.object
-    if volume is None or not volume.spec or not is_volume(event.subjects[0]):
+    if volume is None or not volume.spec or Ref.of(event.subjects[0]).kind != PERSISTENT_VOLUME.name:
         return None
     return (msgspec.json.decode(volume.spec).get("claimRef") or {}).get("namespace") or None
 

@@ -186,10 +186,12 @@ def _misfit(state: State, last: GroupFinding, shapes: Sequence[ShapeFinding], *,
         unlabelled = last.topology_key is not None and last.domain is None and last.refused_with is None
         return WhyNoneFits(CauseKind.TOPOLOGY if unlabelled else CauseKind.MINIMUM, _untried(state, last))
     shape = shapes[0]
-    needed = _nodes_needed(state, last, shape) if alone else None
-    if needed is not None:
+    found = misfit_of(state, shape, max(last.minimum - last.scheduled, 1))
+    is_about_room = alone and found.kind in (CauseKind.RESOURCES, *_OF_CLAIMS)
+    if is_about_room and (needed := _nodes_needed(state, last, shape)) is not None:
         return needed
-    found = misfit_of(state, shape)
+    if last.created == 1:
+        return found
     first, *more = found.clauses
     return found._replace(reasons=((f"{_had(last, names(shape.pods)[0])}: ", *first), *more), on_nodes=())
 
@@ -208,8 +210,9 @@ def _nodes_needed(state: State, last: GroupFinding, shape: ShapeFinding) -> WhyN
     places = nodes.places[nodes.allowed].tolist()
     if max(places, default=0) != 1 or sum(places) != last.scheduled or last.scheduled >= last.minimum:
         return None
-    asked = readable(nodes.scarce, dict(shape.requests)[nodes.scarce])
-    if nodes.most_on_one(nodes.scarce) > 1:
+    amount = int(dict(shape.requests)[nodes.scarce])
+    asked = readable(nodes.scarce, amount)
+    if nodes.largest(nodes.scarce) >= 2 * amount:
         needed = f"it needs room for {last.minimum} Pods with {asked} {nodes.scarce} each"
         text = f"{needed}, there is room for {last.scheduled}"
     else:
@@ -250,14 +253,13 @@ def cause_of_failed_filter(state: State, shape: ShapeFinding) -> RootCause | Non
 
 def _had(last: GroupFinding, pod: str) -> str:
     """How many Pods of a group fit before `pod`, which does not fit on any node."""
+    if not last.scheduled:
+        return f"{f'it needs {last.minimum} Pods, ' if last.minimum > 1 else ''}{pod} does not fit"
+    verb = number_of(last.scheduled, "fits", "fit")
     if last.scheduled >= last.minimum == 1 and last.policy == "gang":
-        verb = number_of(last.scheduled, "fits", "fit")
         return f"{last.scheduled} of its {so_many(last.created, 'Pod')} {verb}, {pod} does not"
     if last.scheduled >= last.minimum:
         return f"it has the {so_many(last.minimum, 'Pod')} it needs, {pod} does not fit"
-    if not last.scheduled:
-        return f"it needs {so_many(last.minimum, 'Pod')}, {pod} does not fit"
-    verb = number_of(last.scheduled, "fits", "fit")
     return f"{last.scheduled} of the {last.minimum} Pods it needs {verb}, {pod} does not"
 
 

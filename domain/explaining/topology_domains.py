@@ -3,8 +3,10 @@
 from collections.abc import Sequence
 
 from ganger.domain.explaining.figures import Placement
+from ganger.domain.kube.kinds import known_kind
 from ganger.domain.kube.readable_amounts import readable_pair
 from ganger.domain.kube.resources import quantity_of, shortage
+from ganger.domain.kube.wording import plural
 from ganger.domain.log.events import GroupFinding, PlacementFinding, ShapeFinding
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.state import State
@@ -39,11 +41,12 @@ def domains_line(found: GroupFinding, *, where: str = "") -> str:
     by_reason: dict[str, list[PlacementFinding]] = {}
     for each in found.placements:
         by_reason.setdefault(_lack(each), []).append(each)
-    ranked = sorted(by_reason.items(), key=lambda item: (-len(item[1]), item[0]))
+    ranked = sorted(by_reason.items(), key=lambda item: (-len(item[1]), not item[1][0].resource, item[0]))
     parts = [f"{len(alike)} {lack}{_best(alike)}" for lack, alike in ranked[:_SAID]]
     left = sum(len(alike) for _, alike in ranked[_SAID:])
     parts += [f"{left} for other reasons"] if left else []
-    return f"0/{len(found.placements)} {domains_of(str(found.topology_key))}{where} fit: {', '.join(parts)}"
+    domains = plural(kind_of_domain(str(found.topology_key)))
+    return f"0/{len(found.placements)} {domains}{where} fit: {', '.join(parts)}"
 
 
 def best_domain(found: GroupFinding) -> PlacementFinding | None:
@@ -63,14 +66,10 @@ def domain_of(state: State, shape: ShapeFinding) -> str:
     return "" if key is None or key not in labels else f"{kind_of_domain(key)} {labels[key]}"
 
 
-def domains_of(key: str) -> str:
-    """The plural for domains of a label: `racks` for `example.com/rack`."""
-    return f"{kind_of_domain(key)}s"
-
-
 def kind_of_domain(key: str) -> str:
-    """The word for one domain of a label: `rack` for `example.com/rack`."""
-    return key.rpartition("/")[2]
+    """The word for one domain of a label: `rack` for `example.com/rack`. A `pod` of racks is no Pod."""
+    word = key.rpartition("/")[2]
+    return f"{word} domain" if known_kind(word) else word
 
 
 def _lack(each: PlacementFinding) -> str:
@@ -78,7 +77,7 @@ def _lack(each: PlacementFinding) -> str:
         return each.reason
     if int(each.free) < int(each.asked):
         return shortage(each.resource)
-    return f"fragmented {each.resource}"
+    return f"with enough {each.resource} in sum, but not node by node"
 
 
 def _best(alike: Sequence[PlacementFinding]) -> str:

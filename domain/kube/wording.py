@@ -33,10 +33,19 @@ def so_many(count: int, what: str) -> str:
     return f"{count} {number_of(count, what, plural(what))}"
 
 
+def of_its(count: int, total: int) -> str:
+    """`2 of its 4 Pods`, `its 4 Pods`, `its Pod`."""
+    if count < total:
+        return f"{count} of its {total} Pods"
+    return number_of(count, "its Pod", f"its {count} Pods")
+
+
 def plural(noun: str) -> str:
-    """`Pods`, `DeviceClasses`, `CSIStorageCapacities`, `days`."""
-    if noun.endswith(("s", "x", "ch")):
+    """`Pods`, `DeviceClasses`, `CSIStorageCapacities`, `days`, `Endpoints`."""
+    if noun.endswith(("ss", "us", "x", "ch")):
         return f"{noun}es"
+    if noun.endswith("s"):
+        return noun
     return f"{noun[:-1]}ies" if noun.endswith("y") and noun[-2:-1] not in "aeiou" else f"{noun}s"
 
 

@@ -108,18 +108,23 @@ def evaluate(usage: NodeUsage, shape: PodShape) -> Evaluation:
     left = np.ones(len(usage), dtype=np.bool_)
     unresolvable = ~left
     verdicts = []
-    checks = [*eligible.verdicts]
-    checks += [
-        plugin.verdict(usage, shape) for plugin in USAGE_FILTERS if usage.profile.filters_by(plugin.name)
-    ]
-    if (counts := topology_counts(usage, shape)) is not None:
-        checks += _topology_verdicts(counts, usage)
-    for verdict in checks:
+    for verdict in all_verdicts(usage, shape):
         verdict = verdict.among(left)
         verdicts.append(verdict)
         left &= ~verdict.refused
         unresolvable |= verdict.unresolvable
     return Evaluation(None, None, tuple(verdicts), feasible=left, unresolvable=unresolvable)
+
+
+def all_verdicts(usage: NodeUsage, shape: PodShape) -> list[Verdict]:
+    """What each filter says of all nodes, except those about claims."""
+    checks = [*eligibility(usage, shape).verdicts]
+    checks += [
+        plugin.verdict(usage, shape) for plugin in USAGE_FILTERS if usage.profile.filters_by(plugin.name)
+    ]
+    if (counts := topology_counts(usage, shape)) is not None:
+        checks += _topology_verdicts(counts, usage)
+    return checks
 
 
 def _with_claims(others: Evaluation, claims: ClaimUsage, pod: str) -> Evaluation:

@@ -71,7 +71,7 @@ def _in_waves():
     ("objects", "code", "outlook", "gpus"),
     [
         pytest.param(report("fragmented"), "scheduling.resources", "waiting", 4, id="others have the nodes"),
-        pytest.param(report("taint"), "scheduling.resources", "stuck", 8, id="not even empty nodes"),
+        pytest.param(report("taint"), "scheduling.taints", "stuck", 8, id="not even empty nodes"),
         pytest.param(report("init-waits"), "startup.initRunning", "waiting", 12, id="under way"),
         pytest.param(report("init-image"), "startup.imagePull", "stuck", 12, id="bound Pods"),
         pytest.param(

@@ -4,7 +4,8 @@ They are found in the State, in which no member of a refused group is on a node.
 are really free.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
@@ -16,12 +17,20 @@ from ganger.domain.findings.phrase import Listed, Phrase
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.readable_amounts import readable, readable_pair, scarce_first
+from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import named, number_of
-from ganger.domain.log.events import ResourceFinding, ShapeFinding
+from ganger.domain.log.events import NodeReason, ResourceFinding, ShapeFinding
 from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.nodes.filter import all_verdicts
 from ganger.domain.nodes.node_columns import Mask, Whole
+from ganger.domain.nodes.plugins.inter_pod_affinity import InterPodAffinity
+from ganger.domain.nodes.plugins.node_affinity import NodeAffinity
+from ganger.domain.nodes.plugins.node_resources_fit import NodeResourcesFit
+from ganger.domain.nodes.plugins.node_unschedulable import NodeUnschedulable
 from ganger.domain.nodes.plugins.plugin import NodeTrait
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
+from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
+from ganger.domain.nodes.topology_counts import topology_counts
 from ganger.domain.scheduling.nominated_nodes import reserving, usage_with_nominated
 from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.state.objects import Pod
@@ -80,7 +89,47 @@ class Suitability:
         ((_, self._shape),) = shaped(state, [pod])
         self._asked = {name: int(amount) for name, amount in self._shape.requests}
         self.allowed: Mask = eligibility(self._usage, self._shape).allowed
-        """The nodes that the Pod may use, if they have enough free."""
+        """The nodes that the Pod may use, if they have enough free and no other Pod is in the way."""
+
+    @cached_property
+    def refused_by(self) -> defaultdict[str, Mask]:
+        """The nodes that each filter rules out, whatever the others say. A cordon is not a taint as well."""
+        usage, shape, found = self._usage, self._shape, defaultdict[str, Mask](lambda: self.allowed & False)
+        for verdict in all_verdicts(usage, shape):
+            found[verdict.filter] |= verdict.refused
+        taints, tainted = TaintToleration(), found[TaintToleration.name]
+        for row in np.flatnonzero(tainted & found[NodeUnschedulable.name]).tolist():
+            tainted[row] = taints.obstacle(usage.columns.facts[row], shape) is not None
+        return found
+
+    def gain_without(self, reason: NodeReason) -> int:
+        """How many more such Pods would fit if only the filter of `reason` were no longer in the way.
+
+        For resources, that is on empty nodes. A selector is not in the way if it selects a node that is large
+        enough. Nodes that `reason` counts beyond those in the State were closed by members of the group.
+        """
+        own, usage = self.refused_by[reason.filter], self._usage
+        alone = sum(mask.astype(np.int64) for mask in self.refused_by.values()) == own
+        free, empty = self._room(usage.free), self._room(usage.allocatable.__getitem__)
+        if reason.filter == NodeResourcesFit.name:
+            is_one_each = self._shape.host_ports or topology_counts(usage, self._shape) is not None
+            return int((empty - free)[alone & own if is_one_each else alone].sum())
+        if reason.filter == NodeAffinity.name and empty[~own].any():
+            return 0
+        return int(free[alone & own].sum()) + max(reason.count - int(own.sum()), 0)
+
+    def _room(self, amounts: Callable[[int], Whole]) -> Whole:
+        """How many such Pods each node has resources for, if it has the `amounts` of a column."""
+        room, columns = np.full(len(self._usage), _ANY_NUMBER), self._usage.columns.column
+        for name, asked in {**self._asked, PODS: 1}.items():
+            if asked and name not in self._shape.from_devices:
+                room = np.clip(amounts(columns[name]) // asked if name in columns else room * 0, 0, room)
+        return room
+
+    @cached_property
+    def _closed(self) -> Mask:
+        """The nodes that the Pod may not use, by their own facts or by a pod affinity."""
+        return ~self.allowed | self.refused_by[InterPodAffinity.name]
 
     def free(self, resource: str) -> Whole:
         """What is free of `resource` on each node."""
@@ -93,41 +142,28 @@ class Suitability:
     @property
     def fits_elsewhere(self) -> bool:
         """Whether a node that the Pod may not use has enough free."""
-        return bool((self.places[~self.allowed] > 0).any())
+        return bool((self.places[self._closed] > 0).any())
 
     @cached_property
     def places(self) -> Whole:
-        """How many such Pods each node has enough resources for, 2 standing for more."""
-        return self._usage.capacity(self._shape, slice(None), limit=2)
-
-    def room_on(self, nodes: Mask) -> int:
-        """How many such Pods `nodes` have enough resources for, all together."""
-        return int(self._usage.capacity(self._shape, slice(None), limit=_ANY_NUMBER)[nodes].sum())
+        """How many such Pods each node has enough resources for."""
+        return self._usage.capacity(self._shape, slice(None), limit=_ANY_NUMBER)
 
     def largest(self, resource: str) -> int:
         """The most of `resource` that a node has which the Pod may use, free or not."""
         column = self._usage.columns.column.get(resource)
         return 0 if column is None else int(self._usage.allocatable[column][self.allowed].max(initial=0))
 
-    def is_offered(self, resource: str) -> bool:
-        """Whether a node that the Pod may use has any of `resource`, free or not."""
-        return self.largest(resource) > 0
-
-    def most_on_one(self, resource: str) -> int:
-        """How many such Pods the largest node that the Pod may use could have, as far as `resource` goes."""
-        return self.largest(resource) // self._asked[resource]
-
     def left(self, found: ResourceFinding) -> FreeAmounts:
         """What was free of a resource when no Pod like this one fitted any more, as `found` has it, without
         what is free on nodes that the Pod may not use."""
         free = self.free(found.name)
-        elsewhere = free[~self.allowed].tolist()
+        elsewhere = free[self._closed].tolist()
         in_cluster, best = int(found.free_in_cluster), int(found.free_on_best_node)
         if not any(elsewhere):
             return FreeAmounts(best, in_cluster, 0)
         if best <= max(elsewhere):
-            fits = self._usage.capacity(self._shape, slice(None), limit=_ANY_NUMBER)
-            left = np.maximum(free - fits * int(found.asked), 0)[self.allowed].tolist()
+            left = np.maximum(free - self.places * int(found.asked), 0)[~self._closed].tolist()
             best = min(best, max(left, default=0))
         return FreeAmounts(best, max(in_cluster - sum(elsewhere), best), sum(elsewhere))
 
@@ -176,9 +212,7 @@ class Suitability:
         """The nodes that have at least half of what the Pod requests of one resource, and enough of all
         others."""
         free = {name: self.free(name) for name in self._asked}
-        lacking = np.zeros(len(self._usage), dtype=np.int64)
-        for name, asked in self._asked.items():
-            lacking += (free[name] < asked).astype(np.int64)
+        lacking = sum((free[name] < asked).astype(np.int64) for name, asked in self._asked.items())
         for name, asked in self._asked.items():
             close = (free[name] < asked) & (free[name] * 2 >= asked)
             for row in np.flatnonzero(self.allowed & (lacking == 1) & close)[:_MOST].tolist():

@@ -1,4 +1,8 @@
-"""Why Pods of one shape do not fit on any node, as clauses of a sentence."""
+"""Why Pods of one shape do not fit on any node, as clauses of a sentence.
+
+The cause that leads is the one whose removal alone gives the Pods that lack a node their places. Among
+several, or if none does, the order is that of `_LEADING`, after a cause that rules out all nodes.
+"""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -30,6 +34,9 @@ _SAID = 2
 
 _MOST_OBJECTS = 16
 
+_LEADING = {CauseKind.RESOURCES: 0, CauseKind.CORDONS: 1, CauseKind.TAINTS: 3}
+"""What passes by itself comes first. Rules about other Pods are 2, and its own choice of nodes is 4."""
+
 
 class WhyNoneFits(NamedTuple):
     """Why Pods do not fit: `reasons` for most nodes, and what is in the way `on_nodes` that are nearly
@@ -50,8 +57,8 @@ class WhyNoneFits(NamedTuple):
         return (*map(phrase, self.reasons), *self.on_nodes)
 
 
-def misfit_of(state: State, shape: ShapeFinding) -> WhyNoneFits:
-    """Why the Pods of `shape` do not fit, with the current nodes."""
+def misfit_of(state: State, shape: ShapeFinding, missing: int = 1) -> WhyNoneFits:
+    """Why the Pods of `shape` do not fit, with the current nodes. `missing` more of them have to."""
     devices, volumes = device_obstacles(state, shape), volume_obstacles(state, shape)[:_SAID]
     by_devices = not shape.nodes or any(_kind(each) is CauseKind.RESOURCE_CLAIMS for each in shape.nodes)
     if devices and by_devices:
@@ -59,21 +66,49 @@ def misfit_of(state: State, shape: ShapeFinding) -> WhyNoneFits:
     elif volumes:
         found, claims = WhyNoneFits(CauseKind.VOLUMES, (), resource=volumes[0].resource), volumes + devices
     else:
-        found, claims = _without_claims(state, shape), devices
+        found, claims = _without_claims(state, shape, missing), devices
     objects = (*found.objects, *(subject for each in claims for subject in each.objects))
     return found._replace(
         reasons=(*found.reasons, *(each.text for each in claims)), objects=tuple(dict.fromkeys(objects))
     )
 
 
-def _without_claims(state: State, shape: ShapeFinding) -> WhyNoneFits:
-    ranked = sorted(shape.nodes, key=lambda reason: _most_first(shape, reason))
-    if not ranked:
+def _without_claims(state: State, shape: ShapeFinding, missing: int) -> WhyNoneFits:
+    if not shape.nodes:
         return WhyNoneFits(CauseKind.PLUGIN, (shape.message,))
     nodes = suitability(state, shape)
+    first, *others = sorted(shape.nodes, key=lambda reason: _rank(shape, nodes, reason, missing))
+    kind, resource = _kind(first), resource_of(shape, first)
+    near = [each for each in (nodes.near if nodes else ()) if _is_worth_naming(each, kind)]
+    near.sort(key=lambda each: _is_of_node(first) and each.kind is not kind)
+    if near:
+        said = [] if _is_of_node(first) and near[0].kind is kind else [first]
+    elif resource is not None and (nodes is None or nodes.largest(resource)):
+        said = [first, *(each for each in others if _kind(each) is not kind and not _is_of_node(each))]
+    else:
+        said = [first, *sorted(others, key=lambda reason: _most_first(shape, reason))]
+    reasons = dict.fromkeys(_reason(state, shape, nodes, reason) for reason in said[:_SAID])
+    found = WhyNoneFits(kind, tuple(reasons), tuple(clauses(near)), resource, objects_of(near))
+    return _with_reserved(found, nodes.reserved_by() if nodes else ())
+
+
+def _rank(
+    shape: ShapeFinding, nodes: Suitability | None, reason: NodeReason, missing: int
+) -> tuple[object, ...]:
+    """Without `nodes`, it is only known that a reason of a later filter is about nodes which it may use."""
     if nodes is None:
-        return _by_reasons(state, shape, None, ranked)
-    return _with_reserved(_by_nodes(state, shape, nodes, ranked), nodes.reserved_by())
+        return _is_of_node(reason), _most_first(shape, reason)
+    return (
+        nodes.gain_without(reason) < missing,
+        not nodes.refused_by[reason.filter].all(),
+        _LEADING.get(_kind(reason), 4 if _is_of_node(reason) else 2),
+        resource_of(shape, reason) != nodes.scarce,
+        _most_first(shape, reason),
+    )
+
+
+def _is_of_node(reason: NodeReason) -> bool:
+    return isinstance(filter_named(reason.filter), NodeFilter)
 
 
 def _with_reserved(found: WhyNoneFits, pods: Sequence[Pod]) -> WhyNoneFits:
@@ -88,58 +123,10 @@ def _with_reserved(found: WhyNoneFits, pods: Sequence[Pod]) -> WhyNoneFits:
     )
 
 
-def _by_nodes(
-    state: State, shape: ShapeFinding, nodes: Suitability, ranked: Sequence[NodeReason]
-) -> WhyNoneFits:
-    """The first of the `ranked` reasons, and the nearly suitable nodes."""
-    decisive = _on_allowed_nodes(shape, ranked, nodes)
-    first = (decisive or ranked)[0]
-    near = [each for each in nodes.near if _is_worth_naming(each, first)]
-    if not near:
-        return _by_reasons(state, shape, nodes, decisive or ranked)
-    said_by_nodes = not decisive and _kind(first) in {each.kind for each in near}
-    return WhyNoneFits(
-        kind=near[0].kind if said_by_nodes else _kind(first),
-        reasons=() if said_by_nodes else (_reason(state, shape, nodes, first),),
-        on_nodes=tuple(clauses(near)),
-        resource=resource_of(shape, first),
-        objects=objects_of(near),
-    )
-
-
-def _by_reasons(
-    state: State, shape: ShapeFinding, nodes: Suitability | None, reasons: Sequence[NodeReason]
-) -> WhyNoneFits:
-    """The first of `reasons`, if no node is nearly suitable."""
-    said = dict.fromkeys(_reason(state, shape, nodes, reason) for reason in reasons[:_SAID])
-    return WhyNoneFits(_kind(reasons[0]), tuple(said), resource=resource_of(shape, reasons[0]))
-
-
-def _on_allowed_nodes(
-    shape: ShapeFinding, reasons: Sequence[NodeReason], nodes: Suitability
-) -> list[NodeReason]:
-    """Those of `reasons` that are about nodes which the Pod may use, and of resources only the scarce one.
-
-    Empty if no such node has any of it: then the Pod lacks suitable nodes, and not free ones.
-    """
-    if nodes.scarce is None or not nodes.is_offered(nodes.scarce):
-        return []
-    short = shortage(nodes.scarce)
-    if all(reason.reason != short for reason in reasons):
-        return []
-    return [
-        reason
-        for reason in reasons
-        if reason.reason == short
-        or (resource_of(shape, reason) is None and not isinstance(filter_named(reason.filter), NodeFilter))
-    ]
-
-
-def _is_worth_naming(near: NearNode, first: NodeReason) -> bool:
-    """Whether a node must be named beside the `first` reason, which says that nodes are too small or have
-    other labels."""
+def _is_worth_naming(near: NearNode, leading: CauseKind) -> bool:
+    """A node that is too small is not. One with other labels is only if those that it selects lack room."""
     if near.kind is CauseKind.AFFINITY:
-        return _kind(first) is not CauseKind.AFFINITY
+        return leading is CauseKind.RESOURCES
     return bool(near.pods) or near.kind is not CauseKind.RESOURCES
 
 

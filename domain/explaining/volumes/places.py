@@ -119,7 +119,7 @@ def _shortage(waiting: PodWithVolumes, suitable: Suitability, nodes: Mask) -> Cl
         if suitable.free(resource)[allowed].max() < int(asked):
             wanted = readable(resource, asked)
             return ClaimObstacle(f", where {no_node} has {wanted} {resource} free", resource=resource)
-    room = suitable.room_on(allowed)
+    room = int(suitable.places[allowed].sum())
     if not room:
         return ClaimObstacle(f", where {no_node} has room for all that it requests")
     if room <= len(waiting.other_members()):

@@ -20,6 +20,7 @@ from ganger.queries.observed_preemptions import preemption_of_group, preemption_
 from ganger.queries.why.answer.conclusions import Status
 from ganger.queries.why.answer.explanation import SchedulerVerdict
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.stored import is_admitted
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 
 OF_GANG_QUEUES = ("queue.unusable", "queue.overLimit")
@@ -32,6 +33,9 @@ def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> St
     if elsewhere := first_of(findings, "queue.finished", "queue.sentElsewhere"):
         return replace(status, notes=elsewhere.clauses, quorum=None)  # it lacks no Pods here
     if unit is None or unit.standing is Standing.DONE:
+        if unit is not None and status.verdict is VerdictKind.GATED and is_admitted(case):
+            notes = (("its Workload is admitted",), *status.notes)
+            status = replace(status, verdict=VerdictKind.PENDING, notes=notes)
         status = _at_another_stage(case, status, analysis, findings)
     elif not unit.is_logged:
         status = _as_reported(unit, status, findings)

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import named, number_of
+from ganger.domain.kube.wording import named, number_of, of_its
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.live.jobs.view import JobView
 from ganger.queries.why.case.case import Case
@@ -55,12 +55,8 @@ def findings_for(case: Case, faults: Iterable[tuple[Pod, PodFault]]) -> Iterator
 
 def of_its_pods(case: Case, count: int) -> str:
     """`2 of its 4 Pods`, `its 4 Pods`, `its Pod`."""
-    total = max(case.job.wanted or len(case.job.pods), count)
-    if count < total:
-        return f"{count} of its {total} Pods"
-    if case.ref.kind == "Pod":
-        return "it"
-    return "its Pod" if count == 1 else f"its {count} Pods"
+    total = case.job.wanted or len(case.job.pods)
+    return "it" if case.ref.kind == "Pod" and count >= total else of_its(count, total)
 
 
 def advice(kind: str, text: str, *commands: str) -> tuple[Remedy, ...]:

@@ -131,19 +131,19 @@ def one_is_leaving() -> MemoryLog:
         ),
         pytest.param(
             in_use,
-            "it needs 1 Pod, g-0 does not fit: it requests 8 nvidia.com/gpu, the best node has 0 free",
+            "it requests 8 nvidia.com/gpu, the best node has 0 free",
             id="the nodes that it may use",
         ),
         pytest.param(
             selected,
-            "it needs 1 Pod, g-0 does not fit: it needs a node with pool=a-100; label pool: "
-            "1 node has a100, 1 node has h100",
+            "it needs a node with pool=a-100; label pool: 1 node has a100, 1 node has h100",
             id="a label",
         ),
         pytest.param(
             two_reasons,
-            "1 of the 2 Pods it needs fits, g-1 does not: n2 has less than 1 cpu free; "
-            "Pod default/svc on n1 must not run in the same kubernetes.io/hostname as Pods with role=train",
+            "1 of the 2 Pods it needs fits, g-1 does not: "
+            "Pod default/svc on n1 must not run in the same kubernetes.io/hostname as Pods with role=train; "
+            "it requests 1 cpu, the best node it may use has 0 free",
             id="no amount is lacking where another rule decides",
         ),
         pytest.param(
@@ -159,8 +159,8 @@ def one_is_leaving() -> MemoryLog:
         ),
         pytest.param(
             spread,
-            "3 of the 4 Pods it needs fit, g-3 does not: b has less than 1 cpu free; "
-            "the number of Pods with app=s may differ by at most 1 between the values of zone",
+            "3 of the 4 Pods it needs fit, g-3 does not: the number of Pods with app=s may differ "
+            "by at most 1 between the values of zone; b has less than 1 cpu free",
             id="spreading",
         ),
         pytest.param(
@@ -184,7 +184,6 @@ def test_why_a_single_pod_was_refused() -> None:
     taint = {"key": "gpu", "effect": "NoSchedule"}
     nodes = [node("n1", cpu="2"), node("n2", taints=[taint]), node("n3", taints=[taint])]
     assert because(MemoryLog(*nodes, pod("solo", cpu="3")).decide(), "Pod/default/solo") == (
-        "it requests 3 cpu, the largest node it may use has only 2 in total; "
         "n[2-3] have the taint gpu:NoSchedule"
     )
 

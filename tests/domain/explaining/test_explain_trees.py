@@ -229,7 +229,7 @@ def test_a_held_tree_shows_the_way_to_what_is_missing() -> None:
         pytest.param(
             [inner("low", 1, parent="mid"), *leaf("third", 1, [9], parent="low")],
             ["top", "mid", "low", "third"],
-            "it needs 1 Pod, third-0 does not fit: it requests 9 cpu, the largest node has only 3 in total",
+            "it requests 9 cpu, the largest node has only 3 in total",
             id="further down",
         ),
         pytest.param(
@@ -386,7 +386,7 @@ def test_the_one_domain_that_running_members_leave() -> None:
     told = in_racks(group("gang", 2, **rack()), *members)
     assert told.cause is not None
     assert told.cause.text == (
-        "0/1 racks fit: 1 fragmented cpu (best: a, 4 free, 4 needed); "
+        "0/1 racks fit: 1 with enough cpu in sum, but not node by node (best: a, 4 free, 4 needed); "
         "members already run in a, so the others must run there, too"
     )
 
@@ -396,7 +396,7 @@ def test_a_domain_with_enough_in_pieces_too_small() -> None:
     assert told.cause is not None
     assert told.cause.text == (
         "0/3 racks fit: 1 Insufficient cpu (best: c, 4 free, 7 needed), "
-        "1 fragmented cpu (best: a, 7 free, 7 needed), 1 node(s) were unschedulable"
+        "1 with enough cpu in sum, but not node by node (best: a, 7 free, 7 needed), 1 node(s) were unschedulable"
     )
 
 

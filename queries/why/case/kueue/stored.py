@@ -28,6 +28,10 @@ def condition_of(workload: Mapping[str, Any], name: str) -> dict[str, Any]:
     return next((each for each in conditions if each.get("type") == name), {})
 
 
+def is_admitted(case: Case) -> bool:
+    return condition_of(stored_workload(case) or {}, "Admitted").get("status") == "True"
+
+
 def has_finished(workload: Mapping[str, Any]) -> bool:
     return condition_of(workload, "Finished").get("status") == "True"
 

@@ -5,10 +5,11 @@ from collections.abc import Iterator
 from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.kube.wording import number_of, of_its, so_many
 from ganger.live.jobs.reader import JobPart, is_active
 from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.stored import is_admitted
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.controller.parts import going_parts, is_suspended_by_queue, queue_named
 
@@ -41,7 +42,7 @@ class PodsNotMadeCheck(Check):
             key=lambda each: each.last,
             default=None,
         )
-        roles = ", ".join(f"{role.number} {role.name}" for role in job.missing)
+        roles = ", ".join(so_many(role.number, f"{role.name} Pod") for role in job.missing)
         lacks = roles if top.facts is not None and len(top.facts.roles) > 1 else so_many(missing, "Pod")
         named = Ref(top.declared.kind.name, top.ref.namespace, top.ref.name)
         look = Remedy(
@@ -54,7 +55,7 @@ class PodsNotMadeCheck(Check):
         yield Finding(
             code="controller.podsNotMade",
             status=Effect.BLOCKS if delay is None else Effect.WAITS,
-            summary=(f"{missing} of its {so_many(job.wanted or 0, 'Pod')} {verb} not exist",),
+            summary=(f"{of_its(missing, job.wanted or 0)} {verb} not exist",),
             clauses=((f"{controller} has not made {lacks}",), (delay or unexplained,)),
             said=said,
             remedies=(look,) if delay is None else (),
@@ -75,7 +76,9 @@ def _delays(case: Case) -> Iterator[str]:
 def _not_resumed(case: Case, part: JobPart) -> Finding:
     queue = queue_named(part, case.job.parts[0])
     waits: Phrase = ("it is suspended until Kueue admits it", f" through LocalQueue {queue}" if queue else "")
-    if case.job.groups:
+    if is_admitted(case):
+        clauses: list[Phrase] = [("Kueue has admitted it, but has not resumed it",)]
+    elif case.job.groups:
         clauses = [waits, ("Kueue has not resumed it yet",)]
     else:
         save = "kubectl get workloads.kueue.x-k8s.io -A -o yaml"

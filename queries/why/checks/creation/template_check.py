@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Manifest
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.wording import of_its
 from ganger.live.creation.missing_pods import Creation, MissingPods, creation_of, spare_of
 from ganger.live.creation.refusals import CreationRefusal
 from ganger.queries.why.case.case import Case
@@ -154,6 +155,4 @@ def _its_pods(case: Case, count: int | None) -> str:
     wanted = case.job.wanted
     if count is None or wanted is None:
         return "some of its Pods" if case.job.pods else "its Pods"
-    if count < wanted:
-        return f"{count} of its {wanted} Pods"
-    return "its Pod" if wanted == 1 else f"its {wanted} Pods"
+    return of_its(min(count, wanted), wanted)

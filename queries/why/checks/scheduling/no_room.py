@@ -9,6 +9,7 @@ from ganger.domain.state.conditions import was_refused
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import LastOutcome
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
@@ -44,7 +45,7 @@ class NoRoom(Check):
             awaited = "its victims have not ended yet" if told.awaited else lower
             clauses = (*clauses, (awaited,)) if victims else clauses
         if (system := unit.reported.system) is not None and not system.schedules and unit.reported.admitted:
-            clauses = (*clauses, (f"{system.system} has admitted it",))
+            clauses = (*clauses, (f"{system.system} has admitted it{_to_flavors(case)}",))
         found = Finding(
             code=f"scheduling.{code}",
             status=status,
@@ -55,6 +56,19 @@ class NoRoom(Check):
             held_by_others=_is_held_by_others(case, unit),
         )
         yield about_cause(found, told)
+
+
+def _to_flavors(case: Case) -> str:
+    """The flavors from which Kueue has put a selector into its Pods."""
+    if (queued := queued_workload(case)) is None:
+        return ""
+    from ganger.queries.why.case.kueue.placing import narrowing_flavors
+
+    return " and".join(
+        f" to flavor {name}, which sets the selector {', '.join(map('='.join, labels.items()))}"
+        for name in narrowing_flavors(queued)
+        if name in queued.objects.flavors and (labels := queued.objects.flavors[name].node_labels)
+    )
 
 
 def _preempts(unit: SchedulingUnit) -> bool:

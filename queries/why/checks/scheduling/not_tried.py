@@ -12,7 +12,7 @@ from ganger.domain.kube.wording import named
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.live.advising.same_cause import causes_in
 from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.stored import condition_of, needs_no_room, stored_workload
+from ganger.queries.why.case.kueue.stored import is_admitted, needs_no_room
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.pod_faults import advice
@@ -56,7 +56,7 @@ def _without_pods(case: Case, unit: SchedulingUnit) -> Iterator[Finding]:
     why = "no Pod names it as its group"
     if needs_no_room(case):
         return
-    if (workload := stored_workload(case)) and condition_of(workload, "Admitted").get("status") == "True":
+    if is_admitted(case):
         why = "Kueue has admitted it, but no job was found that owns this Workload and would make its Pods"
     yield _finding(unit, "minimum", ("it has no Pods",), (why,))
 

@@ -9,7 +9,7 @@ from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.wording import number_of
+from ganger.domain.kube.wording import number_of, of_its
 from ganger.queries.why.case.case import Case
 
 _WHY_NONE_IS_FREE: Final = (
@@ -26,9 +26,7 @@ def its_pods(case: Case, number: int, one: str, many: str) -> Phrase:
     if case.ref.kind == POD.name:
         return (f"it {one}",)
     total = max(case.job.wanted or 0, sum(not pod.terminal for pod in case.job.pods))
-    if number < total:
-        return (f"{number} of its {total} Pods {number_of(number, one, many)}",)
-    return (number_of(number, f"its Pod {one}", f"its {number} Pods {many}"),)
+    return (f"{of_its(number, total)} {number_of(number, one, many)}",)
 
 
 def cause_clauses(told: Analysis) -> tuple[Phrase, ...]:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import so_many
 from ganger.queries.why.case.case import Case
@@ -37,8 +37,6 @@ class QueueTopologyCheck(Check):
                     (f"pod set {pods.name} requires one {level} for its {so_many(pods.count, 'Pod')}",)
                 )
             clauses.append((f"there is room for at most {room} of {pods.count}, in {where}",))
-            more = so_many(pods.count - room, "more Pod")
-            remedies.append(Remedy(kind="addNode", phrase=(f"add nodes for {more} to {where}",)))
             if len(sets) == 1 and (smaller := fewer_pods(case, by=pods.count - room)):
                 remedies.append(smaller)
         together = ("its pod sets do not fit together into the topology of their flavors",)
