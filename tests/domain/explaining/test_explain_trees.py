@@ -396,7 +396,8 @@ def test_a_domain_with_enough_in_pieces_too_small() -> None:
     assert told.cause is not None
     assert told.cause.text == (
         "0/3 racks fit: 1 Insufficient cpu (best: c, 4 free, 7 needed), "
-        "1 with enough cpu in sum, but not node by node (best: a, 7 free, 7 needed), 1 node(s) were unschedulable"
+        "1 with enough cpu in sum, but not node by node "
+        "(best: a, 7 free, 7 needed), 1 node(s) were unschedulable"
     )
 
 
