@@ -156,6 +156,18 @@ def print_json(value: Any) -> None:
     print(escaped(msgspec.json.format(msgspec.json.encode(value), indent=2).decode()))
 
 
+def print_data(value: Any, output: str) -> None:
+    """Print plain data or structs; `output` is `json` or `yaml`."""
+    if output == "json":
+        print_json(value)
+        return
+    import msgspec
+
+    from ganger.queries.tables.dumping import dump
+
+    print(dump(msgspec.json.decode(msgspec.json.encode(value)), output), end="")
+
+
 def align(rows: Sequence[Sequence[str]], *, gap: str = GAP) -> list[str]:
     """`rows` as lines with aligned columns; an empty cell gets `<none>`."""
     filled = [[one_line(cell) or "<none>" for cell in row] for row in rows]

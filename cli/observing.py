@@ -9,8 +9,9 @@ from tempfile import TemporaryDirectory
 from ganger.cli.archives import kept, name_of
 from ganger.cli.console import Bar, note, progress
 from ganger.cli.errors import CannotDo
+from ganger.cli.exported_logs import first_line_of, import_exported
 from ganger.cli.files import counted
-from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedCluster
+from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedCluster, Settings
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.live.advising.unread_objects import LISTS
@@ -33,14 +34,42 @@ def open_observed(observed: ObservedCluster) -> Iterator[Cluster]:
     """The cluster that `observed` names, as it is there. Notes say what was read."""
     clock = VirtualClock(0)
     with ExitStack() as opened:
-        yield _filled(observed, clock, opened)
+        paths = _paths(observed, opened)
+        exported = next((file for file, path in paths if _is_exported(path)), None)
+        if exported is not None and len(paths) > 1:
+            raise CannotDo(f"{name_of(exported)} is an exported log: give it alone")
+        yield _filled(observed, paths, clock, opened) if exported is None else _imported(paths[0][1], opened)
 
 
-def _filled(observed: ObservedCluster, clock: VirtualClock, opened: ExitStack) -> Cluster:
+def _paths(observed: ObservedCluster, opened: ExitStack) -> list[tuple[Path, Path]]:
+    """Each file, and where its content is."""
+    return [(file, opened.enter_context(kept(file, folders=True))) for file in observed.files]
+
+
+def _is_exported(path: Path) -> bool:
+    return path.is_file() and b'"format":"ganger-log"' in first_line_of(path)
+
+
+def _imported(path: Path, opened: ExitStack) -> Cluster:
+    """The cluster of an exported log, whose last event is its present."""
+    from ganger.cli.open_cluster import open_for_reading
+
+    folder = opened.enter_context(TemporaryDirectory(prefix="ganger-"))
+    settings = Settings(str(Path(folder, "exported.db")), DEFAULT_CLUSTER)
+    head = import_exported(settings, path)
+    cluster = opened.enter_context(open_for_reading(settings))
+    cluster.clock = VirtualClock(cluster.state.at)
+    note(f"read an exported log up to position {head.position}; it ends at {rfc3339(cluster.state.at)}")
+    return cluster
+
+
+def _filled(
+    observed: ObservedCluster, paths: Sequence[tuple[Path, Path]], clock: VirtualClock, opened: ExitStack
+) -> Cluster:
     """A function of its own, so that only the cluster stays in memory."""
     with progress("reading") if _is_slow(observed) else nullcontext(Bar("", None)) as bar, _no_collection():
         tally = Tally(on_count=bar)
-        sources = _sources(observed, opened, tally)
+        sources = _sources(observed, paths, opened, tally)
         is_log = has_log(sources)
         cluster = opened.enter_context(_temporary_cluster(clock, in_memory=not is_log))
         if is_log:
@@ -115,14 +144,16 @@ def _temporary_cluster(clock: VirtualClock, *, in_memory: bool = False) -> Itera
 
 
 def _lists(observed: ObservedCluster, opened: ExitStack, tally: Tally) -> list[Source]:
-    sources = _sources(observed, opened, tally)
+    sources = _sources(observed, _paths(observed, opened), opened, tally)
     if has_log(sources):
         name = name_of(observed.files[0])
         raise CannotDo(f"{name} is a log: use `ganger log import`, then compare two moments of it")
     return sources
 
 
-def _sources(observed: ObservedCluster, opened: ExitStack, tally: Tally) -> list[Source]:
+def _sources(
+    observed: ObservedCluster, paths: Sequence[tuple[Path, Path]], opened: ExitStack, tally: Tally
+) -> list[Source]:
     """What says how the cluster is, open for as long as `opened` is."""
     if not observed.files:
         from ganger.live.api_server.opening import open_cluster
@@ -135,11 +166,10 @@ def _sources(observed: ObservedCluster, opened: ExitStack, tally: Tally) -> list
             tally=tally,
         )
         return [opened.enter_context(running)]
-    sources, namespace = [], observed.namespace or DEFAULT_NAMESPACE
-    for file in observed.files:
-        path = opened.enter_context(kept(file, folders=True))
-        sources.append(opened.enter_context(opened_source(path, name_of(file), tally, namespace)))
-    return sources
+    namespace = observed.namespace or DEFAULT_NAMESPACE
+    return [
+        opened.enter_context(opened_source(path, name_of(file), tally, namespace)) for file, path in paths
+    ]
 
 
 def has_log(sources: Sequence[Source]) -> bool:

@@ -1,6 +1,6 @@
 """`ganger why` without a name."""
 
-from ganger.cli.console import note, out_of_date, print_json, print_text
+from ganger.cli.console import note, out_of_date, print_data, print_text
 from ganger.cli.settings import Settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.text.overview import render_overview
@@ -16,8 +16,8 @@ def print_overview(
         note(sentence)
     for sentence in jobs.lacks:
         note(sentence)
-    if output == "json":
-        print_json(jobs)
+    if output:
+        print_data(jobs, output)
     else:
         print_text(render_overview(jobs))
     return 1 if jobs.items or not jobs.has_read_pods else 0

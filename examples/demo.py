@@ -110,7 +110,7 @@ def _racks() -> bool:
             (
                 "wide has 9 Pods in each replica. Why does it not run?",
                 NOT_PLACED,
-                ("why", "compositepodgroup/wide"),
+                ("why", "compositepodgroup/wide", "--level", "2"),
             ),
         ),
         ["--store", STORE, "--cluster", RACKS],

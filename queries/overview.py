@@ -18,6 +18,7 @@ from ganger.queries.lookup.jobs import all_jobs
 from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
 from ganger.queries.past.gaps import not_watched_at
 from ganger.queries.times.moments import Moment
+from ganger.queries.waiting.job_demand import gpus_of, waits_since
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.started import counts_of, has_started, plainly_runs
 from ganger.queries.why.many_jobs import ManyJobs
@@ -58,8 +59,8 @@ def unstarted_jobs(
     """
     many = ManyJobs(cluster, state, now)
     cases = (many.case_of(ref) for ref in all_jobs(cluster, state, namespace) if sees(ref.subject))
-    judged = (_judged(*many.checked(case), sees) for case in cases if not plainly_runs(case))
-    found = [each for each in judged if not each.started]
+    checked = (many.checked(case) for case in cases if not plainly_runs(case))
+    found = [_judged(case, findings, sees) for case, findings in checked if not has_started(case, findings)]
     sizes = Counter(each.code for each in found)
     return sorted(found, key=lambda each: (-sizes[each.code], each.code))
 
@@ -70,7 +71,10 @@ def _judged(case: Case, findings: list[Finding], sees: Callable[[str], bool]) ->
         about, uid = Ref.of(case.record.subject), case.record.uid
     else:
         about, uid = case.ref, case.job.parts[0].uid
+    since = waits_since(case, findings[0])
     return UnstartedJob(
+        gpus=gpus_of(case),
+        waiting_since=rfc3339_micro(since) if since else None,
         job=counts_of(case),
         started=has_started(case, findings),
         findings=tuple(shown_finding(each, audience) for each in findings),

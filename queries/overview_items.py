@@ -8,16 +8,19 @@ from ganger.domain.findings.shown import JobCounts, ShownFinding
 from ganger.domain.kube.wording import number_of
 
 
-class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True):
+class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """A job that has not started, with these fields of `why`. `started` is None if ganger cannot tell.
 
-    A gang or a Pod that nothing owns is a job, too.
+    A gang or a Pod that nothing owns is a job, too. It asks for `gpus`. `waiting_since` is None if its
+    objects do not show it. An older server gives neither.
     """
 
     job: JobCounts
     started: bool | None
     findings: tuple[ShownFinding, ...]
     object: ObjectRef
+    gpus: int | None = None
+    waiting_since: str | None = None
 
     @property
     def code(self) -> str:

@@ -34,9 +34,13 @@ class DrawnRack(NamedTuple):
 
 async def map_part(cluster: Cluster, page: PageFrame, explanation: Explanation) -> str:
     """What the object of `explanation` finds on each node; an empty section if no Pod of it waits or runs."""
-    return await page.later_part(
-        "map.html", lambda: map_values(node_map(cluster.state_at(page.position), explanation))
-    )
+
+    def values() -> dict[str, object]:
+        found, attempt = node_map(cluster.state_at(page.position), explanation), explanation.attempt
+        is_later = found.needed and attempt is not None and attempt.position < page.position
+        return {**map_values(found), "attempt": attempt if is_later else None, "position": page.position}
+
+    return await page.later_part("map.html", values)
 
 
 def map_values(found: NodeMap) -> dict[str, object]:

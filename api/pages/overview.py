@@ -5,13 +5,14 @@ from itertools import groupby
 from typing import Final, NamedTuple
 
 from ganger.api.pages.frame import PageFrame
-from ganger.api.pages.headline import Headline, headline_of, size_of
+from ganger.api.pages.key_figures import size_of
 from ganger.domain.errors import NotFound
 from ganger.domain.explaining.queue_listing import QueuedEntity
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
 from ganger.queries.past.history import Entry, entries
 from ganger.queries.past.job_progress import longest_waits
+from ganger.queries.why.answer.explanation import Explanation
 from ganger.queries.why.question import why
 from ganger.worker.cluster import Cluster
 
@@ -25,7 +26,7 @@ _EVENTS: Final = 1_000
 class _LongWait(NamedTuple):
     waiter: QueuedEntity
     waited: int
-    headline: Headline
+    answer: Explanation | None
 
 
 async def overview_part(
@@ -51,12 +52,10 @@ def _long_wait(
     kind, _, key = waiter.entity.partition("/")
     position, now = page.moment
     try:
-        headline = headline_of(
-            why(cluster, kind_named(kind), key, position=position, now=now, level=0, sees=sees)
-        )
+        answer = why(cluster, kind_named(kind), key, position=position, now=now, level=0, sees=sees)
     except NotFound:  # its Pods name a group that was never created
-        headline = Headline("held", "Held back", waiter.waits_for)
-    return _LongWait(waiter, now - parse_rfc3339(waiter.since), headline)
+        answer = None
+    return _LongWait(waiter, now - parse_rfc3339(waiter.since), answer)
 
 
 def _happened(cluster: Cluster, page: PageFrame, sees: Callable[[str], bool]) -> Mapping[str, object]:

@@ -17,11 +17,11 @@ from ganger.api.errors import bad_value
 from ganger.api.pages import find, static_files, would_help
 from ganger.api.pages.frame import At, PageFrame, page_router
 from ganger.api.pages.gantt import gantt_part
-from ganger.api.pages.headline import (
+from ganger.api.pages.key_figures import (
     figures_of_cluster,
+    figures_of_end,
     figures_of_run,
     figures_of_wait,
-    headline_of,
     size_of,
 )
 from ganger.api.pages.links import Links
@@ -231,7 +231,6 @@ def _job(request: Request, served: Served, named: Ref, query: _ObjectQuery) -> R
         subject=told.object.subject,
         has_object=known_kind(told.object.kind) is not None,
         answer=told,
-        headline=headline_of(told),
     )
 
     def search() -> dict[str, object]:
@@ -266,7 +265,6 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
         is_gang=is_gang,
         subject=subject,
         answer=explanation,
-        attempted=explanation,
         level=level,
         after=after,
         members=members,
@@ -286,19 +284,15 @@ def _top(cluster: Cluster, answer: Explanation, progress: JobProgress | None) ->
     """The values for the top of an object's page."""
     figures = figures_of_wait(answer)
     if progress is None:
-        phases = (
-            None
-            if answer.waiting_since
-            else last_phases(cluster.log, answer.object.subject, answer.at.position)
-        )
+        is_gone = answer.waiting_since is None
+        phases = last_phases(cluster.log, answer.object.subject, answer.at.position) if is_gone else None
     else:
         phases = progress.phases
         if answer.waiting_since is None:
             figures = figures_of_run(answer, progress, progress.ended(cluster.log))
     return {
-        "headline": headline_of(answer, phases),
         "size": () if progress is None else size_of(progress),
-        "figures": list(figures),
+        "figures": [*figures, *(figures_of_end(phases) if phases else ())],
     }
 
 

@@ -1,12 +1,14 @@
 """The stages of a start as a row, with what was found at each."""
 
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
-from ganger.api.pages.headline import Tone, tone_of
 from ganger.domain.findings.finding import Effect, Stage
 from ganger.queries.why.answer.explanation import Explanation
 from ganger.queries.why.answer.headline import findings_to_tell
 
+Tone = Literal["good", "bad", "held", "plain"]
+
+_TONES: Final[dict[Effect | None, Tone]] = {Effect.BLOCKS: "bad", Effect.CLEARED: "good", None: "plain"}
 _STATES: Final = {
     Effect.BLOCKS: "blocks",
     Effect.WAITS: "waits",
@@ -21,6 +23,10 @@ class StageInRow(NamedTuple):
     state: str
     tone: Tone
     is_headline: bool = False
+
+
+def tone_of(status: Effect | None) -> Tone:
+    return _TONES.get(status, "held")
 
 
 def stages_of(answer: Explanation) -> list[StageInRow]:

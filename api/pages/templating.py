@@ -10,7 +10,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
 from ganger.api.pages import words
-from ganger.api.pages.stages import stages_of
+from ganger.api.pages.stages import stages_of, tone_of
 from ganger.domain.explaining.figures import title
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN
@@ -55,8 +55,11 @@ _environment = Environment(
     trim_blocks=True,
     lstrip_blocks=True,
 )
-_environment.globals |= {"scripts": SCRIPTS, "labels": answer.LABELS}
+_environment.globals |= {"scripts": SCRIPTS}
 _environment.filters |= {
+    "headline": answer.headline_of,
+    "remedies": answer.remedies_of,
+    "tone": tone_of,
     "other_findings": answer.other_findings,
     "no_help": answer.why_no_help,
     "pod_counts": answer.pod_counts,

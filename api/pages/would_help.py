@@ -14,6 +14,7 @@ from ganger.api.pages.templating import LATER, with_later_parts
 from ganger.api.queries import state_in
 from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
+from ganger.queries.why.answer.headline import remedies_of
 from ganger.queries.why.kept_help import HelpQuestion, change_names
 from ganger.queries.why.question import why
 
@@ -26,7 +27,7 @@ async def help_part(request: Request, served: Served, page: PageFrame, question:
     def find() -> dict[str, object]:
         answer = served.help.why(question, partial(has_left, request), sees=sight_of(request)).explanation
         path = f"{path_of(question.kind, question.key)}/whatif"
-        return {"answer": answer, "path": path, "names": list(change_names(answer.would_help))}
+        return {"answer": answer, "path": path, "names": list(change_names(remedies_of(answer)))}
 
     return await page.later_part("help.html", find)
 

@@ -15,11 +15,11 @@ from ganger.queries.quota.listing import QuotaQueue
 from ganger.queries.story.items import StoryItem
 from ganger.queries.why.answer.explanation import Explanation
 from ganger.queries.why.answer.headline import (
-    findings_to_tell,
+    headline_of,
     is_in_doubt,
     pod_counts,
+    remedies_of,
     state_of_job,
-    whether_it_runs,
     why_no_help,
 )
 from ganger.replay.comparing.affected_jobs import JobDifference
@@ -35,23 +35,14 @@ _MAY_QUOTE: Final = tuple(
 
 
 def why_view(told: Explanation) -> Fields:
+    counts = f". Pods: {pod_counts(told)}" if told.job is not None and told.started else ""
     return {
         **asdict(told),
-        "summary": _first_line(told),
+        "summary": headline_of(told).line + counts,
+        "would_help": remedies_of(told),
         "holders": told.holders[:_HOLDERS],
         "notes": [*out_of_date(told.not_watched), *_limits(told)],
     }
-
-
-def _first_line(told: Explanation) -> str:
-    findings = findings_to_tell(told)
-    if (job := told.job) is None:
-        state = f"{told.object.title} is {told.verdict}{whether_it_runs(told)}"
-    else:
-        state = f"{job.kind} {job.namespace}/{job.name} {state_of_job(told)}"
-    if findings:
-        return f"{state}: {findings[0].summary}"
-    return state if job is None else f"{state}. Pods: {pod_counts(job)}"
 
 
 def _limits(told: Explanation) -> Iterator[str]:

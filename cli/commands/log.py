@@ -2,7 +2,7 @@
 
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
 
@@ -10,6 +10,7 @@ import click
 
 from ganger.cli.console import note, progress
 from ganger.cli.errors import CannotDo
+from ganger.cli.exported_logs import check_empty, first_line_of, import_exported
 from ganger.cli.moments import AgeOrMoment, MomentText, moment_of
 from ganger.cli.options import STANDARD
 from ganger.cli.settings import Settings, pass_settings
@@ -21,7 +22,6 @@ if TYPE_CHECKING:
     from ganger.worker.cluster import Cluster
 
 FILE = click.Path(path_type=Path)
-HEADER = 1024
 """Bytes from which the format of a file is recognized."""
 
 
@@ -118,14 +118,19 @@ def import_(settings: Settings, files: Sequence[Path]) -> None:
     """
     from ganger.cli.archives import kept
     from ganger.cli.open_cluster import check_cluster_name
+    from ganger.store.files.archive import may_be_archive
 
     check_cluster_name(settings.cluster)
     with ExitStack() as opened:
         paths = {file: opened.enter_context(kept(file, folders=True)) for file in files}
-        exported = [file for file, path in paths.items() if not path.is_dir() and _is_exported(path)]
+        exported = [
+            file for file, path in paths.items() if not path.is_dir() and may_be_archive(first_line_of(path))
+        ]
         if exported and len(paths) > 1:
             raise CannotDo(f"{exported[0]} is an exported log: import it alone")
-        head = _import_log(settings, paths[exported[0]]) if exported else _import_observed(settings, paths)
+        head = (
+            import_exported(settings, paths[exported[0]]) if exported else _import_observed(settings, paths)
+        )
     print(_line(head))
 
 
@@ -161,50 +166,6 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
         print(f"the log {'would continue' if dry_run else 'continues'} {_line(base)}")
 
 
-def _is_exported(path: Path) -> bool:
-    """Whether a file is a log of ganger's own."""
-    from ganger.store.files.archive import may_be_archive
-    from ganger.store.files.compression import open_archive
-
-    with open_archive(path, "r") as source:
-        return may_be_archive(source.readline(HEADER))
-
-
-def _check_empty(settings: Settings) -> None:
-    """Raise StreamNotEmpty before a long file is read."""
-    from ganger.cli.open_cluster import opened
-    from ganger.store.errors import StoreMissing, StreamNotEmpty
-    from ganger.store.log import EventLog
-
-    with suppress(StoreMissing), opened(settings, create=False) as store:
-        newest = EventLog(store, settings.cluster).head().position
-        if newest:
-            raise StreamNotEmpty(settings.cluster, newest)
-
-
-def _import_log(settings: Settings, path: Path) -> Head:
-    """Import an exported log, after all its events were validated."""
-    from ganger.cli.open_cluster import opened, save_snapshots
-    from ganger.replay.exporting.validate_log import validate
-    from ganger.replay.replay import ArchivedLog
-    from ganger.store.files.compression import open_archive, read_lines
-    from ganger.store.files.importing import import_log
-
-    log = ArchivedLog(path)
-    log.beginning()  # first of all, whether it is a log
-    _check_empty(settings)
-    with progress("checking") as bar:
-        validate(log, bar)
-    with (
-        open_archive(path, "r") as source,
-        opened(settings, create=True) as store,
-        progress("importing") as bar,
-    ):
-        head = import_log(store, settings.cluster, read_lines(source), progress=bar)
-        save_snapshots(store, [settings.cluster])
-    return head
-
-
 def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> Head:
     """Import what was observed of a cluster, first into a temporary store, so that it is imported as a whole
     or not at all. `paths` says where the content of each file is."""
@@ -219,7 +180,7 @@ def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> Head:
     from ganger.store.files.importing import import_log
     from ganger.worker.clocks import VirtualClock
 
-    _check_empty(settings)
+    check_empty(settings)
     tally, clock = Tally(), VirtualClock(0)
     with ExitStack() as opened_files, TemporaryDirectory() as folder, TemporaryFile() as archive:
         sources = [

@@ -6,7 +6,7 @@ import sys
 import click
 
 from ganger.cli import options
-from ganger.cli.console import print_json, print_text
+from ganger.cli.console import print_data, print_text
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.source.kubectl_flags import RequestTimeout
@@ -47,8 +47,8 @@ class _WhyCommand(click.Command):
     callback=_check_level,
     default=1,
     show_default=True,
-    help="0: one-line answer; 1: reasons and what would help; 2: also nodes, topology domains and "
-    "preemption; 3: also every node with its scores.",
+    help="0: one-line answer; 1: the cause and what would help; 2: also all remedies, proofs and tables; "
+    "3: also every node with its scores.",
 )
 @click.option(
     "--deadline",
@@ -63,7 +63,7 @@ class _WhyCommand(click.Command):
     help="With --context or --server: wait until it has started, is stuck, or this time is over, as in "
     "--wait=10m. Prints the answer whenever the cause changes.",
 )
-@options.output_option("json")
+@options.output_option("json", "yaml")
 @options.at_option
 @options.server_option
 @options.observed_options("-f")
@@ -85,7 +85,7 @@ def command(
     KIND can be any kind of job: job/llama, pytorchjob/llama, jobset/llama, deployment/web. Without a kind,
     any part of a name will do if only one object has it.
 
-    Without a name, it lists the jobs that have not started, by cause. Exit code 1: there is one.
+    Without a name, it lists the jobs that have not started, with their causes. Exit code 1: there is one.
 
     Exit code 0: the job has started, or the Pod or group is scheduled; 1: it is not so; 2: it never existed.
     """
@@ -102,8 +102,9 @@ def command(
     from ganger.cli.text.why import render_why
 
     def show(explanation: Explanation) -> None:
-        if output == "json":
-            print_json(at_level(explanation, level))
+        if output:
+            print("---\n" if output == "yaml" and wait is not None else "", end="")
+            print_data(at_level(explanation, level), output)
         else:
             print_text(render_why(explanation, level=level, searched=deadline != 0))
         sys.stdout.flush()

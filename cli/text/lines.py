@@ -50,13 +50,14 @@ class TextLines:
     def fact(self, label: str, *parts: Cell) -> None:
         """Add a label and `parts`; nothing if they are empty. A single text without a style is wrapped."""
         if len(parts) == 1 and isinstance(parts[0], str):
-            first, *more = wrap(parts[0], _FACT_WIDTH, break_long_words=False, break_on_hyphens=False) or [""]
-            if first:
-                self.labelled(label, first)
-            for line in more:
-                self.labelled("", line)
+            self.passage(label, wrap(parts[0], _FACT_WIDTH, break_long_words=False, break_on_hyphens=False))
         elif any(part if isinstance(part, str) else part[0] for part in parts):
             self.labelled(label, *parts)
+
+    def passage(self, label: str, lines: Iterable[str]) -> None:
+        """Add `lines`, the first with a label."""
+        for number, line in enumerate(lines):
+            self.labelled("" if number else label, line)
 
     def labelled(self, label: str, *parts: Cell) -> None:
         """Add a label and `parts` as one line."""
@@ -87,6 +88,23 @@ def listed(names: Iterable[str], *, most: int = 4, what: str = "") -> str:
     if len(every) <= most + 1:
         return ", ".join(every)
     return f"{', '.join(every[:most])} and {len(every) - most} more{f' {what}' if what else ''}"
+
+
+def wrapped(text: str, width: int, most: int | None = None) -> list[str]:
+    """`text` in lines of `width` columns. If it needs more than `most`, the last one ends with dots."""
+    lines = wrap(text, width, break_on_hyphens=False)
+    if most is not None and len(lines) > most:
+        lines[most - 1 :] = [shortened(" ".join(lines[most - 1 :]), width)]
+    return lines
+
+
+def shortened(text: str, width: int) -> str:
+    """`text` in one line of `width` columns, cut between two words if that is possible."""
+    text = " ".join(text.splitlines())
+    if len(text) <= width:
+        return text
+    words = text[: width - 1].rpartition(" ")[0]
+    return f"{(words if len(words) * 2 > width else text[: width - 2]).rstrip(' ,:;')} …"
 
 
 def plain(cell: Cell) -> str:

@@ -1,12 +1,18 @@
-"""The jobs that have not started as text: one line each, grouped by cause."""
+"""The jobs that have not started, as a table. Those with the same cause stand together."""
 
-from itertools import groupby
+from typing import Final
 
 from rich.text import Text
 
-from ganger.cli.text.lines import LABEL, Cell, TextLines
+from ganger.cli.console import GAP
+from ganger.cli.text.lines import LABEL, TextLines, shortened
+from ganger.domain.kube.ages import duration
+from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import so_many
 from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
+
+_WIDTH: Final = 120
+_LONGEST_NAME: Final = 60
 
 
 def render_overview(jobs: UnstartedJobs) -> Text:
@@ -18,16 +24,22 @@ def render_overview(jobs: UnstartedJobs) -> Text:
         page.line(f"Cannot tell whether a job{where} waits: no Pod was read.")
     else:
         page.line(f"No job{where} waits to start.", " `-A` asks about all namespaces." if where else "")
-    for code, same in groupby(jobs.items, key=lambda each: each.code):
-        rows = [_row(each, is_near=jobs.namespace is not None) for each in same]
+    if count:
+        heads, rows = ["JOB", "AGE", "GPUS", "STAGE"], [_row(each, jobs) for each in jobs.items]
+        left = _WIDTH - sum(max(map(len, column)) + len(GAP) for column in zip(heads, *rows, strict=True))
+        for row, each in zip(rows, jobs.items, strict=True):
+            cause = each.findings[0]
+            row.append(shortened(cause.text if len(cause.text) <= left else cause.details, left))
         page.gap()
-        page.line((code, LABEL), f": {so_many(len(rows), 'job')}")
-        page.columns(rows, align="<<")
+        page.columns([[(head, LABEL) for head in (*heads, "CAUSE")], *rows], align="<>><<", indent=0)
     return page.text()
 
 
-def _row(each: UnstartedJob, *, is_near: bool) -> list[Cell]:
-    """The name is as `ganger why` takes it."""
-    job = each.job
-    name = f"{job.kind.lower()}/{job.name if is_near else f'{job.namespace}/{job.name}'}"
-    return [name, " ".join(each.findings[0].text.split())]
+def _row(each: UnstartedJob, jobs: UnstartedJobs) -> list[str]:
+    """The name is as `ganger why` takes it. Of a long one, the end is kept, in which such names differ."""
+    job, since = each.job, each.waiting_since
+    name = f"{job.kind.lower()}/{job.name if jobs.namespace else f'{job.namespace}/{job.name}'}"
+    if len(name) > _LONGEST_NAME:
+        name = f"{name[: _LONGEST_NAME // 2 - 1]}…{name[-_LONGEST_NAME // 2 :]}"
+    age = "-" if since is None else duration(max(parse_rfc3339(jobs.at.time) - parse_rfc3339(since), 0))
+    return [name, age, "-" if each.gpus is None else str(each.gpus), each.findings[0].stage]

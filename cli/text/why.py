@@ -3,8 +3,8 @@
 from msgspec import UNSET
 from rich.text import Text
 
-from ganger.cli.text.lines import FAINT, LABEL, SHORT, Cell, TextLines, listed
-from ganger.cli.text.short_answer import add_short_answer
+from ganger.cli.text.lines import FAINT, LABEL, SHORT, Cell, TextLines, listed, wrapped
+from ganger.cli.text.short_answer import USUAL_LINES, add_causes, add_headline, add_quotes, add_remedies
 from ganger.cli.text.tree import add_tree
 from ganger.cli.text.why_levels import add_look, add_placements, add_preemption
 from ganger.domain.explaining.figures import (
@@ -21,62 +21,95 @@ from ganger.domain.explaining.figures import (
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import without_zeros
-from ganger.domain.kube.wording import number_of
-from ganger.queries.why.answer.explanation import Brief, Explanation, at_level
-from ganger.queries.why.answer.headline import is_in_doubt, quotes_of
+from ganger.domain.kube.wording import number_of, so_many
+from ganger.queries.why.answer.explanation import Explanation
+from ganger.queries.why.answer.headline import headline_of, is_in_doubt, pod_counts, quotes_of
 from ganger.queries.why.answer.wait_lines import holder_lines, overtakers_line, tried_when, waiting_line
 
 _MOST_NODES = 10
+_WIDTH = 104
 
 
 def render_why(explanation: Explanation, *, level: int = 1, searched: bool = True) -> Text:
     """`explanation` as text, with the details of `level`. `searched`: for what would help."""
-    text = _page(at_level(explanation, level), level, searched=searched).text()
+    page = _one_line(explanation) if level == 0 else _whole(explanation, level, searched=searched)
+    is_short = len(page.lines) <= USUAL_LINES and not is_in_doubt(explanation)
+    if level == 1 and not is_short:
+        whole, page = page, TextLines()
+        left_out = _add_answer(page, explanation, is_whole=False, searched=searched)
+        if page.lines != [line for line in whole.lines if line.plain]:
+            changes = f"{so_many(left_out, 'more change')} that would help, and " if left_out else ""
+            page.fact("More", (f"--level 2 shows {changes}all details", FAINT))
+    text = page.text()
     text.rstrip()
     return text
 
 
-def _page(
-    explanation: Brief, level: int, *, searched: bool = True, past: bool = False, indent: int = 0
-) -> TextLines:
-    page = TextLines(indent)
-    is_cut = add_short_answer(page, explanation, level=level, past=past, searched=searched)
-    if not isinstance(explanation, Explanation):
-        return page
-    if is_in_doubt(explanation):
-        page.gap()
-        page.fact("More", ("--level 2 shows all of this answer" if is_cut else "", FAINT))
-        _voices(page, explanation)
-    elif explanation.job is None:
-        page.line("  ", explanation.summary or explanation.note)
-        page.gap()
-        page.fact("Then" if past else "Now", explanation.note if explanation.summary else "")
-    if explanation.job is None or explanation.waiting_since is not None or level > 1:
-        _status(page, explanation, past=past)
-        _refusal(page, explanation, level)
-        _places(page, explanation)
-        _capacity(page, explanation)
-    if explanation.before is not None:
-        page.gap()
-        page.add(_page(explanation.before, level, past=True, indent=indent + 2))
+def _one_line(answer: Explanation) -> TextLines:
+    """The headline. For a Pod or a group, also what its scheduler says, or why it does not run."""
+    page = TextLines()
+    add_headline(page, answer)
+    if answer.job is None and answer.placed and is_in_doubt(answer):
+        page.fact("Because", answer.findings[0].details)
+    elif answer.job is None:
+        page.line("  ", answer.summary or answer.note)
+    for gap in answer.not_watched or ():
+        page.fact("Out of date?", gap)
     return page
 
 
+def _add_answer(page: TextLines, answer: Explanation, *, is_whole: bool, searched: bool) -> int:
+    """Add what comes before the details. Returns how many remedies are left out."""
+    in_doubt, most = is_in_doubt(answer), None if is_whole else 2
+    add_headline(page, answer)
+    if answer.job is None and not in_doubt:
+        page.line("  ", answer.summary or answer.note)
+    page.fact("Pods", pod_counts(answer))
+    if answer.job is None and answer.quorum is not None and not (is_whole or answer.placed):
+        page.fact(*_members(answer.quorum))
+    add_causes(page, answer, is_whole=is_whole)
+    if in_doubt:
+        add_quotes(page, answer if is_whole else answer.before or answer, is_whole=is_whole)
+    if in_doubt and answer.verdict is VerdictKind.DELETED and not is_whole:
+        page.passage("Now", wrapped(answer.note, _WIDTH, most))
+    if answer.evicted is not None and not is_whole:
+        page.labelled("Preempted", _evicted(answer.evicted))
+    page.passage("Out of date?", wrapped("; ".join(answer.not_watched or ()), _WIDTH, most))
+    if not in_doubt or answer.verdict is VerdictKind.DELETED:
+        return 0
+    return add_remedies(page, answer, is_whole=is_whole, searched=searched)
+
+
+def _whole(answer: Explanation, level: int, *, searched: bool) -> TextLines:
+    page = TextLines()
+    _add_answer(page, answer, is_whole=True, searched=searched)
+    page.gap()
+    if level > 1 or answer.job is None or is_in_doubt(answer):
+        _details(page, answer, past=False)
+    if (before := answer.before) is not None:
+        then = TextLines(indent=2)
+        then.line((before.object.title, LABEL), f" was {before.verdict} at position {before.at.position}")
+        if is_in_doubt(before):
+            add_quotes(then, before, is_whole=True)
+        else:
+            then.line("  ", before.summary or before.note)
+        then.gap()
+        _details(then, before, past=True)
+        page.gap()
+        page.add(then)
+    return page
+
+
+def _details(page: TextLines, answer: Explanation, *, past: bool) -> None:
+    if answer.job is None and not is_in_doubt(answer):
+        page.fact("Then" if past else "Now", answer.note if answer.summary else "")
+    _status(page, answer, past=past)
+    _refusal(page, answer)
+    _places(page, answer)
+    _capacity(page, answer)
+
+
 # Status
-
-
-def _voices(page: TextLines, explanation: Explanation) -> None:
-    """What other programs said. A message stays in one line, so that it can be searched for."""
-    quotes = quotes_of(explanation)
-    for quote, opinion in quotes.items():
-        page.fact("Said by", "; ".join(filter(None, (f"{quote.by}, since {quote.since}", opinion))))
-        page.fact("", (quote.message, FAINT))
-    if quotes or explanation.placed or explanation.before is not None:
-        return
-    if explanation.rules is UNSET or explanation.hold is not None or explanation.attempt is not None:
-        page.fact("Message", (explanation.summary, FAINT))
-    elif explanation.waiting_since is not None:
-        page.fact("Said by", "nothing is known of what its scheduler says")
 
 
 def _status(page: TextLines, explanation: Explanation, *, past: bool) -> None:
@@ -84,19 +117,22 @@ def _status(page: TextLines, explanation: Explanation, *, past: bool) -> None:
     if (cause := explanation.cause) is not None and (explanation.tree is not None or len(cause.path) > 1):
         names = " > ".join(subject.rpartition("/")[2] for subject in cause.path)
         page.fact("Decided by" if explanation.hold is None else "Gated by", names)
-    if in_doubt and not explanation.placed:
+    if (
+        in_doubt
+        and not explanation.placed
+        and (past or explanation.note not in headline_of(explanation).clauses)
+    ):
         page.fact("Then" if past else "Now", explanation.note)
     if explanation.entity is not None and explanation.entity != explanation.object.subject:
         queued = title(explanation.entity), waiting_line(explanation)
         page.fact("Queued as", ", ".join(filter(None, queued)))
     else:
         page.fact("Waits", waiting_line(explanation))
-    for number, holder in enumerate(holder_lines(explanation)):
-        page.fact("" if number else "Held by", holder)
+    page.passage("Held by", holder_lines(explanation))
     page.fact("Overtaken by", overtakers_line(explanation))
     if explanation.quorum is not None and not explanation.all_ended and not (in_doubt and explanation.placed):
         page.fact("Missing", listed(explanation.quorum.missing))
-        page.fact("Members" if explanation.quorum.ready is UNSET else "Groups", _members(explanation.quorum))
+        page.fact(*_members(explanation.quorum))
     if explanation.line is not None:
         _ahead(page, explanation.line)
     if explanation.lane != "unschedulable":  # there the note is more precise
@@ -119,16 +155,16 @@ def _evicted(evicted: Eviction) -> str:
     return f"{pod}by {by} at {without_zeros(evicted.time)}, attempt at position {evicted.attempt_position}"
 
 
-def _members(quorum: Quorum) -> str:
-    """How many members a group has, how many it needs, and how many run or fit."""
+def _members(quorum: Quorum) -> tuple[str, str]:
+    """A label, and how many members a group has, how many it needs, and how many run or fit."""
     created = _created(quorum)
     if quorum.ready is not UNSET:
-        return f"{created}, {quorum.ready} ready, {quorum.on_nodes}"
+        return "Groups", f"{created}, {quorum.ready} ready, {quorum.on_nodes}"
     running = f"{created}, {quorum.on_nodes}"
     if quorum.placeable is None:
-        return running
+        return "Members", running
     more = " more" if quorum.scheduled else ""
-    return f"{running}, {quorum.placeable}{more} {number_of(quorum.placeable, 'fits', 'fit')}"
+    return "Members", f"{running}, {quorum.placeable}{more} {number_of(quorum.placeable, 'fits', 'fit')}"
 
 
 def _created(quorum: Quorum) -> str:
@@ -161,8 +197,8 @@ def _attempt(attempt: Attempt) -> tuple[Cell, ...]:
 # Refusal
 
 
-def _refusal(page: TextLines, explanation: Explanation, level: int) -> None:
-    """Why the object does not fit. For a tree, the tables of Pod shapes are on level 2."""
+def _refusal(page: TextLines, explanation: Explanation) -> None:
+    """Why the object does not fit."""
     if explanation.preemption is not None and explanation.preemption.outcome not in explanation.summary:
         page.fact("Preemption", explanation.preemption.outcome)
     if explanation.preemption is not None:
@@ -190,25 +226,14 @@ def _refusal(page: TextLines, explanation: Explanation, level: int) -> None:
             path=() if explanation.cause is None else explanation.cause.path,
             target=target,
         )
-    for shape in _decisive(explanation, level):
+    said = "\n".join((explanation.summary, *(each.message for each in quotes_of(explanation))))
+    for shape in _decisive(explanation):
         page.gap()
-        _shape(page, shape, summary=explanation.summary, brief=explanation.tree is not None and level < 2)
-    if explanation.fitted or (explanation.untried and (level > 1 or not _is_beside_cause(explanation))):
+        _shape(page, shape, said=said)
+    if explanation.fitted or explanation.untried:
         page.gap()
         page.fact("Fit", _names(explanation.fitted))
         page.fact("Not tried", _names(explanation.untried))
-    if level > 1:
-        _depths(page, explanation)
-
-
-def _is_beside_cause(explanation: Explanation) -> bool:
-    """Whether another group of its tree has decided. Then its row in the tree says that it was not tried."""
-    cause, own = explanation.cause, explanation.group or explanation.object.subject
-    return explanation.tree is not None and cause is not None and own not in cause.path
-
-
-def _depths(page: TextLines, explanation: Explanation) -> None:
-    """The details of level 2 and 3, for which the decision was repeated."""
     add_placements(page, explanation.placements)
     for look in explanation.looks:
         add_look(page, look)
@@ -220,12 +245,10 @@ def _depths(page: TextLines, explanation: Explanation) -> None:
             add_preemption(page, preemption)
 
 
-def _decisive(explanation: Explanation, level: int) -> tuple[Shape, ...]:
-    """The shapes to print: in a tree those of the cause, unless a topology domain is the cause."""
+def _decisive(explanation: Explanation) -> tuple[Shape, ...]:
+    """The shapes to print: in a tree those of the cause."""
     if explanation.cause is None or explanation.tree is None:
         return explanation.shapes
-    if level < 2 and explanation.cause.domain is not None:
-        return ()
     return tuple(shape for shape in explanation.shapes if shape.pods == explanation.cause.pods)
 
 
@@ -233,8 +256,8 @@ def _names(names: tuple[str, ...]) -> str:
     return f"{len(names)}: {listed(names)}" if len(names) > 1 else listed(names)
 
 
-def _shape(page: TextLines, shape: Shape, *, summary: str, brief: bool) -> None:
-    """The Pods of one shape. Their message is left out if it is the `summary`, the tables if `brief`."""
+def _shape(page: TextLines, shape: Shape, *, said: str) -> None:
+    """The Pods of one shape. Their message is left out if its counts were `said` already."""
     where = f" in {shape.where}" if shape.where else ""
     if len(shape.pods) == 1:
         page.line("  ", (f"{shape.pods[0]} does not fit on any node{where}", LABEL))
@@ -242,12 +265,10 @@ def _shape(page: TextLines, shape: Shape, *, summary: str, brief: bool) -> None:
         page.line(
             "  ", (f"{len(shape.pods)} Pods do not fit on any node{where}", LABEL), f": {listed(shape.pods)}"
         )
-    if shape.message != summary:
+    if shape.message.partition(". ")[0] not in said:
         page.line("    ", shape.message)
     for obstacle in shape.obstacles:
         page.line("    ", obstacle)
-    if brief:
-        return
     if shape.nodes:
         page.gap()
         headers: list[Cell] = [(head, FAINT) for head in ("nodes", "reason", "filter", "examples")]

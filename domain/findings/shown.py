@@ -33,6 +33,15 @@ class ShownFinding(msgspec.Struct, frozen=True, kw_only=True):
     agrees: bool | None
     repeats: bool = False
 
+    @property
+    def is_about_unread(self) -> bool:
+        return self.code.endswith(".notRead")
+
+    @property
+    def details(self) -> str:
+        """`text` without the summary, unless that is all."""
+        return sentence_of("", self.clauses) or self.summary
+
 
 class JobCounts(msgspec.Struct, frozen=True, kw_only=True):
     """A job and its Pods. `wanted` are those that it wants now; None if its object was not read."""

@@ -22,6 +22,7 @@ from ganger.domain.state.totals import totals_of
 from ganger.queries.past.timeline import ResourceInTime
 from ganger.queries.times.moments import Moment
 from ganger.queries.why.answer.explanation import HelpfulChange
+from ganger.queries.why.answer.headline import remedies_of
 from ganger.queries.why.answer.shown_remedies import helpful_changes
 from ganger.queries.why.kept_help import HelpQuestion, KeptAnswers, KeptHelp, change_names
 from ganger.queries.why.trial.trial import Trial
@@ -115,7 +116,7 @@ class HelpTrials:
         cluster = self._help.cluster
         told, remedies = self._help.why(question, unwanted)
         subject = f"{told.object.kind}/{question.key}"
-        named = zip(change_names(told.would_help), told.would_help, strict=True)
+        named = zip(change_names(remedies := remedies_of(told)), remedies, strict=True)
         made = {
             (each.kind, each.subjects, each.after): each for each in remedies if each.proved and each.edits
         }

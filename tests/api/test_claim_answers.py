@@ -96,4 +96,4 @@ def test_a_preemption_without_victims_is_told_as_a_refusal(
     text = Ganger(capsys, monkeypatch)("why", "podgroup/crew").out
     assert "Because" in text
     assert "until its victims" not in text
-    assert "Cannot start" in api.client.get("/ui/namespaces/default/podgroups/crew").text
+    assert "Unschedulable:" in api.client.get("/ui/namespaces/default/podgroups/crew").text

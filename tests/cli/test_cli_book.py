@@ -76,7 +76,7 @@ def test_why(book: MemoryCluster, ganger: Ganger, words: list[str], code: int, v
     result = ganger("why", *words)
 
     assert (result.code, result.err) == (code, "")
-    assert result.out.startswith(verdict + "\n")
+    assert result.out.splitlines()[0].partition(": ")[0] == verdict
 
 
 def test_why_as_json(book: MemoryCluster, ganger: Ganger) -> None:

@@ -1,10 +1,15 @@
 """`why` without a name, and `queue -n`."""
 
 import json
+import re
+from pathlib import Path
 
 import pytest
+import yaml
 
 from support.questions.asking import REPORTS, report
+
+CLUSTERS = Path(__file__).parents[2] / "examples" / "clusters"
 
 
 def _items(result):
@@ -36,6 +41,39 @@ def test_a_job_is_listed_if_it_has_not_started(ganger, folder, name):
     asked = case["ask"][0].rpartition("/")[2]
     assert (asked in [each["job"]["name"] for each in _items(listed)]) == bool(case["exit"])
     assert listed.code == case["exit"]
+
+
+def test_the_list_is_a_table_of_120_columns(ganger, folder):
+    saved = json.dumps({"apiVersion": "v1", "kind": "List", "items": report("taint")})
+    name = next(each["metadata"]["name"] for each in report("taint") if each["kind"] == "Job")
+    (folder / "cluster.json").write_text(saved.replace(f'"{name}"', f'"{name}{"-long" * 11}"'))
+    head, row = ganger("why", "-A", "-f", "cluster.json").out.splitlines()[2:]
+    item = _items(ganger("why", "-A", "-f", "cluster.json", "-o", "json"))[0]
+    assert head.split() == ["JOB", "AGE", "GPUS", "STAGE", "CAUSE"]
+    assert re.match(rf"job/\S+ +\d+[smhd]\w* +{item['gpus']} +scheduling +\w", row)
+    assert item["gpus"] > 0
+    assert len(row) <= 120
+
+
+@pytest.mark.parametrize("asked", ["-A", "llm"])
+def test_yaml_has_what_json_has(ganger, asked):
+    as_json, as_yaml = (
+        ganger("why", asked, "-f", str(CLUSTERS / "native.json"), "-o", each).out for each in ("json", "yaml")
+    )
+    assert yaml.safe_load(as_yaml) == json.loads(as_json)
+
+
+def test_an_exported_log_can_be_asked(ganger, book):
+    assert ganger("log", "export", "incident.jsonl.zst").code == 0
+    asked = ganger("why", "podgroup/big", "-f", "incident.jsonl.zst", "--level", "0")
+    assert (asked.code, asked.out) == (1, ganger("why", "podgroup/big", "--level", "0").out)
+    assert "give it alone" in ganger.error("why", "-f", "incident.jsonl.zst", "-f", "incident.jsonl.zst")
+
+
+def test_a_story_tells_a_finding_once(ganger):
+    story = ganger("history", "--story", "llm", "-f", str(CLUSTERS / "audit.jsonl")).out
+    assert story.count("Unschedulable: ") == 3
+    assert story.count("(blocks)") == 1
 
 
 def test_the_queue_of_one_namespace(ganger, book):

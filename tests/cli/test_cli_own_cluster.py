@@ -201,7 +201,7 @@ def test_the_past_is_judged_with_nodes_of_another_file(ganger: Ganger, folder: P
     watched = [json.dumps(each) for each in changes[:last] if each["object"]["kind"] != "Node"]
     (folder / "watch.jsonl").write_text("\n".join(watched))
     alone = ganger("why", "llm", "-f", "watch.jsonl")
-    assert "ganger cannot tell why: no Node was read" in " ".join(alone.out.split())
+    assert "no Node was read" in " ".join(alone.out.split())
     past = "2026-11-30T04:12:45Z"
     both = ganger("why", "llm", "--at", past, "-f", "watch.jsonl", "-f", "nodes.yaml")
     assert "; ganger agrees" in both.out

@@ -41,12 +41,12 @@ def test_a_note_about_a_log_says_when_it_ends(ganger: Ganger) -> None:
     path = RECORDINGS / "clusters" / "foreign" / "volcano" / "gang-lacks-gpus.jsonl"
     told = ganger("why", "train", "--at", "2026-12-17T07:19:14Z", "-f", str(path))
     assert "; the log ends at 2026-12-17T07:19:17Z" in told.err
-    assert "0 of 3 created" in told.out
+    assert "3 wanted, 0 created" in told.out
 
 
 def test_the_free_amounts_of_a_rack_are_not_those_of_the_cluster(ganger: Ganger) -> None:
     path = RECORDINGS / "topology-no-rack-fits.jsonl"
-    told = ganger("why", "ring", "--at", "2026-11-30T04:13:46Z", "-f", str(path)).out
+    told = ganger("why", "ring", "--level", "2", "--at", "2026-11-30T04:13:46Z", "-f", str(path)).out
     assert "ring-2 does not fit on any node in rack rack-1" in told
     assert "free in rack rack-1" in told
     assert "free in cluster" not in told

@@ -19,7 +19,7 @@ def test_every_command_ends_as_the_text_says(told: list[Told]) -> None:
         ("run --until-settled --virtual-time", 0),
         ("get podgroups", 0),
         ("why podgroup/train --level 0", 1),
-        ("why podgroup/train", 1),
+        ("why podgroup/train --level 2", 1),
         ("why pod/train-2", 1),
         ("queue", 0),
         ("apply -f quickstart/one-more-node.yaml", 0),
@@ -41,6 +41,9 @@ def test_every_command_ends_as_the_text_says(told: list[Told]) -> None:
 REFUSED = [
     "is Unschedulable",
     "minCount (3) cannot be satisfied: 2 scheduled, 0 remaining",
+    "3 Pods with 2 nvidia.com/gpu each, there is room for 2",
+]
+DETAILS = [
     "0/2 nodes are available: 2 Insufficient nvidia.com/gpu.",
     "request 6 nvidia.com/gpu, the whole cluster has 4 free",
 ]
@@ -50,7 +53,7 @@ REFUSED = [
     ("index", "texts"),
     [
         pytest.param(2, ["train", "Unschedulable", "tune", "Scheduled"], id="one runs, one does not"),
-        pytest.param(4, REFUSED, id="why, with numbers"),
+        pytest.param(4, REFUSED + DETAILS, id="why, with numbers"),
         pytest.param(9, ["is Scheduled", "3 running"], id="bound once there is room"),
         pytest.param(
             13, ["attempt 1: Unschedulable", "attempt 2: Scheduled", "bound to gpu-3"], id="history"

@@ -17,7 +17,7 @@ def told(tmp_path_factory: pytest.TempPathFactory) -> list[Told]:
 
 def test_every_command_ends_as_the_text_says(told: list[Told]) -> None:
     noes = [each.command for each in told if each.code != 0]
-    assert noes == ["ganger why compositepodgroup/wide", "ganger why podgroup/wide-0-workers"]
+    assert noes == ["ganger why compositepodgroup/wide --level 2", "ganger why podgroup/wide-0-workers"]
     assert {each.code for each in told} == {0, 1}
 
 
@@ -37,7 +37,7 @@ def test_each_replica_is_in_a_rack_of_its_own_below_one_switch(told: list[Told])
 
 
 def test_the_wide_one_is_asked_why(told: list[Told]) -> None:
-    (why,) = [each for each in told if each.command == "ganger why compositepodgroup/wide"]
+    (why,) = [each for each in told if each.command == "ganger why compositepodgroup/wide --level 2"]
     assert lacking(why, "CompositePodGroup default/wide", "3 created (2 needed), 3 ready, 0 running") == []
     leaf, resource, domain = r"wide-\d-workers", r"90 cpu", r"rack P\d+-S\d+"
     assert [what for what in (leaf, resource, domain) if not re.search(what, why.output)] == []

@@ -1,60 +1,100 @@
-"""What every view of an answer says first, from its findings."""
+"""The one headline and the one list of remedies, which the terminal, the page and the agent show."""
 
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.findings.finding import Effect, Stage
-from ganger.domain.findings.shown import JobCounts, ShownFinding, ShownQuote, sentence_of
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.shown import ShownFinding, ShownQuote
 from ganger.queries.why.answer.explanation import Brief, Explanation, HelpfulChange
 
-HOLDING: Final = (Effect.BLOCKS, Effect.WAITS)
-"""The effects that keep a job from starting now."""
+_HOLDING: Final = (Effect.BLOCKS, Effect.WAITS)
 
-LABELS: Final = {
+_LABELS: Final = {
     Effect.BLOCKS: "Also",
     Effect.WAITS: "Also",
     Effect.WOULD_BLOCK: "After that",
     Effect.CLEARED: "After that",
-    Effect.UNKNOWN: "Cannot tell",
+    Effect.UNKNOWN: "Not checked",
 }
-"""What stands before a finding that is not the headline."""
+
+_AFTER_START: Final = {
+    "controller.finished": "Ended",
+    "queue.finished": "Ended",
+    "controller.ownerUnknown": "Not checked",
+}
+"""The findings that still matter for a job that has started."""
+
+
+class Headline(NamedTuple):
+    """`Job ml/train` `has not started`: `its 4 Pods do not fit`. `clauses` say why.
+
+    `summary` is that of the main finding, and empty if there is none. `status` is None where nothing starts.
+    """
+
+    name: str
+    state: str
+    summary: str
+    clauses: tuple[str, ...]
+    status: Effect | None
+
+    @property
+    def line(self) -> str:
+        return ": ".join(filter(None, (f"{self.name} {self.state}", self.summary)))
+
+
+def headline_of(answer: Brief) -> Headline:
+    job, findings = answer.job, findings_to_tell(answer)
+    name = answer.object.title if job is None else f"{job.kind} {job.namespace}/{job.name}"
+    state = _state_of_object(answer) if job is None else state_of_job(answer)
+    if findings:
+        main = findings[0]
+        summary = "" if main.summary == f"it {state}" else main.summary
+        return Headline(name, state, summary, _clauses(answer, main), main.status)
+    if is_in_doubt(answer):  # as from an older server
+        return Headline(name, state, "", (_reason_without_findings(answer),), Effect.WAITS)
+    has_started = answer.started if job else answer.verdict is VerdictKind.SCHEDULED
+    has_ended = isinstance(answer, Explanation) and job is None and answer.all_ended  # well or not
+    return Headline(name, state, "", (), Effect.CLEARED if has_started and not has_ended else None)
+
+
+def _clauses(answer: Brief, main: ShownFinding) -> tuple[str, ...]:
+    """Those of `main`. In a tree, they begin with the group that has decided."""
+    if not (isinstance(answer, Explanation) and main.clauses):
+        return main.clauses
+    if answer.waits_for_victims and answer.note not in main.clauses:  # it says until when they may stay
+        return (*main.clauses, answer.note)
+    is_placement = main.stage is Stage.SCHEDULING and main.status is not Effect.UNKNOWN
+    if is_placement and answer.cause is not None and answer.cause.path:
+        group = Ref.of(answer.cause.path[-1])
+        if group.kind != "Pod" and group.subject != answer.object.subject:
+            return (f"{group.kind} {group.name}: {main.clauses[0]}", *main.clauses[1:])
+    return main.clauses
 
 
 def findings_to_tell(answer: Brief) -> tuple[ShownFinding, ...]:
     """The findings, the headline first; none if nothing is in the way of what was asked about."""
     if answer.job is not None:
         return () if answer.started else answer.findings
-    is_held = any(each.status in HOLDING or each.code == "startup.noStatus" for each in answer.findings)
+    is_held = any(each.status in _HOLDING or each.code == "startup.noStatus" for each in answer.findings)
     return answer.findings if is_held or _waits(answer) else ()
 
 
-def other_findings(answer: Brief) -> list[ShownFinding]:
-    """The findings below the headline, without what the answer or their label has said already."""
-    return [_after_label(each) for each in findings_to_tell(answer)[1:] if not each.repeats]
+def other_findings(answer: Brief) -> list[tuple[str, ShownFinding]]:
+    """The findings below the headline, each with its label, without those that repeat another."""
+    if answer.job is not None and answer.started:
+        return [(_AFTER_START[each.code], each) for each in answer.findings if each.code in _AFTER_START]
+    return [(_LABELS[each.status], each) for each in findings_to_tell(answer)[1:] if not each.repeats]
 
 
-def _after_label(finding: ShownFinding) -> ShownFinding:
-    match finding.code, finding.status:
-        case "scheduling.room", Effect.CLEARED:
-            summary, clauses = finding.summary, finding.clauses[1:]
-        case "scheduling.room", Effect.UNKNOWN:
-            summary, clauses = "whether there is room", finding.clauses
-        case ("scheduling.notJudged", Effect.UNKNOWN) | ("controller.deleted", _):
-            summary, clauses = "", finding.clauses
-        case _:
-            return finding
-    return replace(finding, summary=summary, clauses=clauses, text=sentence_of(summary, clauses))
-
-
-def reason_without_findings(answer: Explanation) -> str:
-    """The reason in an answer that has no findings, as that of an older server."""
+def _reason_without_findings(answer: Brief) -> str:
+    if not isinstance(answer, Explanation):
+        return answer.note or answer.summary
     if answer.cause is not None and not answer.waits_for_victims:
         return answer.cause.text
-    if is_in_doubt(answer):
-        return answer.finding or answer.note or answer.summary or "ganger finds no cause"
-    return answer.summary or answer.note
+    return answer.finding or answer.note or answer.summary or "ganger finds no cause"
 
 
 def is_in_doubt(answer: Brief) -> bool:
@@ -78,20 +118,34 @@ def state_of_job(answer: Brief) -> str:
     return {True: "has started", False: "has not started", None: "may not have started"}[answer.started]
 
 
-def whether_it_runs(answer: Brief) -> str:
-    """What follows the verdict of a Pod or group that is bound, and is not known to run."""
+def _state_of_object(answer: Brief) -> str:
+    """The verdict of a Pod or group, and what it leaves open: `is Scheduled, but does not run`."""
+    state = f"is {answer.verdict.value}"
+    if answer.verdict is VerdictKind.DELETED and findings_to_tell(answer):
+        return f"{state}, and could not start"
     is_on_node = any(
         each.stage is Stage.STARTUP or each.code.endswith(".nothingFound") for each in answer.findings
     )
     if not answer.placed or answer.started or not is_on_node:
+        return state
+    return state + ("; cannot tell whether it runs" if answer.started is None else ", but does not run")
+
+
+def pod_counts(answer: Brief) -> str:
+    """`4 wanted, 2 created, 2 bound, 2 running`; empty if it is no job, or if no Pod was read."""
+    job = answer.job
+    if job is None or any(each.code == "controller.podsNotRead" for each in answer.findings):
         return ""
-    return "; cannot tell whether it runs" if answer.started is None else ", but does not run"
-
-
-def pod_counts(job: JobCounts) -> str:
-    """`4 wanted, 2 created, 2 bound, 2 running`."""
     wanted = "" if job.wanted is None else f"{job.wanted} wanted, "
     return f"{wanted}{job.created} created, {job.bound} bound, {job.running} running"
+
+
+def remedies_of(answer: Explanation) -> list[HelpfulChange]:
+    """The changes that would help, each once. One that is not enough has no commands."""
+    first: dict[str, HelpfulChange] = {}
+    for each in answer.would_help:
+        first.setdefault(each.change, replace(each, commands=()) if each.remains else each)
+    return list(first.values())
 
 
 def result_of(change: HelpfulChange) -> str:
@@ -118,10 +172,11 @@ def quotes_of(answer: Explanation) -> dict[ShownQuote, str]:
     if (own := answer.scheduler) is not None and not answer.placed:
         quote = ShownQuote(by=own.name, reason=own.reason, message=own.message, since=own.since)
         said.append((quote, answer.agrees, answer.findings[0].status if answer.findings else Effect.BLOCKS))
-    first: dict[str, tuple[ShownQuote, str]] = {}
+    first: dict[ShownQuote, str] = {}
     for quote, agrees, status in said:
-        first.setdefault(quote.message, (quote, _opinion(agrees, status)))
-    return dict(first.values())
+        if not any(quote.message in each.message for each in first):
+            first[quote] = _opinion(agrees, status)
+    return first
 
 
 def _opinion(agrees: bool | None, status: Effect) -> str:

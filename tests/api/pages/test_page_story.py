@@ -12,7 +12,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
-from support.running.api_world import GROUPS, NODES, PODS, Api
+from support.running.api_world import BOOK, GROUPS, NODES, PODS, Api
 
 GANG = "/ui/namespaces/default/podgroups/g"
 HOUR = 3_600 * SECOND
@@ -103,7 +103,7 @@ def test_a_gang_that_was_deleted_while_it_waited_shows_which_jobs_had_the_nodes(
 def test_a_running_gang_says_how_long_it_waited(started: Api) -> None:
     text = _text(started)
     for said in (
-        "Started: 2 members running",
+        "Scheduled: 2 members running",
         "5 hours waited",
         "1 of these jobs came later",
         "4 hours on 2 nodes so far",
@@ -116,9 +116,9 @@ def test_a_running_gang_says_how_long_it_waited(started: Api) -> None:
 @pytest.mark.parametrize(
     ("a", "b", "said"),
     [
-        ("Succeeded", "Succeeded", "Finished: all 2 Pods succeeded"),
-        ("Succeeded", "Failed", "Ended: 1 of 2 Pods failed"),
-        ("Failed", "Failed", "Ended: all 2 Pods failed"),
+        ("Succeeded", "Succeeded", "2 Pods succeeded"),
+        ("Succeeded", "Failed", "1 Pod failed 1 Pod succeeded"),
+        ("Failed", "Failed", "2 Pods failed"),
     ],
 )
 def test_only_a_gang_that_ended_well_is_a_success(
@@ -136,7 +136,7 @@ def test_the_first_page_says_which_jobs_wait_longest_and_why(waiting: Api) -> No
     waiting.post(PODS, pod("orphan", cpu="1", group="absent"))
     text = _text(waiting, "/ui")
     assert "2 jobs wait" in text
-    assert re.search(r"default/g 5 hours 2 Cannot start: .* default/absent 0 seconds 1 Held back: ", text)
+    assert re.search(r"default/g 5 hours 2 Unschedulable: .* default/absent 0 seconds 1 Gated: ", text)
 
 
 def test_the_first_page_says_what_happened_if_nothing_waits(started: Api) -> None:
@@ -177,7 +177,7 @@ def test_a_page_says_when_its_log_has_had_no_event_for_long(waiting: Api) -> Non
     assert said not in _text(waiting, f"{GANG}?at={waiting.served.cluster.position}")
 
 
-def test_the_headline_and_the_map_tell_of_the_same_moment(api: Api) -> None:
+def test_the_map_says_that_it_is_later_than_the_attempt(api: Api) -> None:
     """A node has become free since the last attempt."""
     nodes = [node(f"n{index}", gpu=8) for index in range(4)]
     holders = [pod(f"holder-{index}", gpu=8, node=f"n{index}") for index in range(2)]
@@ -186,5 +186,7 @@ def test_the_headline_and_the_map_tell_of_the_same_moment(api: Api) -> None:
     api.settle()
     api.served.cluster.delete([(POD, "default/holder-0")], grace=0)
     text = _text(api)
-    assert "Cannot start: it needs 4 nodes with 8 GPUs free, 3 have that" in text
+    told = api.get(f"{BOOK}/namespaces/default/podgroups/g/why")
+    assert with_gpus(told["findings"][0]["clauses"][0]) in text
+    assert f"as of position {api.served.cluster.position}; the answer above is that of the attempt" in text
     assert "There is room for 3." in text

@@ -102,9 +102,9 @@ def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) ->
         (
             "full-rack",
             "vision/podgroups/allreduce",
-            "4 GPUs in one rack, and the best that it may use, rack-1",
+            "racks fit",
         ),
-        ("part-too-big", "agents/podgroups/ray-head", "Cannot start because of ray-learner:"),
+        ("part-too-big", "agents/podgroups/ray-head", "PodGroup ray-learner:"),
         ("forgotten-gate", "speech/podgroups/finetune", "scheduling gate of Pod finetune-1"),
         ("slow-to-end", "prod/podgroups/chat-serving", "it waits for Pod batch/backfill-1 to end"),
     ],
@@ -156,7 +156,7 @@ def test_a_page_says_what_why_and_history_say(rejected: Api) -> None:
     (shape,) = told["shapes"]
     said = [
         told["verdict"],
-        f"Cannot start: {told['cause']['text']}",
+        f"Unschedulable: {told['findings'][0]['summary']} {told['cause']['text']}",
         told["summary"],
         told["note"],
         told["proofBy"],
@@ -269,7 +269,7 @@ def test_a_gang_that_has_finished_lacks_nothing(rejected: Api) -> None:
         body = rejected.get(f"{PODS}/{name}") | {"status": {"phase": "Succeeded"}}
         assert rejected.client.put(f"{PODS}/{name}/status", json=body).status_code == 200
     page = _page(rejected, f"/ui{GANG}")
-    assert "Finished: all 2 Pods succeeded" in page.text
+    assert "2 Pods succeeded" in page.text
     assert "Missing" not in page.text
 
 

@@ -40,8 +40,9 @@ def lines(*findings, level=1, **fields):
 
 
 def ours(*findings, **fields):
+    """Without the details, and without the line that names them."""
     every = [*lines(*findings, **fields), ""]
-    return every[: every.index("")]
+    return [each for each in every[: every.index("")] if not each.startswith("  More ")]
 
 
 QUOTA = finding(
@@ -54,23 +55,30 @@ QUOTA = finding(
 )
 
 
-def test_our_answer_comes_first_and_the_message_once_below():
+def test_the_causes_come_first_then_one_quote_then_three_remedies():
     room = finding(Effect.CLEARED, "there is room on the nodes for both", code="scheduling.room")
-    changes = (change("raise the quota to 12", commands=("kubectl patch …",)), change("wait for Job eval"))
-    scheduler = SchedulerVerdict(name="other", reason="", message=SAID.message, since="")
+    wait, short = change("wait for Job eval"), change("add a node", commands=("no",), remains="the quota")
+    changes = (change("raise the quota to 12", commands=("kubectl patch …",)), wait, wait, short, change("x"))
+    scheduler = SchedulerVerdict(name="other", reason="", message="0/3 nodes are available", since="")
     assert lines(QUOTA, room, would_help=changes, scheduler=scheduler) == [
         "Job team/train has not started: 2 of its 4 Pods cannot be created",
         "  Pods         4 wanted, 2 created, 2 bound, 2 running",
         "  Because      ResourceQuota cap allows 8 nvidia.com/gpu, and all are in use",
         "               4 by this job, 4 by Job eval",
         "  After that   there is room on the nodes for both",
+        "  Said by      job-controller, since 1970-01-01T00:00:00Z; ganger agrees",
+        "               exceeded quota: cap",
         "  Would help   raise the quota to 12 (tested)",
         "                 kubectl patch …",
         "               wait for Job eval (tested)",
-        "",
-        "  Said by      job-controller, since 1970-01-01T00:00:00Z; ganger agrees",
-        "               exceeded quota: cap",
+        "               add a node (not enough: the quota)",
+        "  More         --level 2 shows 1 more change that would help, and all details",
     ]
+
+
+def test_no_level_has_a_message_twice():
+    scheduler = SchedulerVerdict(name="other", reason="", message=SAID.message, since="")
+    assert "\n".join(lines(QUOTA, scheduler=scheduler, level=2)).count(SAID.message) == 1
 
 
 @pytest.mark.parametrize(
@@ -86,22 +94,22 @@ def test_it_says_what_is_known_of_help(fields, expected):
     assert ours(QUOTA, **fields)[-1] == f"  Would help   {expected}"
 
 
-def test_what_was_not_read_takes_the_last_line_if_the_cause_is_known():
+def test_how_to_save_what_was_not_read_is_on_level_2():
     unread = finding(Effect.UNKNOWN, "LimitRanges were not read", "save them", code="creation.notRead")
-    assert ours(QUOTA, unread)[-1] == "  Not checked  LimitRanges were not read"
-    assert "  Cannot tell  LimitRanges were not read: save them" in ours(QUOTA, unread, level=2)
+    assert "  Not checked  LimitRanges were not read" in ours(QUOTA, unread)
+    assert "  Not checked  LimitRanges were not read: save them" in ours(QUOTA, unread, level=2)
 
 
 def test_a_job_that_has_succeeded_or_is_deleted_says_so_once():
     done = finding(Effect.CLEARED, "it has succeeded", "it wants no Pods", code="controller.finished")
-    assert lines(done, started=True)[2] == "  Ended        it wants no Pods"
+    assert lines(done, started=True)[2] == "  Ended        it has succeeded: it wants no Pods"
     gone = finding(Effect.BLOCKS, "it is deleted", "it went at noon", code="controller.deleted")
     assert lines(gone, verdict=VerdictKind.DELETED)[0] == "Job team/train is deleted"
 
 
 def test_a_start_that_only_pods_show_is_marked():
     unknown = finding(Effect.UNKNOWN, "its size is not known", code="controller.ownerUnknown")
-    assert lines(unknown, started=True)[2].startswith("  Not checked  whether it wants more Pods")
+    assert lines(unknown, started=True)[2].startswith("  Not checked  its size is not known")
 
 
 def test_a_clause_with_a_colon_goes_on_in_the_next():
@@ -120,27 +128,36 @@ def test_a_job_that_has_started_takes_two_lines():
 def test_the_first_line_says_that_a_bound_pod_does_not_run_and_the_next_says_why(level):
     image = finding(Effect.BLOCKS, "it cannot start", "tiny:1 cannot be pulled", code="startup.image")
     assert lines(image, job=None, verdict=VerdictKind.SCHEDULED, level=level)[:2] == [
-        "Pod team/train-0 is Scheduled, but does not run",
-        "  Because      it cannot start: tiny:1 cannot be pulled",
+        "Pod team/train-0 is Scheduled, but does not run: it cannot start",
+        "  Because      tiny:1 cannot be pulled",
     ]
 
 
 TEXTS = st.lists(st.sampled_from(["a", "node", "x" * 40, "y" * 130]), min_size=1, max_size=30).map(" ".join)
 
 
+REMEDIES = st.builds(change, TEXTS, commands=st.lists(st.just("kubectl"), max_size=25).map(tuple))
+
+
 @settings(max_examples=40, deadline=None)
-@given(st.lists(st.lists(TEXTS, min_size=1, max_size=4), min_size=1, max_size=7), st.lists(TEXTS, max_size=5))
-def test_each_cause_has_a_line_of_the_twelve_and_level_2_cuts_nothing(causes, helps):
+@given(
+    st.lists(st.lists(TEXTS, min_size=1, max_size=4), min_size=1, max_size=7),
+    st.lists(TEXTS, max_size=2),
+    st.lists(REMEDIES, max_size=5),
+    st.booleans(),
+)
+def test_an_answer_has_24_lines_at_most_and_level_2_cuts_nothing(causes, doubts, remedies, is_cut_off):
     findings = [
-        finding(Effect.BLOCKS, "it waits", f"cause-{number} {first}", *more)
+        finding(Effect.BLOCKS, "it waits", f"cause-{number} {first}", *more, said=SAID)
         for number, (first, *more) in enumerate(causes)
     ]
-    fields = {"would_help": tuple(map(change, helps))}
-    short = ours(*findings, **fields)
-    assert len(short) <= 12
+    findings += (finding(Effect.UNKNOWN, "unknown", each) for each in doubts)
+    fields = {"would_help": tuple(remedies), "would_help_cut_off": is_cut_off}
+    short = lines(*findings, **fields)
+    assert len(short) <= 24
     assert max(map(len, short)) <= 100
-    wanted = ["Because", "Would help", "(tested)" if helps else "nothing"]
-    assert all(each in " ".join(short) for each in (*wanted, *(f"cause-{n}" for n in range(len(causes)))))
+    wanted = [SAID.message, *(f"cause-{number}" for number in range(min(len(causes), 5)))]
+    assert all(each in " ".join(short[:12]) for each in wanted)
     whole = "".join(ours(*findings, level=2, **fields)).replace(" ", "")
-    clauses = (clause for each in findings for clause in each.clauses)
-    assert all(text.replace(" ", "") in whole for text in (*helps, *clauses))
+    texts = (*(each.change for each in remedies), *(clause for each in findings for clause in each.clauses))
+    assert all(text.replace(" ", "") in whole for text in texts)

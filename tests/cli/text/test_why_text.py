@@ -166,7 +166,9 @@ def test_why(
     live: Live, golden: Golden, name: str, prepare: Callable[[Live], None], subject: str, level: int
 ) -> None:
     prepare(live)
-    golden(name, plain(render_why(live.why(subject), level=level)))
+    told = live.why(subject)
+    texts = (plain(render_why(told, level=each)) for each in ((1, 2) if level else (0,)))
+    golden(name, "\n".join(dict.fromkeys(texts)))
 
 
 @pytest.mark.parametrize(
@@ -193,7 +195,7 @@ def test_colour_is_on_top_of_the_same_text(live: Live) -> None:
     Console(file=out, highlight=False, soft_wrap=True, force_terminal=True, color_system="standard").print(
         told
     )
-    assert "\x1b[31mUnschedulable\x1b[0m" in out.getvalue()
+    assert "\x1b[31mis Unschedulable\x1b[0m" in out.getvalue()
     assert "\x1b" not in plain(told)
 
 

@@ -2,7 +2,6 @@
 
 import pytest
 
-from ganger.api.pages.headline import headline_of
 from ganger.cli.text.whatif import render_whatif
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import POD, POD_GROUP
@@ -10,6 +9,7 @@ from ganger.domain.kube.times import rfc3339
 from ganger.queries.lookup.made_by import made_by
 from ganger.queries.lookup.named_like import named_like
 from ganger.queries.times.moments import Moment
+from ganger.queries.why.answer.headline import headline_of
 from ganger.queries.why.question import why
 from ganger.replay.comparing.whatif import whatif
 from ganger.replay.exporting.retention import prune
@@ -112,7 +112,7 @@ def test_the_reason_is_from_before_the_deletion_began(record: Advising) -> None:
         assert answer.before is not None
         assert (answer.before.summary, answer.before.agrees) == (NO_CPU, True)
         assert "Pod/default/holder" in [each.object for each in answer.before.holders]
-        assert headline_of(answer).lead == "Could not start"
+        assert headline_of(answer).state == "is Deleted, and could not start"
 
 
 def test_each_cut_before_the_deletion_leaves_an_answer(record: Advising) -> None:

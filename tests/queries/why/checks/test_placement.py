@@ -136,7 +136,7 @@ def test_a_workload_in_a_worker_cluster_is_to_be_asked_about_there(has_job):
 def test_an_annotation_names_the_group_of_a_pod():
     told = answer(objects("kueue-group-annotation", GANGS), "Pod/default/train-0")
     assert told.findings[0].text.startswith("it has too few Pods: 2 of 3 Pods exist")
-    assert not any("2 of 3" in each.text for each in other_findings(told))
+    assert not any("2 of 3" in each.text for _, each in other_findings(told))
 
 
 def test_what_decides_and_is_not_read_is_named():

@@ -104,7 +104,7 @@ def test_the_wait_of_a_crashed_container_begins_at_its_restart_and_ends_with_tim
 def test_a_pod_keeps_its_exit_code_and_says_that_it_does_not_run(ganger):
     file = dump(*CASES["pull-hangs"]["items"])
     code, out, _ = ganger("why", "pod/train-wcrv4", "-n", "team-a", "-f", file)
-    assert (code, out.splitlines()[0]) == (0, "Pod team-a/train-wcrv4 is Scheduled, but does not run")
+    assert (code, out.partition(": ")[0]) == (0, "Pod team-a/train-wcrv4 is Scheduled, but does not run")
 
 
 def test_an_audit_log_without_statuses_cannot_tell(ganger):

@@ -1,0 +1,88 @@
+"""The few large numbers at the top of a page."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from ganger.api.pages.words import length_of_time, unit, with_gpus
+from ganger.domain.kube.readable_amounts import readable, scarce_first
+from ganger.domain.kube.times import parse_rfc3339, rfc3339
+from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.state.objects import TERMINAL_PHASES
+from ganger.domain.state.totals import Totals
+from ganger.queries.past.job_progress import JobProgress
+from ganger.queries.why.answer.explanation import Explanation
+
+
+class KeyFigure(NamedTuple):
+    """A large `number`, and what it is. That may end with a `time`."""
+
+    number: str
+    meaning: str
+    time: str = ""
+
+
+def figures_of_end(phases: Counter[str]) -> Iterator[KeyFigure]:
+    """How its Pods have ended, if all have. `phases` counts them."""
+    if phases.keys() <= set(TERMINAL_PHASES):
+        yield from (
+            KeyFigure(so_many(count, "Pod"), phase.lower()) for phase, count in sorted(phases.items())
+        )
+
+
+def size_of(progress: JobProgress) -> Sequence[str]:
+    """`128 Pods`, and what they request of the scarcest resource."""
+    asked = [with_gpus(f"{readable(name, amount)} {name}") for name, amount in progress.requests.items()]
+    return [so_many(progress.phases.total(), "Pod"), *asked[:1]]
+
+
+def figures_of_wait(answer: Explanation) -> Iterator[KeyFigure]:
+    """The numbers of an object that waits."""
+    if answer.waiting_since is None:
+        return
+    waited = parse_rfc3339(answer.at.time) - parse_rfc3339(answer.waiting_since)
+    yield KeyFigure(length_of_time(waited), "waiting, since", answer.waiting_since)
+    yield from _attempts(answer)
+    if answer.holders:
+        count = len(answer.holders) + answer.more_holders
+        what = unit(answer.holders[0].resource)
+        yield KeyFigure(
+            so_many(count, "job"), f"{number_of(count, 'holds', 'hold')} {what} that it could use"
+        )
+    if answer.overtaken_by:
+        count = len(answer.overtaken_by) + answer.more_overtakers
+        jobs = f"{count}+ jobs" if answer.overtakers_cut_off else so_many(count, "job")
+        yield KeyFigure(jobs, "came later and started first")
+
+
+def figures_of_run(answer: Explanation, progress: JobProgress, ended: int | None) -> Iterator[KeyFigure]:
+    """The numbers of an object that has started, and perhaps has `ended` (microseconds)."""
+    if progress.started is None:
+        return
+    yield KeyFigure(length_of_time(progress.waited), "waited, until", rfc3339(progress.started))
+    yield from _attempts(answer)
+    nodes = so_many(progress.nodes, "node")
+    if ended is not None:
+        yield KeyFigure(length_of_time(ended - progress.started), f"ran on {nodes}")
+    elif not progress.phases.keys() <= set(TERMINAL_PHASES):
+        yield KeyFigure(
+            length_of_time(parse_rfc3339(answer.at.time) - progress.started), f"on {nodes} so far"
+        )
+
+
+def figures_of_cluster(totals: Totals) -> Iterator[KeyFigure]:
+    """The numbers of a whole cluster."""
+    resource = min(totals.resources, key=scarce_first)
+    amounts = totals.resources[resource]
+    every = f"{readable(resource, amounts.allocatable)} {unit(resource)}"
+    yield KeyFigure(readable(resource, amounts.in_use), f"of {every} in use")
+    yield KeyFigure(readable(resource, amounts.waiting), f"{unit(resource)} requested and waiting")
+    yield KeyFigure(so_many(totals.pods_running, "Pod"), f"on nodes, {so_many(totals.gangs_running, 'gang')}")
+    yield KeyFigure(so_many(totals.pods_waiting, "Pod"), f"pending, {so_many(totals.gangs_waiting, 'gang')}")
+
+
+def _attempts(answer: Explanation) -> Iterator[KeyFigure]:
+    if answer.attempts:
+        yield KeyFigure(
+            str(answer.attempts), f"{number_of(answer.attempts, 'attempt', 'attempts')} to schedule it"
+        )

@@ -1,0 +1,58 @@
+"""The terminal, the page, the agent and an Event say the same."""
+
+import pytest
+
+from ganger.api.pages.words import with_gpus
+from ganger.cli.main import run
+from ganger.domain.findings.phrase import Audience
+from ganger.domain.kube.kinds import POD_GROUP
+from ganger.live.files import Tally, opened_source
+from ganger.live.following import follow
+from ganger.queries.why.answer.headline import headline_of
+from ganger.queries.why.because import because
+from ganger.queries.why.question import why
+from support.commands.agent import in_process
+from support.objects.build import group, node, pod
+from support.pages.html_pages import Page
+from support.paths import REPO
+from support.running.api_world import Api
+
+
+@pytest.mark.parametrize(
+    ("saved", "namespace", "kind", "name"),
+    [("native", "default", "podgroup", "llm"), ("kueue", "default", "job", "train")],
+)
+def test_all_views_have_one_headline_and_one_list_of_remedies(
+    api: Api, capsys: pytest.CaptureFixture[str], saved: str, namespace: str, kind: str, name: str
+) -> None:
+    file = REPO / "examples" / "clusters" / f"{saved}.json"
+    with in_process(file) as agent:
+        told = agent.ask("why", name=f"{kind}/{name}", namespace=namespace)
+    run(["why", f"{kind}/{name}", "-n", namespace, "-f", str(file), "--level", "2"])
+    terminal = capsys.readouterr().out
+    with opened_source(file, file.name, Tally()) as source:
+        follow(api.served.cluster, api.clock, [source])
+    page = Page(api.client.get(f"/ui/namespaces/{namespace}/{kind}s/{name}").text).text
+
+    assert terminal.splitlines()[0] == told["summary"]
+    state_and_summary = told["summary"].partition(f"/{name} ")[2].removeprefix("is ")
+    assert with_gpus(state_and_summary)[1:] in page
+    assert len(told["wouldHelp"]) > 1
+    words = [each for remedy in told["wouldHelp"] for each in (remedy["change"], *remedy.get("commands", ()))]
+    for view in (" ".join(terminal.split()), page):
+        helps = view[view.index("Would help") :]
+        places = [helps.index(each) for each in words]
+        assert places == sorted(places)
+        assert helps.count("(tested") == sum(each["proved"] for each in told["wouldHelp"])
+
+
+def test_an_event_has_the_headline_of_the_tenant(api: Api) -> None:
+    cluster, holder = api.served.cluster, pod("secret", gpu=4, node="n0")
+    holder["metadata"]["namespace"] = "other"
+    cluster.apply([node("n0", gpu=8), holder, group("g", 1), pod("a", gpu=8, group="g")])
+    api.settle()
+    headline = headline_of(why(cluster, POD_GROUP, "default/g", sees=Audience.tenant("default").sees))
+    event = because(cluster, "PodGroup/default/g", api.clock.now())
+    assert event == f"{headline.summary}: {'; '.join(headline.clauses)}"
+    assert "another namespace" in event
+    assert "secret" not in event
