@@ -229,7 +229,7 @@ def _refusal(page: TextLines, explanation: Explanation) -> None:
     said = "\n".join((explanation.summary, *(each.message for each in quotes_of(explanation))))
     for shape in _decisive(explanation):
         page.gap()
-        _shape(page, shape, said=said)
+        _shape(page, shape, said=said, fitted=len(explanation.fitted))
     if explanation.fitted or explanation.untried:
         page.gap()
         page.fact("Fit", _names(explanation.fitted))
@@ -256,7 +256,7 @@ def _names(names: tuple[str, ...]) -> str:
     return f"{len(names)}: {listed(names)}" if len(names) > 1 else listed(names)
 
 
-def _shape(page: TextLines, shape: Shape, *, said: str) -> None:
+def _shape(page: TextLines, shape: Shape, *, said: str, fitted: int) -> None:
     """The Pods of one shape. Their message is left out if its counts were `said` already."""
     where = f" in {shape.where}" if shape.where else ""
     if len(shape.pods) == 1:
@@ -275,6 +275,8 @@ def _shape(page: TextLines, shape: Shape, *, said: str) -> None:
         page.columns([headers, *map(_reason, shape.nodes)], align="><<<", indent=4)
     if shape.resources:
         page.gap()
+        if fitted:
+            page.line("    ", f"after room was taken for {so_many(fitted, 'other member')}:")
         heads = ["requested", "resource", "free on best node", f"free{where or ' in cluster'}"]
         if elsewhere := any(figures.free_elsewhere is not UNSET for figures in shape.resources):
             heads.append("free on nodes it may not use")
