@@ -9,9 +9,8 @@ from tempfile import TemporaryDirectory
 from ganger.cli.archives import kept, name_of
 from ganger.cli.console import Bar, note, progress
 from ganger.cli.errors import CannotDo
-from ganger.cli.exported_logs import first_line_of, import_exported
 from ganger.cli.files import counted
-from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedCluster, Settings
+from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedCluster
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.live.advising.unread_objects import LISTS
@@ -20,6 +19,7 @@ from ganger.live.following import follow
 from ganger.live.later_list import two_lists
 from ganger.queries.times.moments import Moment as LogMoment
 from ganger.store.engine import Store, open_store
+from ganger.store.files.compression import open_archive, read_lines
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import SMALL, Cluster
 from ganger.worker.listed_cluster import ListedCluster
@@ -47,17 +47,25 @@ def _paths(observed: ObservedCluster, opened: ExitStack) -> list[tuple[Path, Pat
 
 
 def _is_exported(path: Path) -> bool:
-    return path.is_file() and b'"format":"ganger-log"' in first_line_of(path)
+    if not path.is_file():
+        return False
+    with open_archive(path, "r") as source:
+        return b'"format":"ganger-log"' in source.readline(1024)
 
 
 def _imported(path: Path, opened: ExitStack) -> Cluster:
     """The cluster of an exported log, whose last event is its present."""
-    from ganger.cli.open_cluster import open_for_reading
+    from ganger.replay.exporting.validate_log import validate
+    from ganger.replay.replay import ArchivedLog
+    from ganger.store.engine import open_store
+    from ganger.store.files.importing import import_log
 
     folder = opened.enter_context(TemporaryDirectory(prefix="ganger-"))
-    settings = Settings(str(Path(folder, "exported.db")), DEFAULT_CLUSTER)
-    head = import_exported(settings, path)
-    cluster = opened.enter_context(open_for_reading(settings))
+    store = opened.enter_context(closing(open_store(str(Path(folder, "log.db")), create=True, durable=False)))
+    with progress("reading") as bar, open_archive(path, "r") as source:
+        validate(ArchivedLog(path), bar)
+        head = import_log(store, DEFAULT_CLUSTER, read_lines(source), progress=bar)
+    cluster = Cluster.open(store, DEFAULT_CLUSTER, clock=VirtualClock(0))
     cluster.clock = VirtualClock(cluster.state.at)
     note(f"read an exported log up to position {head.position}; it ends at {rfc3339(cluster.state.at)}")
     return cluster

@@ -55,7 +55,7 @@ def main() -> int:
         (
             "Why was the gang that waited longest rejected at first?",
             NOT_PLACED,
-            ("why", kind, name, "--at", at_first),
+            ("why", kind, name, "--at", at_first, "--level", "2"),
         ),
         ("What happened to it then?", HELD, ("history", kind, name, "--since", at_first, "--limit", "10")),
         ("Is the event log intact?", HELD, ("log", "verify")),

@@ -75,7 +75,7 @@ def test_a_gang_which_waits_for_its_volume_has_not_started(api: Api) -> None:
         )
         assert "waits for broken.example.com to make a volume for PersistentVolumeClaim x" in answer["note"]
         page = api.client.get(f"/ui{path}").text
-        assert "Decided, waiting for its volumes or devices" in page
+        assert "WaitingOnBinding:" in page
         assert not [text for text in ("1 running", "runs 1", "so far") if text in page]
     table = api.client.get(
         "/apis/scheduling.k8s.io/v1beta1/podgroups",
@@ -93,7 +93,7 @@ def test_a_preemption_without_victims_is_told_as_a_refusal(
     file = STORAGE / "conformance" / "volumes" / "gang-preempts-for-read-write-once-pod.yaml"
     run_scenario(sqlite_store, read_scenario(file), "default")
     monkeypatch.setenv("GANGER_STORE", str(sqlite_store.engine.url.database))
-    text = Ganger(capsys, monkeypatch)("why", "podgroup/crew").out
+    text = Ganger(capsys, monkeypatch)("why", "podgroup/crew", "--level", "2").out
     assert "Because" in text
     assert "until its victims" not in text
-    assert "Unschedulable:" in api.client.get("/ui/namespaces/default/podgroups/crew").text
+    assert "WaitingOnPreemption:" in api.client.get("/ui/namespaces/default/podgroups/crew").text

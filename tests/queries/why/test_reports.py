@@ -13,7 +13,7 @@ from support.paths import REPO
 from support.questions.asking import REPORTS
 
 HEADLINES = {
-    "taint": "scheduling.resources",
+    "taint": "scheduling.taints",
     "fragmented": "scheduling.resources",
     "quota-half-created": "creation.quotaExceeded",
     "suspended": "controller.suspended",
@@ -23,7 +23,7 @@ HEADLINES = {
     "two-half-started": "scheduling.deadlock",
 }
 SAID_TWICE = {
-    "absent-scheduler": "Cannot tell",
+    "absent-scheduler": "no node yet",
     "gpus-unhealthy": "0 free",
     "kubelet-rejects": "not enough",
     "limitrange": "it is invalid",
