@@ -1,5 +1,6 @@
 """--server: the same answers from a running server as from the store."""
 
+import re
 import threading
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
@@ -379,4 +380,5 @@ def test_the_story_and_the_list_of_jobs_are_the_same(ganger, server, words):
     local = ganger(*words.split())
     remote = ganger(*words.split(), "--server", server)
     assert local.code < 2
-    assert (remote.code, remote.out) == (local.code, local.out)
+    age = re.compile(r"(?<=JOB) +| +\d+[smhdy]\w*(?=  )")  # the server has a clock of its own
+    assert (remote.code, age.sub(" ", remote.out)) == (local.code, age.sub(" ", local.out))
