@@ -116,8 +116,8 @@ class HelpTrials:
         cluster = self._help.cluster
         told, remedies = self._help.why(question, unwanted)
         subject = f"{told.object.kind}/{question.key}"
-        shown = remedies_of(told)
-        named = zip(change_names(shown), shown, strict=True)
+        listed = remedies_of(told)
+        named = zip(change_names(listed), listed, strict=True)
         made = {
             (each.kind, each.subjects, each.after): each for each in remedies if each.proved and each.edits
         }
