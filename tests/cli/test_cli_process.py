@@ -13,9 +13,11 @@ import pytest
 import yaml
 
 from support.commands.cli_world import SETTINGS, Ganger, MemoryCluster
+from support.commands.forking import Forked, python
 from support.objects.build import Manifest, node, pod
 
-PYTHON = [sys.executable, "-c", "from ganger.cli.main import main; main()"]
+MAIN = ["-c", "from ganger.cli.main import main; main()"]
+PYTHON = [sys.executable, *MAIN]
 ROOT = Path(__file__).resolve().parents[2]
 LONG = 60
 
@@ -25,9 +27,9 @@ def environment(**more: str) -> dict[str, str]:
     return kept | {"PYTHONPATH": str(ROOT), "TERM": "xterm-256color", "COLUMNS": "200"} | more
 
 
-def call(*words: str, stdin: str = "", **more: str) -> subprocess.CompletedProcess[str]:
+def call(*words: str, stdin: str = "", forked: bool = True, **more: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [*PYTHON, *words],
+        [*python(), *MAIN, *words] if forked else [*PYTHON, *words],
         input=stdin,
         capture_output=True,
         text=True,
@@ -40,7 +42,7 @@ def call(*words: str, stdin: str = "", **more: str) -> subprocess.CompletedProce
 def on_a_terminal(*words: str, **more: str) -> str:
     """What a terminal gets on standard output and error."""
     primary, secondary = pty.openpty()
-    process = subprocess.Popen([*PYTHON, *words], stdout=secondary, stderr=secondary, env=environment(**more))
+    process = Forked([*MAIN, *words], stdout=secondary, stderr=secondary, env=environment(**more))
     os.close(secondary)
     shown = b""
     try:
@@ -76,7 +78,7 @@ def written(*manifests: Manifest) -> str:
     ],
 )
 def test_exit_codes_and_streams(book: MemoryCluster, words: list[str], code: int, out: str, err: str) -> None:
-    done = call(*words)
+    done = call(*words, forked=False)
 
     assert done.returncode == code
     assert done.stdout.startswith(out)
@@ -87,7 +89,7 @@ def test_exit_codes_and_streams(book: MemoryCluster, words: list[str], code: int
 
 def test_a_locale_without_the_letters_is_no_failure(book: MemoryCluster) -> None:
     book.apply(node("n9") | {"metadata": {"name": "n9", "annotations": {"note": "größe 🙂"}}})
-    shown = call("get", "node", "n9", "-o", "json", PYTHONIOENCODING="ascii")
+    shown = call("get", "node", "n9", "-o", "json", forked=False, PYTHONIOENCODING="ascii")
 
     assert (shown.returncode, shown.stderr) == (0, "")
     assert json.loads(shown.stdout)["metadata"]["annotations"]["note"] == "größe 🙂"

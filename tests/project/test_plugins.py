@@ -1,6 +1,6 @@
 """CI does not let a test of PostgreSQL or in a browser be skipped; at one's own desk it may be.
 
-CI also runs every case of a test that is marked `sampled`.
+CI also runs every case of a test that is marked `sampled`. A test that starts a process needs a marker.
 """
 
 import os
@@ -29,6 +29,15 @@ def test_few(number): ...
 
 @pytest.mark.parametrize("number", range(2))
 def test_all(number): ...
+"""
+STARTING = """
+import pytest
+from subprocess import run
+
+@pytest.mark.processes
+def test_marked(): run(["true"])
+
+def test_unmarked(): run(["true"])
 """
 
 
@@ -68,3 +77,10 @@ def test_only_a_plain_run_outside_ci_is_sampled(
     ci: str, words: tuple[str, ...], expected: str, tmp_path: Path
 ) -> None:
     assert expected in _pytest(tmp_path, SAMPLED, ci, *words).stdout
+
+
+def test_a_process_needs_its_marker(tmp_path: Path, request: pytest.FixtureRequest) -> None:
+    assert request.node.get_closest_marker("processes"), "this test has it by rule"
+    told = _pytest(tmp_path, STARTING, "", "-p", "support.suite.processes").stdout
+    assert "1 failed, 1 passed" in told
+    assert "@pytest.mark.processes is missing: ['true']" in told

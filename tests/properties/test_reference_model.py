@@ -307,22 +307,25 @@ class Scenario:
             assert any(row["contains"] in text for text in texts), texts
 
 
+def steps_of(path: Path) -> list[Manifest]:
+    return yaml.load(path.read_text(), LOADER)["steps"]
+
+
 @cache
 def scenarios() -> list[Any]:
     """All that an API server would not refuse."""
-    rows = []
     folders = (TESTS / "cases", TESTS / "conformance", TESTS / "histories")
-    for path in sorted(path for folder in folders for path in folder.rglob("*.yaml")):
-        steps = yaml.load(path.read_text(), LOADER)["steps"]
-        if not any("refuse" in step for step in steps):
-            rows.append(pytest.param(steps, id=f"{path.parent.name}/{path.stem}"))
-    return rows
+    return [
+        pytest.param(path, id=f"{path.parent.name}/{path.stem}")
+        for path in sorted(path for folder in folders for path in folder.rglob("*.yaml"))
+        if "refuse" not in path.read_text() or not any("refuse" in step for step in steps_of(path))
+    ]
 
 
 @pytest.mark.sampled(every=5)
-@pytest.mark.parametrize("steps", scenarios())
-def test_the_scenario_ends_as_in_kubernetes(steps: list[Manifest]) -> None:
-    Scenario().run(steps)
+@pytest.mark.parametrize("path", scenarios())
+def test_the_scenario_ends_as_in_kubernetes(path: Path) -> None:
+    Scenario().run(steps_of(path))
 
 
 def test_most_scenarios_are_run() -> None:

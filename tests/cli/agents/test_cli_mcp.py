@@ -18,6 +18,7 @@ from ganger.domain.kube.kinds import NODE
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
 from support.commands.agent import in_process, over_stdio
+from support.commands.forking import Forked
 from support.commands.record_process import RecordProcess
 from support.commands.serving import GANGER, serving
 from support.objects.build import group, node, pod
@@ -202,7 +203,7 @@ def test_it_ends_with_its_input_or_a_signal_and_leaves_no_file(folder, number, c
     }
     words = [GANGER, "mcp", "-f", LENT.with_name("audit.jsonl")]
     pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-    with subprocess.Popen(words, env={**os.environ, "TMPDIR": str(folder)}, text=True, **pipes) as process:
+    with Forked(words, env={**os.environ, "TMPDIR": str(folder)}, text=True, **pipes) as process:
         print(
             json.dumps({"jsonrpc": "2.0", "id": 1, "method": "initialize", "params": client}),
             file=process.stdin,

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.replay.simulating.scenarios import Scenario, find_scenarios, run_scenario
+from ganger.replay.simulating.scenarios import find_scenarios, read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from support.paths import TESTS
 
@@ -16,7 +16,7 @@ def _path(scenario: Path) -> str:
     return scenario.relative_to(TESTS).as_posix()
 
 
-SCENARIOS = [pytest.param(scenario, id=_path(scenario.path)) for scenario in find_scenarios(FOLDERS)]
+FILES = [path for folder in FOLDERS for path in sorted(folder.rglob("*.yaml"))]
 
 
 @pytest.fixture(scope="module")
@@ -28,13 +28,11 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Store]:
 
 
 @pytest.mark.sampled(every=5)
-@pytest.mark.parametrize("scenario", SCENARIOS)
-def test_scenario(store: Store, scenario: Scenario) -> None:
-    report = run_scenario(store, scenario, _path(scenario.path))
+@pytest.mark.parametrize("path", FILES, ids=_path)
+def test_scenario(store: Store, path: Path) -> None:
+    report = run_scenario(store, read_scenario(path), _path(path))
     assert report.faults == []
 
 
 def test_every_scenario_is_found() -> None:
-    assert {param.id for param in SCENARIOS} == {
-        _path(path) for folder in FOLDERS for path in folder.rglob("*.yaml")
-    }
+    assert [scenario.path for scenario in find_scenarios(FOLDERS)] == FILES

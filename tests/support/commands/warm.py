@@ -12,18 +12,19 @@ import threading
 from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
+from pkgutil import walk_packages
 
 
 def import_ganger() -> None:
     gc.disable()
     os.environ["OPENBLAS_NUM_THREADS"] = "1"  # a fork has no other thread
+    import ganger
     from ganger.api.routers import kube_events, objects
-    from ganger.cli.main import COMMANDS, ganger
 
-    with ganger.make_context("ganger", ["version"]) as context:
-        for name in COMMANDS:
-            ganger.get_command(context, name)
-    for name in ("ganger.api.app", "alembic.command", "psycopg", "uvicorn"):
+    for folder in ("api", "cli", "domain", "live", "queries", "replay", "store", "worker"):
+        for module in walk_packages([f"{ganger.__path__[0]}/{folder}"], f"ganger.{folder}."):
+            import_module(module.name)
+    for name in ("alembic.command", "psycopg", "uvicorn"):
         import_module(name)
     objects.routers()
     kube_events.routers()
