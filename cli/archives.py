@@ -63,3 +63,11 @@ def naming(file: Path) -> Iterator[None]:
 def name_of(file: Path) -> str:
     """The name of `file` in messages."""
     return "standard input" if file == STANDARD else str(file)
+
+
+def first_line_of(path: Path) -> bytes:
+    """The beginning of a file, which shows whether it is a log of ganger's own."""
+    from ganger.store.files.compression import open_archive
+
+    with open_archive(path, "r") as source:
+        return source.readline(1024)

@@ -10,16 +10,6 @@ from ganger.cli.settings import Settings
 if TYPE_CHECKING:
     from ganger.store.chain import Head
 
-_HEADER = 1024
-
-
-def first_line_of(path: Path) -> bytes:
-    """The beginning of a file, which shows whether it is a log of ganger's own."""
-    from ganger.store.files.compression import open_archive
-
-    with open_archive(path, "r") as source:
-        return source.readline(_HEADER)
-
 
 def check_empty(settings: Settings) -> None:
     """Raise StreamNotEmpty before a long file is read."""

@@ -6,7 +6,7 @@ from contextlib import ExitStack, closing, contextmanager, nullcontext
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from ganger.cli.archives import kept, name_of
+from ganger.cli.archives import first_line_of, kept, name_of
 from ganger.cli.console import Bar, note, progress
 from ganger.cli.errors import CannotDo
 from ganger.cli.files import counted
@@ -24,6 +24,7 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import SMALL, Cluster
 from ganger.worker.listed_cluster import ListedCluster
 
+_EXPORT = b'"format":"ganger-log"'
 _MOST_UNREAD = 5
 _QUICK = 1 << 20
 """Bytes of a file that is read without a progress bar."""
@@ -35,7 +36,9 @@ def open_observed(observed: ObservedCluster) -> Iterator[Cluster]:
     clock = VirtualClock(0)
     with ExitStack() as opened:
         paths = _paths(observed, opened)
-        exported = next((file for file, path in paths if _is_exported(path)), None)
+        exported = next(
+            (file for file, path in paths if path.is_file() and _EXPORT in first_line_of(path)), None
+        )
         if exported is not None and len(paths) > 1:
             raise CannotDo(f"{name_of(exported)} is an exported log: give it alone")
         yield _filled(observed, paths, clock, opened) if exported is None else _imported(paths[0][1], opened)
@@ -44,13 +47,6 @@ def open_observed(observed: ObservedCluster) -> Iterator[Cluster]:
 def _paths(observed: ObservedCluster, opened: ExitStack) -> list[tuple[Path, Path]]:
     """Each file, and where its content is."""
     return [(file, opened.enter_context(kept(file, folders=True))) for file in observed.files]
-
-
-def _is_exported(path: Path) -> bool:
-    if not path.is_file():
-        return False
-    with open_archive(path, "r") as source:
-        return b'"format":"ganger-log"' in source.readline(1024)
 
 
 def _imported(path: Path, opened: ExitStack) -> Cluster:

@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING, BinaryIO
 
 import click
 
+from ganger.cli.archives import first_line_of
 from ganger.cli.console import note, progress
 from ganger.cli.errors import CannotDo
-from ganger.cli.exported_logs import check_empty, first_line_of, import_exported
+from ganger.cli.exported_logs import check_empty, import_exported
 from ganger.cli.moments import AgeOrMoment, MomentText, moment_of
 from ganger.cli.options import STANDARD
 from ganger.cli.settings import Settings, pass_settings

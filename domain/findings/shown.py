@@ -40,7 +40,7 @@ class ShownFinding(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def details(self) -> str:
         """`text` without the summary, unless that is all."""
-        return sentence_of("", self.clauses) or self.summary
+        return self.text.removeprefix(f"{self.summary}: ")
 
 
 class JobCounts(msgspec.Struct, frozen=True, kw_only=True):
@@ -87,13 +87,6 @@ def shown_finding(finding: Finding, audience: Audience) -> ShownFinding:
         agrees=finding.agrees,
         repeats=bool(finding.repeats),
     )
-
-
-def sentence_of(summary: str, clauses: tuple[str, ...]) -> str:
-    """One line. A clause that ends with a colon goes on in the next."""
-    gaps = (" " if clause.endswith(":") else "; " for clause in clauses)
-    row = "".join(clause + gap for clause, gap in zip(clauses, gaps, strict=True)).removesuffix("; ")
-    return ": ".join(filter(None, (summary, row)))
 
 
 def _shown_quote(said: Quoted) -> ShownQuote:

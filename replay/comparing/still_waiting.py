@@ -9,7 +9,7 @@ from ganger.domain.explaining.explain import explain
 from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.findings.shown import sentence_of
+from ganger.domain.findings.shown import shown_finding
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.queries.why.checks.runner import findings_of
 from ganger.replay.comparing.kueue_turns import case_in
@@ -134,7 +134,6 @@ class WaitingJobs:
             if first is None:
                 self._causes[entity] = _Cause(self._verdict(entity), None, None)
             else:
-                text = Audience(ref.namespace).text
-                because = sentence_of("", tuple(map(text, first.clauses))) or text(first.summary)
+                because = shown_finding(first, Audience(ref.namespace)).details
                 self._causes[entity] = _Cause(first.code, first.resource, because)
         return self._causes[entity]

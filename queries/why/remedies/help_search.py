@@ -12,19 +12,10 @@ from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.log.events import PodAssumed, PodBound
 from ganger.domain.state.objects import Pod
-from ganger.domain.state.state import State
 from ganger.live.jobs.owners import owner_of
 from ganger.queries.why.trial.deadlines import interrupted_by
 from ganger.queries.why.trial.trial import Trial
-from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import SystemClass, as_stored, visible_of
-
-
-def help_for(
-    cluster: Cluster, state: State, kind: str, key: str, *, now: int, budget: SearchBudget
-) -> HelpfulChanges:
-    """Changes that would start the object, which waits in `state` of `cluster` at `now`, within `budget`."""
-    return help_on(Trial(cluster, state, now), kind, key, budget)
 
 
 def help_on(

@@ -11,23 +11,21 @@ from typing import Any
 from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.changes import together
-from ganger.domain.counterfactuals.deletions import deletion_of
-from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.live.creation.as_created import as_created
-from ganger.live.jobs.reader import FieldPath, PodRole
+from ganger.live.jobs.reader import PodRole
 from ganger.live.jobs.viewing import view_of
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
+from ganger.queries.why.case.job_edits import deleting, in_templates
 from ganger.queries.why.case.job_size import (
     LOWER_MINIMUM,
     can_lower_group,
     fewer_pods,
-    field_at,
     lower_own_minimum,
     then_delete,
 )
@@ -100,19 +98,11 @@ class _UsersObjects:
         state = self._case.state
         records = (record_of(state, *subject.split("/", 1)) for subject in change.subjects)
         jobs = _jobs_of(self._case, (each for each in records if isinstance(each, Pod | Group)))
-        edits, commands = list(change.edits), []
-        for ref in jobs:
-            job = view_of(state, self._case.manifests_at, ref)
-            declared = job.parts[0].declared if job.parts and job.parts[0].manifest is not None else None
-            if declared is not None:
-                edits.append(DeleteObject(declared.name, ref.key))
-                commands.append(kubectl_delete(ref, group=declared.kind.group))
-            elif ref.kind == POD.name:
-                commands.append(kubectl_delete(ref))
-        if len(commands) < len(jobs):
-            is_bare = all(ref.kind in SCHEDULED_KINDS for ref in jobs)  # else its Pods would be made again
-            commands = list(commands_for(self._case, change.edits)) if is_bare else []
-        return replace(deletion_of(jobs, edits), commands=tuple(commands))
+        remedy = deleting([view_of(state, self._case.manifests_at, ref) for ref in jobs], change.edits)
+        is_bare = all(ref.kind in SCHEDULED_KINDS for ref in jobs)  # else its Pods would be made again
+        if remedy.commands or not is_bare:
+            return remedy
+        return replace(remedy, commands=commands_for(self._case, change.edits))
 
     # The job itself
 
@@ -122,16 +112,10 @@ class _UsersObjects:
         roles = self._roles_of(change.pods)
         groups = [each for edit in of_pods if isinstance(edit, RecreateObjects) for each in edit.others]
         edits = change.edits
-        is_editable = roles and all(role.path for role in roles)
-        if (
-            top
-            and top.declared
-            and is_editable
-            and not any(self._is_users("/".join(each)) for each in groups)
-        ):
-            rewrite = partial(self._rewrite_templates, [role.path for role in roles], of_pods[0].rewrite)
-            others = (edit for edit in edits if not isinstance(edit, ChangeObject | RecreateObjects))
-            edits = (*others, ChangeObject(top.declared.name, ref.key, rewrite))
+        if top is not None and not any(self._is_users("/".join(each)) for each in groups):
+            rewrite = partial(self._rewrite_template, of_pods[0].rewrite)
+            if of_job := in_templates(top, [role.path for role in roles], rewrite):
+                edits = (*(edit for edit in edits if edit not in of_pods), *of_job)
         name = f" {roles[0].name}" if len(roles) == 1 < len(self._roles) else ""
         what = "Pods" if ref.kind == POD_GROUP else f"template{name}"
         phrase = (change.phrase[0], f" the {what} of ", ref, *then_delete(self._case, is_template=True))
@@ -155,12 +139,10 @@ class _UsersObjects:
             container["resources"] = {**resources, "requests": requests}
         return spec
 
-    def _rewrite_templates(self, paths: Sequence[FieldPath], rewrite: Rewrite, job: Manifest) -> None:
-        for path in dict.fromkeys(paths):
-            template = field_at(job, path)
-            pod = {"kind": POD.name, "metadata": {}, "spec": self._completed(template)}
-            rewrite(pod)
-            template["spec"] = pod["spec"]
+    def _rewrite_template(self, rewrite: Rewrite, template: Manifest) -> None:
+        pod = {"kind": POD.name, "metadata": {}, "spec": self._completed(template)}
+        rewrite(pod)
+        template["spec"] = pod["spec"]
 
 
 def _keys_in(edit: Edit) -> Iterator[str]:

@@ -30,7 +30,7 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
     ended = _ended(case, remedy)
     is_forced = "delete" in remedy.kind.split("+")  # else it waits until they end by themselves
     stopped = [pod for pod in ended if is_forced or pod.key in remedy.evicts]
-    rooms = _rooms(case, remedy, stopped)
+    rooms = _rooms(case, remedy, stopped if is_forced else ())  # a preemptor takes the room itself
     if not ended and not rooms:
         return remedy
     own = case.ref if case.record is None else job_of(case.cluster, case.state, case.record)

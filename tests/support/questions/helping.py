@@ -2,8 +2,9 @@
 
 from ganger.domain.counterfactuals.goal import goal_for
 from ganger.domain.findings.finding import Remedy
+from ganger.queries.why.remedies.help_search import help_on
 from ganger.queries.why.trial.editing import make
-from ganger.queries.why.trial.trial import LONGEST
+from ganger.queries.why.trial.trial import LONGEST, Trial
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -23,3 +24,8 @@ def starts(cluster: Cluster, clock: VirtualClock, kind: str, key: str, proved: R
                 return False
             clock.advance_to(due)
     return True
+
+
+def help_for(cluster, state, kind, key, *, now, budget):
+    """The changes that the search finds for the object, which waits in `state`."""
+    return help_on(Trial(cluster, state, now), kind, key, budget)

@@ -2,17 +2,16 @@
 
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from functools import reduce
-from operator import getitem
 from typing import Any, Final, NamedTuple
 
-from ganger.domain.findings.edits import ChangeObject, DeleteObject, Manifest
+from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.wording import of_its
 from ganger.live.creation.missing_pods import Creation, MissingPods, creation_of, spare_of
 from ganger.live.creation.refusals import CreationRefusal
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.job_edits import in_templates
 from ganger.queries.why.checks.check import Check
 
 _MOST_CLAUSES: Final = 4
@@ -118,15 +117,7 @@ def knows_templates(case: Case) -> bool:
 def resubmit(case: Case, how: str, change: Callable[[dict[str, Any]], object] | None = None) -> Remedy:
     """Submit the job again, since few kinds let a template be changed. `change` edits each spec in place."""
     part, paths = case.job.parts[0], [pods.role.path for pods in to_create(case).pods]
-
-    def rewrite(manifest: Manifest) -> None:
-        assert change is not None
-        for path in paths:
-            template: Any = reduce(getitem, path, manifest)  # type: ignore[arg-type]
-            change(template["spec"])
-
-    can_test = change is not None and paths and all(paths)
-    edits = (ChangeObject(part.declared.name, part.ref.key, rewrite),) if can_test and part.declared else ()
+    edits = () if change is None else in_templates(part, paths, lambda template: change(template["spec"]))
     phrase = ("submit ", part.ref, f" {how}")
     return Remedy(kind="changeTemplate", phrase=phrase, edits=edits, subjects=(part.ref.subject,))
 

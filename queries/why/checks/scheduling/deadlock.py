@@ -9,8 +9,9 @@ from dataclasses import replace
 from typing import Final
 from weakref import WeakKeyDictionary
 
-from ganger.domain.findings.commands import kubectl_delete
-from ganger.domain.findings.edits import DeleteObject, Edit
+from msgspec import structs
+
+from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import few_of
 from ganger.domain.kube.readable_amounts import readable, scarce_first
@@ -21,6 +22,7 @@ from ganger.domain.state.state import State
 from ganger.live.jobs.view import JobView
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.job_edits import deleting
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.pod_faults import advice, pods_needed
 from ganger.queries.why.checks.scheduling.autoscaler import scale_up_answers
@@ -164,26 +166,9 @@ def _amount(resource: str, pods: Sequence[Pod]) -> str:
 
 
 def _deletion(victims: Sequence[JobView]) -> Remedy:
-    edits: list[Edit] = []
-    commands = []
-    for job in victims:
-        top = job.parts[0] if job.parts else None
-        if top is not None and top.declared is not None and top.manifest is not None:
-            edits.append(DeleteObject(top.declared.name, top.ref.key))
-            commands.append(kubectl_delete(top.ref, group=top.declared.kind.group))
-        else:
-            edits += (DeleteObject("Pod", pod.key) for pod in job.pods)
-    return Remedy(
-        kind="delete",
-        phrase=(
-            "delete ",
-            *few_of((job.ref,) for job in victims),
-            ", and submit again when this job has ended",
-        ),
-        edits=tuple(edits),
-        subjects=tuple(job.ref.subject for job in victims),
-        commands=tuple(commands) if len(commands) == len(victims) else (),
-    )
+    unread = (job for job in victims if not job.parts or job.parts[0].manifest is None)
+    remedy = deleting(victims, (DeleteObject("Pod", pod.key) for job in unread for pod in job.pods))
+    return structs.replace(remedy, phrase=(*remedy.phrase, ", and submit again when this job has ended"))
 
 
 CHECK = Deadlock()

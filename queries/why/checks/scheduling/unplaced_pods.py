@@ -1,13 +1,14 @@
 """The Pods of a job that still need a node, also those that do not exist yet, and changes of their spec."""
 
 from collections.abc import Iterator, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from ganger.domain.findings.edits import ChangeObject, Edit, Manifest, RecreateObjects, Rewrite
+from ganger.domain.findings.edits import Edit, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Effect, Remedy
 from ganger.domain.kube.wording import number_of
 from ganger.domain.state.objects import Pod
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.job_edits import in_templates
 
 
 class UnplacedPods(NamedTuple):
@@ -48,16 +49,7 @@ def with_other_spec(case: Case, kind: str, change: str, pods: Sequence[Pod], rew
             kind=kind, phrase=(f"recreate the {number_of(len(pods), 'Pod', 'Pods')} {change}",), edits=edits
         )
     paths = [role.path for role in top.facts.roles] if top.facts else []
-
-    def rewrite_templates(manifest: Manifest) -> None:
-        for path in paths:
-            template: Any = manifest
-            for step in path:
-                template = template[step]
-            rewrite(template.get("spec") or {})
-
-    if top.declared is not None and paths and all(paths):
-        edits = (ChangeObject(top.declared.name, top.ref.key, rewrite_templates),)
+    edits = in_templates(top, paths, lambda template: rewrite(template.get("spec") or {}))
     return Remedy(
         kind=kind, phrase=("submit ", top.ref, f" {change}"), edits=edits, subjects=(top.ref.subject,)
     )

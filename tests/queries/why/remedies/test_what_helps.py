@@ -13,13 +13,12 @@ from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import kind_named
 from ganger.queries.times.moments import Moment
 from ganger.queries.why.kept_help import HelpQuestion, KeptHelp, change_names
-from ganger.queries.why.remedies.help_search import help_for
 from ganger.replay.comparing.tried_help import HelpTrials
 from ganger.store.engine import Store, open_store
 from support.objects.build import Manifest, composite, group, node, pod
 from support.objects.strategies import priority_class
 from support.objects.trees import leaf, within
-from support.questions.helping import starts
+from support.questions.helping import help_for, starts
 from support.running.live_cluster import Live
 from support.suite.rounds import rounds
 

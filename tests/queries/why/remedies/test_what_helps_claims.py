@@ -9,14 +9,13 @@ import pytest
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import KINDS, PRIORITY_CLASS, RESOURCE_CLAIM_TEMPLATE
-from ganger.queries.why.remedies.help_search import help_for
 from ganger.store.engine import Store, open_store
 from ganger.testing.manifests import Manifest, group, node, pod
 from support.objects.claiming import CLASSES, OWN_GPU, SLOW_DEVICE, using
 from support.objects.devices import DRIVER, claim, device, gpus, model_is, pool, request, resource
 from support.objects.volumes import claim as volume_claim
 from support.objects.volumes import disk, gang, host, limit, user
-from support.questions.helping import starts
+from support.questions.helping import help_for, starts
 from support.running.live_cluster import Live
 from support.running.observed import added, observed
 

@@ -7,13 +7,12 @@ import pytest
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.phrase import Audience
-from ganger.queries.why.remedies.help_search import help_for
 from ganger.replay.simulating.scenarios import Scenario, read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.paths import TESTS
-from support.questions.helping import starts
+from support.questions.helping import help_for, starts
 from support.suite.rounds import sample
 
 FILES = sorted(path for folder in ("cases", "conformance") for path in (TESTS / folder).rglob("*.yaml"))
