@@ -5,7 +5,7 @@ import pytest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.state import State
 from ganger.queries.overview import unstarted_jobs
-from ganger.queries.why.checks import equal_jobs
+from ganger.queries.why import equal_jobs
 from ganger.queries.why.question import why_job
 from support.objects.build import group, node, pod
 from support.running.observed import added, observed, refused
