@@ -1,7 +1,7 @@
 """What the queues of Volcano and KAI have in common: a tree, in which the Pods on nodes use the quota."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from types import MappingProxyType
 from typing import Final, NamedTuple, TypeAlias
@@ -80,6 +80,16 @@ class GangQueues:
             found[above] = self.queues[above]
             above = found[above].parent
         return list(found.values())
+
+    def since(self, before: "GangQueues") -> "GangQueues":
+        """These queues of a copy of `before`. No scheduler writes their status there, so it is worked out."""
+        queues = dict(self.queues)
+        for name, queue in self.queues.items():
+            if queue.reported:
+                now, then = (summed(gang.allocated for gang in each.below(name)) for each in (self, before))
+                use = {key: was - then.get(key, 0) + now.get(key, 0) for key, was in queue.reported.items()}
+                queues[name] = queue._replace(reported=use)
+        return replace(self, queues=queues)
 
     def children(self, name: str) -> list[str]:
         return sorted(each.name for each in self.queues.values() if each.parent == name)

@@ -93,6 +93,9 @@ class JobReader(ABC):
     rolls_out: ClassVar[bool] = False
     """Whether its controller replaces the Pods that run when its template changes."""
 
+    keeps_its_size: ClassVar[bool] = False
+    """Whether a change of its number of Pods is refused or ignored, once it is submitted."""
+
     in_the_way: ClassVar[str] = ""
     """What its user must delete before a change of its template starts it."""
 

@@ -32,6 +32,7 @@ class JobSetReader(JobReader):
         ),
     )
     controller = "jobset-controller"
+    keeps_its_size = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = sections_of(manifest)

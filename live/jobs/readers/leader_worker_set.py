@@ -32,6 +32,7 @@ class LeaderWorkerSetReader(JobReader):
         ),
     )
     controller = "lws-controller"
+    rolls_out = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, _ = sections_of(manifest)

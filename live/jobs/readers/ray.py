@@ -58,6 +58,7 @@ class RayJobReader(JobReader):
         ),
     )
     controller = "kuberay-operator"
+    keeps_its_size = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         """A RayJob that selects a cluster of others has no role."""

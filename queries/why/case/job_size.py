@@ -49,19 +49,20 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
         if size < 1 or fields[name] < role.number:
             return None
         whose = f"{role.name} in " if len(roles) > 1 else ""
+        patch = kubectl_set(top.ref, (*holder, name), size, group=top.declared.kind.group)
         return Remedy(
             kind=LOWER_MINIMUM,
             phrase=(
                 f"lower {name} of {whose}",
                 top.ref,
                 f" from {fields[name]} to {size}",
-                *then_delete(case, is_template=False),
+                *further_step(case, is_template=False),
             ),
             edits=(ChangeObject(top.declared.name, top.ref.key, partial(_set, holder, name, size)),),
             subjects=(top.ref.subject,),
             before=str(fields[name]),
             after=str(size),
-            commands=(kubectl_set(top.ref, (*holder, name), size, group=top.declared.kind.group),),
+            commands=() if READER_OF[top.declared.name].keeps_its_size else (patch,),
         )
     return None
 
@@ -120,13 +121,17 @@ def lower_own_minimum(case: Case, found: Remedy) -> Remedy | None:
     )
 
 
-def then_delete(case: Case, *, is_template: bool) -> Phrase:
-    """What a change of the template, or else of the size, does not reach."""
+def further_step(case: Case, *, is_template: bool) -> Phrase:
+    """What its user must do besides, for a change of the template, or else of the size, to reach the Pods."""
     top = _top_of(case)
-    reader = None if top is None or top.declared is None else READER_OF[top.declared.name]
-    if reader is None or not reader.in_the_way or not case.job.pending:
+    if (reader := None if top is None or top.declared is None else READER_OF[top.declared.name]) is None:
         return ()
-    return (f", then delete {reader.in_the_way}",) if is_template or not reader.rolls_out else ()
+    if reader.in_the_way:
+        is_needed = case.job.pending and (is_template or not reader.rolls_out)
+        return (f", then delete {reader.in_the_way}",) if is_needed else ()
+    return (
+        (", and submit it again",) if (not reader.rolls_out if is_template else reader.keeps_its_size) else ()
+    )
 
 
 def _top_of(case: Case) -> JobPart | None:

@@ -26,8 +26,8 @@ from ganger.queries.why.case.job_size import (
     LOWER_MINIMUM,
     can_lower_group,
     fewer_pods,
+    further_step,
     lower_own_minimum,
-    then_delete,
 )
 from ganger.queries.why.case.planned_pods import PlannedJob, is_about_job
 from ganger.queries.why.remedies.edit_commands import commands_for
@@ -107,6 +107,7 @@ class _UsersObjects:
     # The job itself
 
     def _of_template(self, change: Remedy) -> Remedy:
+        """A rule that no template has is from an earlier template, or else from the operator."""
         ref, top = self._case.ref, self._top
         of_pods = [edit for edit in change.edits if isinstance(edit, ChangeObject | RecreateObjects)]
         roles = self._roles_of(change.pods)
@@ -115,10 +116,13 @@ class _UsersObjects:
         if top is not None and not any(self._is_users("/".join(each)) for each in groups):
             rewrite = partial(self._rewrite_template, of_pods[0].rewrite)
             if of_job := in_templates(top, [role.path for role in roles], rewrite):
+                if change.kind == "dropConstraint" and not self._changes(roles, of_pods[0].rewrite):
+                    stale = f" again, if its Pods have their {change.before} from an earlier template"
+                    return Remedy(kind="resubmit", phrase=("submit ", ref, stale), subjects=(ref.subject,))
                 edits = (*(edit for edit in edits if edit not in of_pods), *of_job)
         name = f" {roles[0].name}" if len(roles) == 1 < len(self._roles) else ""
         what = "Pods" if ref.kind == POD_GROUP else f"template{name}"
-        phrase = (change.phrase[0], f" the {what} of ", ref, *then_delete(self._case, is_template=True))
+        phrase = (change.phrase[0], f" the {what} of ", ref, *further_step(self._case, is_template=True))
         commands = commands_for(self._case, edits) if ref.kind == POD_GROUP else ()
         return replace(change, phrase=phrase, edits=edits, subjects=(ref.subject,), commands=commands)
 
@@ -138,6 +142,14 @@ class _UsersObjects:
             requests = {**resources.get("limits", {}), **resources.get("requests", {})}
             container["resources"] = {**resources, "requests": requests}
         return spec
+
+    def _changes(self, roles: Sequence[PodRole], rewrite: Rewrite) -> bool:
+        """Whether `rewrite` changes the template of one of `roles`."""
+        specs = [role.template["spec"] for role in roles if role.template]
+        pods = [{"kind": POD.name, "metadata": {}, "spec": deepcopy(spec)} for spec in specs]
+        for pod in pods:
+            rewrite(pod)
+        return [pod["spec"] for pod in pods] != specs
 
     def _rewrite_template(self, rewrite: Rewrite, template: Manifest) -> None:
         pod = {"kind": POD.name, "metadata": {}, "spec": self._completed(template)}

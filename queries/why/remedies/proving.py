@@ -29,24 +29,8 @@ class Remedied(NamedTuple):
 
     @property
     def remedies(self) -> list[Remedy]:
-        """The remedies of all findings, those that are proved first, then by their harm.
-
-        What a message suggests cannot be tested. But it is known what else is in the way.
-        """
-        every = []
-        for finding in self.findings:
-            remains = next((each.summary for each in self.findings if _is_further(each, finding)), ())
-            every += [
-                each if each.edits or each.remains else replace(each, remains=remains)
-                for each in finding.remedies
-            ]
-        return sorted(every, key=least_harm_first)
-
-
-def _is_further(other: Finding, finding: Finding) -> bool:
-    """Whether `other` needs a change of its own, once `finding` is lifted."""
-    is_one_fault = other.code in finding.results_from or finding.code in other.results_from
-    return other.needs_change and other.stage is not finding.stage and not is_one_fault
+        """The remedies of all findings, those that are proved first, then by their harm."""
+        return sorted((remedy for each in self.findings for remedy in each.remedies), key=least_harm_first)
 
 
 class HelpKeeper(Protocol):
@@ -109,7 +93,7 @@ class _RemedyTests:
             self._budget.spend()
             with interrupted_by(self._budget):
                 after = self._case.after(remedy.edits)
-                return remedy if after is None else _with_victims(_judged(remedy, findings_of(after)), after)
+                return remedy if after is None else _with_victims(_judged(remedy, _left_in(after)), after)
         except CutOff:
             self._cut_off = True
             return remedy
@@ -148,13 +132,18 @@ class _RemedyTests:
     def _through_other_stages(self, remedy: Remedy, *, is_job: bool) -> Remedy:
         """The search has shown that the Pods are placed. Its few results are all judged, whatever is left of
         the budget."""
+        unit = self._case.unit
+        if not remedy.edits and not remedy.evicts:
+            return remedy
+        if remedy.evicts and unit is not None and (system := unit.reported.system) and system.schedules:
+            return remedy  # whether it preempts is in its configuration, which is not read
         others = [each for each in self._findings if each.stage is not Stage.SCHEDULING]
         needs_checks = is_job or sum(each.needs_change for each in self._findings) > 1
-        needs_checks |= self._case.unit is not None and self._case.unit.dry_run.has_own_rules
+        needs_checks |= unit is not None and unit.dry_run.has_own_rules
         after = self._case.after(remedy.edits) if needs_checks else None
         if after is None:
-            return _judged(remedy, others)
-        left = findings_of(after)
+            return replace(_judged(remedy, others), remains=())
+        left = _left_in(after)
         if remedy.evicts:  # no check waits for the victims to end
             left = [each for each in left if each.stage is not Stage.SCHEDULING]
         return _judged(remedy, left)
@@ -183,8 +172,18 @@ def _is_for_search(finding: Finding) -> bool:
     return finding.stage is Stage.SCHEDULING and (finding.needs_change or finding.holds)
 
 
+def _left_in(after: Case) -> list[Finding]:
+    """What the checks find on a copy, but for the lack of the Pods which its controller would now make."""
+    return [
+        each for each in findings_of(after) if not (each.code == "scheduling.minimum" and after.job.missing)
+    ]
+
+
 def _judged(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
-    """`remedy`, after which the checks find `left`. It is no proof if ganger cannot tell whether Pods fit."""
-    remains = next((each for each in left if each.needs_change), None)
-    proved = remains is None and not any(map(doubts_placement, left))
-    return replace(remedy, proved=proved, remains=() if remains is None else remains.summary)
+    """`remedy`, after which the checks find `left`. It is no proof if ganger cannot tell whether Pods fit.
+
+    No kubelet runs on a copy. So what one has reported neither proves nor disproves a remedy.
+    """
+    blocking = [each for each in left if each.needs_change]
+    remains = next((each.summary for each in blocking if each.stage is not Stage.STARTUP), ())
+    return replace(remedy, proved=not (blocking or any(map(doubts_placement, left))), remains=remains)

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, few_of
 from ganger.live.jobs.manifests import dotted
+from ganger.live.jobs.reader import FieldPath, JobPart
 from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
@@ -19,10 +20,11 @@ class SuspendedCheck(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         going = list(going_parts(case))
         suspended = [(part, facts.suspended) for part, facts in going if facts.suspended]
+        others: list[tuple[JobPart, FieldPath]] = []
         if suspended and (top := suspended[0][0]) is case.job.parts[0]:
             assert top.declared is not None
             if READER_OF[top.declared.name].can_be_queued or not (going[1:] or case.job.bound):
-                del suspended[1:]  # its controller suspends the others
+                others, suspended = suspended[1:], suspended[:1]  # its controller suspends and resumes those
             else:
                 del suspended[0]  # it only makes no more children
         if not suspended or is_suspended_by_queue(case, suspended[0][0]):
@@ -31,6 +33,7 @@ class SuspendedCheck(Check):
         is_top = part is case.job.parts[0]
         names: Phrase = few_of((each.ref,) for each, _ in suspended)
         resumes = [setting("resume", (), each, at, old=True, new=False) for each, at in suspended]
+        follow = [setting("resume", (), each, at, old=True, new=False) for each, at in others]
         remedy = setting("resume", ("resume ", *names), part, path, old=True, new=False)
         assert part.declared is not None
         can_be_queued = READER_OF[part.declared.name].can_be_queued
@@ -43,7 +46,7 @@ class SuspendedCheck(Check):
             remedies=(
                 replace(
                     remedy,
-                    edits=tuple(edit for each in resumes for edit in each.edits),
+                    edits=tuple(edit for each in (*resumes, *follow) for edit in each.edits),
                     commands=tuple(command for each in resumes for command in each.commands),
                 ),
             ),

@@ -57,6 +57,8 @@ class GangQueueCheck(Check):
         if unit is None or unit.group is None or not case.has_read(self.reader.queue_kind):
             return []
         tree = self.reader.read(case.state, case.manifests_at)
+        if (before := case.original) is not None:
+            tree = tree.since(self.reader.read(before.state, before.manifests_at))
         if (gang := tree.gangs.get(unit.group.uid)) is None:
             return []
         found = list(self._broken_chain(tree, gang)) or list(self.judge(case, tree, gang))

@@ -77,7 +77,8 @@ def test_a_changed_job_loses_its_waiting_pods_and_a_deleted_one_all(tmp_path):
 def test_remedies_name_the_template(tmp_path):
     pods = pod_of("train", 0), pod_of("train", 1)
     with case_of(tmp_path, node("a", 2, taints=[TAINT]), job(ONE_GPU), *pods) as case:
-        assert helps(case)["add a toleration for pool=ml:NoSchedule to the template of Job train"].proved
+        change = "add a toleration for pool=ml:NoSchedule to the template of Job train, and submit it again"
+        assert helps(case)[change].proved
 
 
 def test_remedies_name_jobs_and_spare_the_own_one(tmp_path):
