@@ -1,4 +1,5 @@
 # Prometheus' alert rules for ganger. The key `groups` also fits the spec of a PrometheusRule.
+# Its PodMonitor or ServiceMonitor needs `honorLabels: true`, or `namespace` is that of ganger and not of the job.
 # Replace https://ganger.example.com by the address of your ganger server.
 groups:
   - name: ganger

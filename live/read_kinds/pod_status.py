@@ -10,10 +10,11 @@ from ganger.domain.state.state import State
 from ganger.live.kept_objects import KeptPod, Source
 from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
 from ganger.live.read_kinds.keeping import as_json, only
+from ganger.live.reporters.kubelet import START_ERROR
 
 _STATE: Final = fields(
     running=fields("startedAt"),
-    terminated=fields("exitCode finishedAt reason signal startedAt"),  # its message is the program's output
+    terminated=fields("exitCode finishedAt reason signal startedAt", message=Value.TEXT),
     waiting=fields("reason", message=Value.TEXT),
 )
 _CONTAINER: Final = fields("restartCount started", "image name", lastState=_STATE, state=_STATE)
@@ -64,7 +65,20 @@ def trouble_in(pod: KeptPod, source: Source) -> dict[str, Any] | None:
     if phase == "Running":
         status.pop("conditions", None)  # each change of its readiness would be an event
     kept: dict[str, Any] = only(status, _STATUS)
+    _drop_output(kept)
     return kept
+
+
+def _drop_output(part: Any, field: str = "") -> None:
+    """A termination message is the program's output, unless the runtime could not start the program."""
+    if isinstance(part, list):
+        for each in part:
+            _drop_output(each, field)
+    elif isinstance(part, dict) and field != "terminated":
+        for name, each in part.items():
+            _drop_output(each, name)
+    elif isinstance(part, dict) and part.get("reason") != START_ERROR:
+        part.pop("message", None)
 
 
 def _is_held(pod: KeptPod, status: dict[str, Any]) -> bool:

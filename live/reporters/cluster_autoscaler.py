@@ -1,4 +1,7 @@
-"""What Cluster Autoscaler says of a Pod. Source: its processors/status/eventing_scale_up_processor.go."""
+"""What Cluster Autoscaler says of a Pod.
+
+Source: its processors, status/eventing_scale_up_processor.go and provreq/pods_filter.go.
+"""
 
 import re
 from typing import Final
@@ -10,6 +13,7 @@ from ganger.live.reporters.scale_up import ScaleUpAnswer, ScaleUpObstacle
 _NAME: Final = "Cluster Autoscaler"
 _GROWS: Final = re.compile(r"\{(\S+) (\d+)->(\d+) \(max: \d+\)\}")
 _INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)")
+_CONSUMES: Final = re.compile(r"because it's consuming ProvisioningRequest [^/\s]+/([\w.-]*\w)")
 _CLOUD: Final = "check the quota and the capacity of the cloud, or add another node group"
 _OBSTACLES: Final = (
     (
@@ -17,7 +21,11 @@ _OBSTACLES: Final = (
         "a node group is at its maximum size",
         "raise the node group's maximum size",
     ),
-    ("max cluster|max total nodes", "the cluster is at its maximum size", "raise the autoscaler's limits"),
+    (
+        "max cluster|max total nodes|exceeded quota: ",
+        "the cluster is at its maximum size",
+        "raise the autoscaler's limits",
+    ),
     ("in backoff after failed scale-up", "the last scale-up of a node group failed", _CLOUD),
     ("not ready for scale-up", "a node group is not ready", "repair the nodes of the node group"),
     ("taint", "a new node would have a taint that is not tolerated", "tolerate the taint of the node group"),
@@ -40,6 +48,10 @@ def answer_in(event: Quoted) -> ScaleUpAnswer | None:
         return ScaleUpAnswer(_NAME, event, f"grows node group {named(groups)}" if groups else "adds a node")
     if event.reason == "FailedScaleUp":
         return ScaleUpAnswer(_NAME, event, obstacles=(ScaleUpObstacle("its scale-up failed", _CLOUD),))
+    if not event.reason and (request := _CONSUMES.search(event.message)):
+        why = f"only ProvisioningRequest {request[1]} gets nodes for these Pods"
+        remedy = f"read the conditions of ProvisioningRequest {request[1]}; if it is over, make a new one"
+        return ScaleUpAnswer(_NAME, event, obstacles=(ScaleUpObstacle(why, remedy),))
     if event.reason != "NotTriggerScaleUp":
         return None
     known = [ScaleUpObstacle(*ours) for words, *ours in _OBSTACLES if re.search(words, event.message)]

@@ -1,13 +1,19 @@
 """What Karpenter says of a Pod. Source: its pkg/controllers/provisioning/scheduling."""
 
 import re
+from collections.abc import Mapping
 from typing import Final
 
 from ganger.domain.findings.finding import Quoted
+from ganger.domain.kube.wording import named
 from ganger.live.reporters.scale_up import ScaleUpAnswer, ScaleUpObstacle
 
 _NAME: Final = "Karpenter"
 _CLAIM: Final = re.compile(r"\b(?:nodeclaim|machine)/([^\s,]+)")
+_NODE: Final = re.compile(r"\bnode/([^\s,]+)")
+_FULL_POOL: Final = re.compile(
+    r'(?:exceed limits|limits have been exhausted) for nodepool(?::? "| \(NodePool=)([\w.-]+)'
+)
 _OBSTACLES: Final = (
     (
         "exceed (provisioner )?limits|limits have been exhausted",
@@ -41,8 +47,19 @@ _OBSTACLES: Final = (
 def answer_in(event: Quoted) -> ScaleUpAnswer | None:
     """None if `event` is not from Karpenter, or names only a node that exists."""
     if event.reason == "Nominated" and (claim := _CLAIM.search(event.message)):
-        return ScaleUpAnswer(_NAME, event, f"starts a node for NodeClaim {claim[1]}")
+        node = _NODE.search(event.message)
+        coming = f"starts a node for NodeClaim {claim[1]}"
+        return ScaleUpAnswer(_NAME, event, coming, node=node[1] if node else "")
     if event.reason != "FailedScheduling" or not event.message.startswith("Failed to schedule pod"):
         return None
-    known = (ScaleUpObstacle(*ours) for words, *ours in _OBSTACLES if re.search(words, event.message))
+    known = [ScaleUpObstacle(*ours) for words, *ours in _OBSTACLES if re.search(words, event.message)]
+    if full := named(sorted(set(_FULL_POOL.findall(event.message)))):
+        known[0] = ScaleUpObstacle(
+            f"the limits of NodePool {full} are reached", f"raise spec.limits of NodePool {full}"
+        )
     return ScaleUpAnswer(_NAME, event, obstacles=tuple(known))
+
+
+def is_initializing(labels: Mapping[str, str]) -> bool:
+    """Whether a node with these labels still waits for its devices, or has its startup taints."""
+    return "karpenter.sh/registered" in labels and "karpenter.sh/initialized" not in labels

@@ -1,6 +1,7 @@
 """What the kubelet says of a Pod, in its status and in Events.
 
 Sources: Kubernetes, pkg/kubelet: events/event.go, images/types.go, kubelet_pods.go, lifecycle/predicate.go.
+It passes on the words of containerd and CRI-O.
 """
 
 import re
@@ -25,6 +26,7 @@ PULL_FAILURES: Final = frozenset(
 )
 IMAGE_FAILURES: Final = PULL_FAILURES | {INVALID_IMAGE, NEVER_PULL}
 CONFIG_ERROR: Final = "CreateContainerConfigError"
+START_ERROR: Final = "StartError"
 OOM_KILLED: Final = "OOMKilled"
 ATTACH_FAILED: Final = "FailedAttachVolume"
 MOUNT_FAILURES: Final = frozenset({"FailedMount", "FailedMapVolume", ATTACH_FAILED})
@@ -42,7 +44,7 @@ _OUTLASTED_US: Final = 10 * SECOND
 
 _ON_ITS_WAY: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 _BACK_OFF: Final = "CrashLoopBackOff"
-_NOT_STARTED: Final = frozenset({"StartError", "ContainerCannotRun"})
+_NOT_STARTED: Final = frozenset({START_ERROR, "ContainerCannotRun"})
 _PAST_SETUP: Final = frozenset({PULLING, PULLED})
 _REJECTIONS: Final = re.compile(
     r"OutOf.+|.*Affinity(Error)?|UnexpectedAdmissionError|SMTAlignmentError|NodePorts"
@@ -53,14 +55,34 @@ _NO_KEY: Final = re.compile(r"ouldn't find key (\S+) in (ConfigMap|Secret) [^/\s
 _NO_VOLUME_KEY: Final = re.compile(r"references non-existent (config|secret) key: (\S+)")
 _VOLUME: Final = re.compile(r'for volume "([^"\s]+)"')
 _NO_HANDLER: Final = re.compile(
-    r'no runtime for "([^"\s]+)" is configured|RuntimeHandler "([^"\s]+)" not supported'
+    r'(?:no runtime for "|RuntimeHandler "(?=\S+" not supported)|failed to find runtime handler )([^"\s]+)'
 )
+_NO_PULL_SECRETS: Final = re.compile(r"Unable to retrieve some image pull secrets \(([^)]+)\)")
+_SYSCTL: Final = re.compile(r'forbidden sysctl: "([^"\s]+)" not (?:allow|white)listed')
 _PULL_CAUSES: Final = (
-    ("access", re.compile(r"unauthorized|denied|forbidden|authoriz|no basic auth", re.IGNORECASE)),
+    ("disk", re.compile(r"no space left on device")),
+    ("network", re.compile(r"no such host|i/o timeout|connection refused|network is unreachable|x509")),
     ("rate", re.compile(r"toomanyrequests|too many requests|QPS exceeded", re.IGNORECASE)),
-    ("platform", re.compile(r"no match for platform|no matching manifest")),
+    ("access", re.compile(r"unauthorized|denied|forbidden|authoriz|no basic auth", re.IGNORECASE)),
+    ("platform", re.compile(r"no match for platform|no matching manifest|no image found in image index")),
     ("name", re.compile(r"not found|manifest unknown")),
-    ("network", re.compile(r"no such host|i/o timeout|connection refused|x509")),
+)
+"""The first that matches: containerd says `failed to authorize` of any error while it asks for a token."""
+_START_CAUSES: Final = (
+    ("devices", re.compile(r"nvidia-container-cli|unresolvable CDI devices")),
+    ("command", re.compile(r"executable file .*not found in \$PATH")),
+)
+_NODE_FAULTS: Final = {
+    "DiskPressure": "is short of disk",
+    "MemoryPressure": "is short of memory",
+    "PIDPressure": "is short of process IDs",
+}
+_NOT_READY_CAUSES: Final = (
+    (
+        re.compile(r"container runtime is down|PLEG is not healthy"),
+        "has a container runtime that does not answer",
+    ),
+    (re.compile(r"NetworkPluginNotReady"), "has no network plugin (CNI) that is ready"),
 )
 
 
@@ -183,6 +205,25 @@ def _time(text: str | None) -> int:
         return 0
 
 
+def node_fault(conditions: Sequence[Mapping[str, Any]]) -> tuple[str, Quoted] | None:
+    """What is wrong with a Node, in words that follow "it", and the condition which says so."""
+    for condition in sorted(conditions, key=lambda each: each.get("type") != "Ready"):
+        kind, status, message = (condition.get(field) or "" for field in ("type", "status", "message"))
+        if (kind, status) == ("Ready", "Unknown"):
+            return None  # the kubelet is silent, so its other conditions are old
+        if (kind, status) == ("Ready", "False"):
+            known = (ours for words, ours in _NOT_READY_CAUSES if words.search(message))
+            fault = next(known, "has a kubelet that is not ready")
+        elif kind in _NODE_FAULTS and status == "True":
+            fault = _NODE_FAULTS[kind]
+        else:
+            continue
+        since, reason = _time(condition.get("lastTransitionTime")), condition.get("reason") or ""
+        if message:
+            return fault, Quoted(by=KUBELET, reason=reason, message=message, since=since, last=since)
+    return None
+
+
 def is_rejection(status: Mapping[str, Any]) -> bool:
     """Whether the kubelet did not admit the Pod."""
     if (status.get("message") or "").startswith("Pod was rejected"):
@@ -241,13 +282,42 @@ def volume_in(message: str) -> str | None:
 
 
 def is_attached_elsewhere(message: str) -> bool:
-    return message.startswith("Multi-Attach error")
+    return message.startswith(("Multi-Attach error", "Waiting for detach"))
 
 
 def missing_handler(message: str) -> str | None:
     """The handler of a RuntimeClass that the container runtime does not have."""
     found = _NO_HANDLER.search(message)
-    return (found[1] or found[2]) if found else None
+    return found[1] if found else None
+
+
+def forbidden_sysctl(message: str) -> str | None:
+    found = _SYSCTL.search(message)
+    return found[1] if found else None
+
+
+def is_wrong_host_path(message: str) -> bool:
+    return "hostPath type check failed" in message
+
+
+def would_run_as_root(message: str) -> bool:
+    """Whether `runAsNonRoot` is set, and the user of the image is root or has no number."""
+    return message.startswith("container has runAsNonRoot")
+
+
+def lacks_sandbox_image(message: str) -> bool:
+    return "failed to get sandbox image" in message
+
+
+def start_cause(message: str) -> str | None:
+    """`devices` or `command`; None if the message does not tell why a container cannot be started."""
+    return next((cause for cause, words in _START_CAUSES if words.search(message)), None)
+
+
+def missing_pull_secrets(events: Sequence[Quoted]) -> list[str]:
+    """The names of the `imagePullSecrets` that the kubelet could not get."""
+    found = next(filter(None, (_NO_PULL_SECRETS.match(each.message) for each in events)), None)
+    return found[1].split(", ") if found else []
 
 
 def is_about_network(event: Quoted) -> bool:
@@ -255,7 +325,7 @@ def is_about_network(event: Quoted) -> bool:
 
 
 def pull_cause(message: str) -> str | None:
-    """`access`, `rate`, `platform`, `name` or `network`; None if the message does not tell."""
+    """`disk`, `network`, `rate`, `access`, `platform` or `name`; None if the message does not tell."""
     return next((cause for cause, words in _PULL_CAUSES if words.search(message)), None)
 
 

@@ -13,9 +13,13 @@ class ScaleUpObstacle(NamedTuple):
 
 
 class ScaleUpAnswer(NamedTuple):
-    """`coming` says what the `autoscaler` adds. If that is empty, it adds nothing, for the `obstacles`."""
+    """`coming` says what the `autoscaler` adds. If that is empty, it adds nothing, for the `obstacles`.
+
+    `node` is the Node that it means, if that has registered. It can be an old one.
+    """
 
     autoscaler: str
     said: Quoted
     coming: str = ""
     obstacles: tuple[ScaleUpObstacle, ...] = ()
+    node: str = ""

@@ -10,6 +10,7 @@ from ganger.live.reporters import cluster_autoscaler, karpenter
 from ganger.live.reporters.scale_up import ScaleUpAnswer
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.node_health import is_ready
 from ganger.queries.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
 
 _PATIENCE_US: Final = 900 * SECOND
@@ -60,9 +61,16 @@ def scale_up_answers(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
         answers = (
             cluster_autoscaler.answer_in(said) or karpenter.answer_in(said) for said in case.said(pod.uid)
         )
-        if answer := next(filter(None, answers), None):
+        if (answer := next(filter(None, answers), None)) and not _has_come(case, answer.node):
             found.append((pod, answer))
     return found
+
+
+def _has_come(case: Case, node: str) -> bool:
+    """Karpenter also names old nodes, since it judges each Pod of a gang alone."""
+    if node not in case.state.node_records:
+        return False
+    return is_ready(case, node) and not karpenter.is_initializing(case.state.nodes.facts(node).labels)
 
 
 CHECK = Autoscaler()

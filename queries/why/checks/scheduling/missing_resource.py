@@ -5,14 +5,17 @@ from difflib import get_close_matches
 from typing import Final, NamedTuple
 from weakref import WeakKeyDictionary
 
+from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.phrase import Phrase, Ref, phrase
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import amounts_of
 from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import NodeRecord, Pod
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.node_health import failing_provider
 from ganger.queries.why.checks.pod_faults import advice, of_its_pods
 from ganger.queries.why.checks.scheduling.autoscaler import scale_up_answers
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
@@ -30,7 +33,7 @@ _CAPACITIES: Final[WeakKeyDictionary[Cluster, dict[str, tuple[NodeRecord, dict[s
 
 class _Lack(NamedTuple):
     code: str
-    clauses: tuple[str, ...]
+    clauses: tuple[str | Phrase, ...]
     remedies: tuple[Remedy, ...]
 
 
@@ -60,7 +63,7 @@ class MissingResource(Check):
                     code=lack.code,
                     status=unplaced.status,
                     summary=(f"{of_its_pods(case, len(pods))} cannot get {resource}",),
-                    clauses=tuple((clause,) for clause in lack.clauses),
+                    clauses=tuple(map(phrase, lack.clauses)),
                     remedies=lack.remedies,
                     resource=resource,
                 )
@@ -82,17 +85,27 @@ class MissingResource(Check):
         for node, lost in unhealthy.items():
             room.give(node, resource, lost)
         if unhealthy and (not is_offered or room.places(pods, resource) > before):
-            return self._unhealthy(resource, unhealthy, sum(capacities[node] for node in unhealthy))
+            sick = self._unhealthy(resource, unhealthy, sum(capacities[node] for node in unhealthy))
+            provider = failing_provider(case, resource, unhealthy)
+            return _blaming(provider, sick) if provider else sick
         # A Pod that selects no nodes is kept from those with the resource by their taints, not by a plugin.
         selects = bool(pods[0].spec.shape.node_selector) or pods[0].spec.shape.required is not None
-        if reported and not any(reported.values()) and (selects or not is_offered):
-            return self._none_reported(case, resource, list(reported), is_offered=is_offered)
-        if is_offered:
+        is_gone = not any(reported.values()) and (selects or not is_offered)
+        if is_offered and not is_gone:
             return None
-        offered = [
-            name for name, (has, _) in totals.items() if has and not pods[0].spec.shape.requested(name)
-        ]
-        return self._absent(case, resource, pods, offered)
+        lack: _Lack | None = None
+        if reported and is_gone:
+            lack = self._none_reported(case, resource, list(reported), is_offered=is_offered)
+        elif not is_offered:
+            shape = pods[0].spec.shape
+            offered = [name for name, (has, _) in totals.items() if has and not shape.requested(name)]
+            lack = self._absent(case, resource, pods, offered)
+        if lack is not None and lack.code == self.codes[2]:
+            return lack
+        if provider := failing_provider(case, resource, allocatable):
+            none = f"no {'suitable ' if is_offered else ''}node has {resource}"
+            return _blaming(provider, _Lack(self.codes[1], (none,), ()))
+        return lack
 
     def _unhealthy(self, resource: str, lost: Mapping[str, int], capacity: int) -> _Lack:
         def heal(node: Manifest) -> None:
@@ -148,6 +161,18 @@ class MissingResource(Check):
         install = advice("addNodes", f"add nodes with {resource}, or install its device plugin")
         without = with_other_spec(case, "dropRequest", f"without {resource}", pods, rename)
         return _Lack(self.codes[3], (absent,), (*install, without))
+
+
+def _blaming(provider: Pod, lack: _Lack) -> _Lack:
+    ref = Ref.of(provider.subject)
+    repair = Remedy(
+        kind="repairDevices",
+        phrase=("repair ", ref),
+        subjects=(provider.subject,),
+        commands=(kubectl("describe", "pod", provider.name, namespace=provider.namespace),),
+    )
+    fails = (ref, f" on {provider.node} fails, and seems to be its driver or device plugin")
+    return _Lack(lack.code, (*lack.clauses, fails), (repair, *lack.remedies))
 
 
 def _tell_of(labels: Mapping[str, str], resource: str) -> bool:

@@ -19,9 +19,11 @@ class MissingConfiguration(StartupCheck):
             if container is None:
                 return None
             why = f"the kubelet cannot make the configuration of {container_named(container)}"
-            remedy = advice(
-                "fixTemplate", "correct the env, the mounts or the securityContext of the container"
-            )
+            change = "correct the env, the mounts or the securityContext of the container"
+            if kubelet.would_run_as_root(container.message):
+                why = f"{container_named(container)} has runAsNonRoot, and its image may run as root"
+                change = "set securityContext.runAsUser to a number other than 0 in the template"
+            remedy = advice("fixTemplate", change)
             return PodFault(self.codes[1], "cannot create a container", ((why,),), remedy, said)
         source = Ref(missing.kind, case.ref.namespace, missing.name) if missing.name else f"a {missing.kind}"
         user = container_named(container) if container else "a volume"

@@ -17,7 +17,10 @@ class VolumeNotMounted(StartupCheck):
         name = kubelet.volume_in(said.message)
         volume = f"volume {name}" if name else "a volume"
         remedy = "check the volume, its server, and its driver on the node"
-        if said.reason != kubelet.ATTACH_FAILED:
+        if kubelet.is_wrong_host_path(said.message):
+            code, verb, why = self.codes[0], "mount", f"the path of {volume} is missing or of another type"
+            remedy = f"correct hostPath.path or hostPath.type of {volume}, or create the path on the node"
+        elif said.reason != kubelet.ATTACH_FAILED:
             code, verb, why = self.codes[0], "mount", f"the kubelet fails to mount {volume}"
         elif kubelet.is_attached_elsewhere(said.message):
             code, verb, why = (

@@ -37,13 +37,26 @@ class RejectedByKubelet(StartupCheck):
         if resource := kubelet.lacking_resource(reason):
             meaning = f"the node had too little {resource} left"
             remedy = "look for Pods that bypass the scheduler, or for a second scheduler"
-        describe = kubectl("describe", "node", str(stuck.pod.node))
+        message, node = stuck.status.get("message") or "", str(stuck.pod.node)
+        remedies = advice(
+            "repairNode", f"{remedy}, then run the Pods again", kubectl("describe", "node", node)
+        )
+        if sysctl := kubelet.forbidden_sysctl(message):
+            meaning = f"it does not allow the sysctl {sysctl}"
+            remedies = (
+                *advice("fixTemplate", f"submit it again without {sysctl} in securityContext.sysctls"),
+                *advice("repairNode", f"add {sysctl} to allowedUnsafeSysctls of the kubelet"),
+            )
+        elif resource and _is_in_template(case, node):
+            meaning += ", and nodeName in the template bypasses the scheduler"
+            change = f"submit it again without nodeName, or with a lower request for {resource}"
+            remedies = advice("fixTemplate", change)
         return PodFault(
             self.codes[0],
             "did not get past the kubelet",
             ((f"the kubelet gave {reason}", f": {meaning}" if meaning else ""),),
-            advice("repairNode", f"{remedy}, then run the Pods again", describe),
-            stuck.quote(reason, stuck.status.get("message") or ""),
+            remedies,
+            stuck.quote(reason, message),
             names_nodes=True,
         )
 
@@ -54,6 +67,11 @@ class RejectedByKubelet(StartupCheck):
         )
         said = stuck.quote("Evicted", stuck.status.get("message") or "")
         return PodFault(self.codes[1], "got evicted", ((why,),), remedy, said, names_nodes=True)
+
+
+def _is_in_template(case: Case, node: str) -> bool:
+    roles = (role for part in case.job.parts if part.facts for role in part.facts.roles)
+    return any(((role.template or {}).get("spec") or {}).get("nodeName") == node for role in roles)
 
 
 CHECK = RejectedByKubelet()

@@ -1,10 +1,27 @@
 """The container runtime cannot make the sandbox of a Pod, or start one of its containers."""
 
+from typing import Final
+
 from ganger.domain.findings.commands import kubectl_on
 from ganger.live.reporters import kubelet
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.pod_faults import PodFault, advice
 from ganger.queries.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
+
+_STARTS: Final = {
+    "devices": (
+        "the node cannot give it its devices",
+        advice("repairNode", "repair the driver and the container toolkit of the node"),
+    ),
+    "command": (
+        "its command is not in the image",
+        advice("fixTemplate", "correct the command of the container, or use an image that has it"),
+    ),
+}
+_ANY_START: Final = (
+    "",
+    advice("fixTemplate", "check the command, the mounts and the hooks of the container"),
+)
 
 
 class RuntimeFails(StartupCheck):
@@ -13,12 +30,16 @@ class RuntimeFails(StartupCheck):
     def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         if container := next((each for each in stuck.containers if each.cannot_be_started), None):
             ended = container.failure
-            reason, message = (ended.reason, ended.message) if ended else (container.waits, container.message)
+            reason = ended.reason if ended else container.waits
+            message = (ended.message if ended else "") or container.message
+            cause = kubelet.start_cause(message)
+            detail, remedies = _STARTS[cause] if cause else _ANY_START
+            why = f"the runtime cannot start {container_named(container)} ({reason})"
             return PodFault(
                 self.codes[1],
                 "cannot start a container",
-                ((f"the runtime cannot start {container_named(container)} ({reason})",),),
-                advice("fixTemplate", "check the command, the mounts and the hooks of the container"),
+                tuple((each,) for each in (why, detail) if each),
+                remedies,
                 stuck.quote(reason, message),
                 names_nodes=True,
             )
@@ -30,6 +51,9 @@ class RuntimeFails(StartupCheck):
             remedy = "install the handler on the node, or change runtimeClassName"
         elif said.reason == kubelet.DEVICES_FAILED:
             why, remedy = "the claimed devices cannot be prepared", "check the DRA driver on the node"
+        elif kubelet.lacks_sandbox_image(said.message):
+            why = "the container runtime cannot pull its sandbox image (pause)"
+            remedy = "let the node reach that image, or change it in the configuration of the runtime"
         elif kubelet.is_about_network(said):
             why, remedy = (
                 "the network of the Pod cannot be set up",

@@ -208,6 +208,34 @@ def test_a_bound_pod_that_does_not_run(ask, status, events, code, words):
     assert words in found[f"startup.{code}"]
 
 
+NO_SANDBOX = "FailedCreatePodSandBox"
+NO_DRIVER = "nvidia-container-cli: initialization error: nvml error: driver not loaded"
+
+
+@pytest.mark.sampled(every=5)
+@pytest.mark.parametrize(
+    ("status", "said", "words"),
+    [
+        (waiting("ErrImagePull", "failed to authorize: dial tcp: i/o timeout"), None, "cannot reach"),
+        (waiting("ErrImagePull", "write /var/lib/containerd: no space left on device"), None, "is full"),
+        (waiting("ErrImagePull", "no image found in image index for architecture"), None, "platform"),
+        (CREATING, (NO_SANDBOX, "failed to get sandbox image: network is unreachable"), "sandbox image"),
+        (CREATING, (NO_SANDBOX, "failed to find runtime handler kata from runtime list"), "no handler kata"),
+        (CREATING, (NO_SANDBOX, 'RuntimeHandler "kata" not supported'), "no handler kata"),
+        (CREATING, ("FailedAttachVolume", 'Waiting for detach for volume "pv-1"'), "another node"),
+        (
+            on_node(
+                {"terminated": {"exitCode": 128, "reason": "StartError", "message": NO_DRIVER}}, "Failed"
+            ),
+            None,
+            "the node cannot give it its devices",
+        ),
+    ],
+)
+def test_what_a_runtime_or_a_controller_means(ask, status, said, words):
+    assert words in " ".join(ask([node(), *job(status), *([event(*said)] if said else [])]).values())
+
+
 def test_a_sidecar_is_no_init_container_that_must_end(ask):
     spec = spec_of(initContainers=[{"name": "prepare", "restartPolicy": "Always"}])
     assert list(ask([node(), *job(on_node({"running": {}}, **IN_INIT), spec=spec)])) == [
@@ -279,6 +307,40 @@ def test_busy_devices_are_not_called_unhealthy(ask, nodes):
     assert not any("device" in code for code in ask([*nodes, *job(RUNNING, REFUSED)]))
 
 
+def daemon(name, status):
+    owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": name, "uid": "uid-set", "controller": True}
+    spec = {"containers": [{"name": "main", "image": "app:1"}], "nodeName": "n1"}
+    status = {key: value for key, value in status.items() if key != "on"}
+    return made("Pod", f"{name}-x", metadata={"ownerReferences": [owner]}, spec=spec, status=status)
+
+
+@pytest.mark.parametrize("without", [node(gpus=None), node(gpus=0), node(gpus=0, capacity=8)])
+def test_the_driver_that_fails_is_named(ask, without):
+    waits = daemon("nvidia-container-toolkit", on_node({"running": {}}, **IN_INIT))
+    others = [daemon(name, crashing()) for name in ("csi-driver", "nvidia-dcgm-exporter")]
+    objects = [without, waits, *others, *job(REFUSED)]
+    assert "seems to be its driver" not in " ".join(ask(objects).values())
+    found = ask([*objects, daemon("nvidia-driver", crashing())])
+    assert "Pod nvidia-driver-x on n1 fails" in " ".join(found.values())
+
+
+def test_a_driver_is_not_blamed_for_a_misspelt_resource(ask):
+    objects = [node(), daemon("nvidia-driver", crashing()), *job(REFUSED, spec=spec_of(f"{GPU}s"))]
+    assert "scheduling.resourceMisspelt" in ask(objects)
+
+
+@pytest.mark.parametrize(
+    ("size", "after", "is_named"),
+    [(1, 91, True), (1, 89, False), (2, 91, False)],
+    ids=["stuck", "early", "too large"],
+)
+def test_a_holder_that_is_stuck_in_terminating(ask, size, after, is_named):
+    holder = job(RUNNING, name="old")[1]
+    holder["metadata"] |= {"deletionTimestamp": "2026-01-01T10:00:30Z", "deletionGracePeriodSeconds": 30}
+    found = ask([node(gpus=4), holder, *job(*[REFUSED] * size)], after=after)
+    assert ("Pod team/old-0 on n1" in found.get("scheduling.heldByTerminating", "")) == is_named
+
+
 def test_a_scheduler_that_says_nothing(ask):
     spec, code = spec_of(schedulerName="batch"), "scheduling.noScheduler"
     objects = [node(), *job(UNTRIED, spec=spec)]
@@ -347,6 +409,27 @@ AT_LIMITS = "Failed to schedule pod, all available instance types exceed limits 
             "NodePool is at its limits",
         ),
         (
+            [event("FailedScheduling", f"{AT_LIMITS} (NodePool=gpus)", "karpenter")],
+            "noScaleUp",
+            "limits of NodePool gpus",
+        ),
+        (
+            [
+                event(
+                    "NotTriggerScaleUp",
+                    'exceeded quota: "cluster-wide", resources: cpu',
+                    "cluster-autoscaler",
+                )
+            ],
+            "noScaleUp",
+            "the cluster is at its maximum size",
+        ),
+        (
+            [event("", "because it's consuming ProvisioningRequest team/fit", "cluster-autoscaler")],
+            "noScaleUp",
+            "ProvisioningRequest fit ",
+        ),
+        (
             [event("Nominated", "Pod should schedule on: nodeclaim/gpu-x", "karpenter")],
             "nodeComing",
             "NodeClaim gpu-x",
@@ -356,6 +439,19 @@ AT_LIMITS = "Failed to schedule pod, all available instance types exceed limits 
 def test_what_an_autoscaler_said(ask, events, code, words):
     assert words in ask([node(gpus=2), *job(REFUSED), *events])[f"scheduling.{code}"]
     assert ask([node(), *job(RUNNING), *events]) == {}
+
+
+@pytest.mark.parametrize(
+    ("named", "is_coming"),
+    [
+        (node(gpus=2), False),
+        (node(gpus=2, ready="False"), True),
+        (labelled(node(gpus=None), "karpenter.sh/registered"), True),
+    ],
+)
+def test_a_node_that_karpenter_names_may_be_an_old_one(ask, named, is_coming):
+    said = event("Nominated", "Pod should schedule on: nodeclaim/gpu-x, node/n1", "karpenter")
+    assert ("scheduling.nodeComing" in ask([named, *job(REFUSED), said])) == is_coming
 
 
 def test_an_autoscaler_does_not_hold_a_pod_that_fits_now(ask):

@@ -72,6 +72,26 @@ def test_a_failure_counts_until_something_runs_in_its_place(name, headline):
     assert codes(answer(CASES[name]["items"], TRAIN))[0] == headline
 
 
+@pytest.mark.parametrize(
+    ("name", "words"),
+    [
+        ("bad-command", "correct the command of the container"),
+        ("bad-command-onfailure", "its command is not in the image"),
+        ("cni-missing", "the node has no network plugin (CNI)"),
+        ("cni-missing-unscheduled", "Node n2 has no network plugin (CNI)"),
+        ("gang-waits-terminating", "Pod team-a/wide-rrsxr on n1 has not ended"),
+        ("hostpath-type", "hostPath.type of volume v"),
+        ("nonroot", "securityContext.runAsUser"),
+        ("outofcpu", "without nodeName"),
+        ("pull-unauthorized", "create Secret regcred"),
+        ("sysctl", "without net.core.somaxconn in securityContext.sysctls"),
+    ],
+)
+def test_the_cause_is_followed_to_what_must_change(ganger, name, words):
+    out = ganger("why", *CASES[name]["ask"], "-f", dump(*CASES[name]["items"])).out
+    assert words in " ".join(out.split())
+
+
 def restarted(job, last_s):
     ended = {"exitCode": 1, "startedAt": rfc3339(RESTART - last_s * SECOND), "finishedAt": rfc3339(RESTART)}
     states = {"state": {"running": {"startedAt": rfc3339(RESTART)}}, "lastState": {"terminated": ended}}
