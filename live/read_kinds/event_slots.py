@@ -12,6 +12,7 @@ from ganger.live.kept_objects import KeptEvent, Reference
 from ganger.live.observed_manifests import check_name, digest_of
 from ganger.live.read_kinds.events import KUBE_EVENT, SLOTS, slot_key
 from ganger.live.read_kinds.keeping import bounded, kept_text
+from ganger.live.reporters.karpenter import CLAIM_EVENTS, is_failed_launch
 from ganger.live.reporters.kubelet import PULLED, PULLING
 
 MOST_OF_REASON: Final = 3
@@ -45,7 +46,7 @@ def is_kept(event: KeptEvent) -> bool:
 
     Any custom resource may be a job. A scheduler's refusal is in the log already, as a verdict.
     """
-    about = event.about
+    about = _about(event)
     # Kubernetes lets a user write an Event about an object of another namespace.
     if not about.name or not about.namespace or event.metadata.namespace not in (None, about.namespace):
         return False
@@ -60,6 +61,14 @@ def is_kept(event: KeptEvent) -> bool:
         ("networking.k8s.io", "discovery.k8s.io")
     )
     return not makes_no_pods and not any(word in about.kind for word in _OF_SECRETS)
+
+
+def _about(event: KeptEvent) -> Reference:
+    """A NodeClaim is kept under its name, since the Event of a Pod tells no more of it."""
+    about = event.about
+    if about.namespace or not is_failed_launch(about.kind, event.reason):
+        return about
+    return msgspec.structs.replace(about, namespace=CLAIM_EVENTS, uid=about.name)
 
 
 class EventSlots:
@@ -84,7 +93,7 @@ class EventSlots:
 
     def put(self, event: KeptEvent, at: int) -> Iterator[ObjectObserved | ObjectGone]:
         """Keep `event`, unless all its slots have newer ones. `at` stands for a time that it lacks."""
-        about, name = event.about, check_name(event.metadata.key)
+        about, name = _about(event), check_name(event.metadata.key)
         place = about.namespace, about.uid or about.key
         for each in (slot_key(*place, 0), f"{about.kind}/{about.key}", event.metadata.uid):
             check_name(each)

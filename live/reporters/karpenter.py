@@ -8,6 +8,9 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.wording import named
 from ganger.live.reporters.scale_up import ScaleUpAnswer, ScaleUpObstacle
 
+CLAIM_EVENTS: Final = "default"
+"""The namespace of the Events about NodeClaims, which have none themselves."""
+
 _NAME: Final = "Karpenter"
 _CLAIM: Final = re.compile(r"\b(?:nodeclaim|machine)/([^\s,]+)")
 _NODE: Final = re.compile(r"\bnode/([^\s,]+)")
@@ -49,7 +52,7 @@ def answer_in(event: Quoted) -> ScaleUpAnswer | None:
     if event.reason == "Nominated" and (claim := _CLAIM.search(event.message)):
         node = _NODE.search(event.message)
         coming = f"starts a node for NodeClaim {claim[1]}"
-        return ScaleUpAnswer(_NAME, event, coming, node=node[1] if node else "")
+        return ScaleUpAnswer(_NAME, event, coming, node=node[1] if node else "", claim=claim[1])
     if event.reason != "FailedScheduling" or not event.message.startswith("Failed to schedule pod"):
         return None
     known = [ScaleUpObstacle(*ours) for words, *ours in _OBSTACLES if re.search(words, event.message)]
@@ -58,6 +61,18 @@ def answer_in(event: Quoted) -> ScaleUpAnswer | None:
             f"the limits of NodePool {full} are reached", f"raise spec.limits of NodePool {full}"
         )
     return ScaleUpAnswer(_NAME, event, obstacles=tuple(known))
+
+
+def is_failed_launch(kind: str, reason: str) -> bool:
+    """Whether an Event says that a NodeClaim gets no machine. Source: nodeclaim/lifecycle/launch.go."""
+    return kind == "NodeClaim" and reason == "InsufficientCapacityError"
+
+
+def after_failed_launch(answer: ScaleUpAnswer, said: Quoted) -> ScaleUpAnswer:
+    """Karpenter deletes such a NodeClaim, and names another one when it tries again."""
+    why = f"the cloud had no capacity or quota for NodeClaim {answer.claim}"
+    remedy = "allow more instance types, zones or capacity types in the NodePool, or check the cloud's quota"
+    return ScaleUpAnswer(_NAME, said, obstacles=(ScaleUpObstacle(why, remedy),))
 
 
 def is_initializing(labels: Mapping[str, str]) -> bool:

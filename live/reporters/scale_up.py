@@ -15,7 +15,7 @@ class ScaleUpObstacle(NamedTuple):
 class ScaleUpAnswer(NamedTuple):
     """`coming` says what the `autoscaler` adds. If that is empty, it adds nothing, for the `obstacles`.
 
-    `node` is the Node that it means, if that has registered. It can be an old one.
+    `node` is the Node that it means, if that has registered. It can be an old one. `claim` is its NodeClaim.
     """
 
     autoscaler: str
@@ -23,3 +23,4 @@ class ScaleUpAnswer(NamedTuple):
     coming: str = ""
     obstacles: tuple[ScaleUpObstacle, ...] = ()
     node: str = ""
+    claim: str = ""

@@ -6,6 +6,7 @@ from typing import Final
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
+from ganger.live.read_kinds.events import events_about
 from ganger.live.reporters import cluster_autoscaler, karpenter
 from ganger.live.reporters.scale_up import ScaleUpAnswer
 from ganger.queries.why.case.case import Case
@@ -62,7 +63,8 @@ def scale_up_answers(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
             cluster_autoscaler.answer_in(said) or karpenter.answer_in(said) for said in case.said(pod.uid)
         )
         if (answer := next(filter(None, answers), None)) and not _has_come(case, answer.node):
-            found.append((pod, answer))
+            failures = events_about(case.state, karpenter.CLAIM_EVENTS, answer.claim) if answer.claim else []
+            found.append((pod, karpenter.after_failed_launch(answer, failures[0]) if failures else answer))
     return found
 
 

@@ -454,6 +454,22 @@ def test_a_node_that_karpenter_names_may_be_an_old_one(ask, named, is_coming):
     assert ("scheduling.nodeComing" in ask([named, *job(REFUSED), said])) == is_coming
 
 
+@pytest.mark.parametrize(
+    ("claim", "written_in", "code"),
+    [("gpu-x", "default", "noScaleUp"), ("gpu-y", "default", "nodeComing"), ("gpu-x", "team", "nodeComing")],
+)
+def test_a_node_claim_for_which_the_cloud_has_no_capacity(ask, claim, written_in, code):
+    nominated = event("Nominated", "Pod should schedule on: nodeclaim/gpu-x", "karpenter")
+    failed = event(
+        "InsufficientCapacityError", f"NodeClaim {claim} event: none", "karpenter", claim, second=2
+    )
+    about = {"apiVersion": "karpenter.sh/v1", "kind": "NodeClaim", "name": claim, "uid": "uid-claim"}
+    failed |= {"type": "Warning", "involvedObject": about}
+    failed["metadata"]["namespace"] = written_in
+    found = ask([node(gpus=2), *job(REFUSED), nominated, failed])
+    assert "NodeClaim gpu-x" in found[f"scheduling.{code}"]
+
+
 def test_an_autoscaler_does_not_hold_a_pod_that_fits_now(ask):
     assert "scheduling.noScaleUp" not in ask([node(), *job(REFUSED), AT_MOST])
 
