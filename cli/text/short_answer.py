@@ -76,7 +76,8 @@ def add_quotes(page: TextLines, answer: Explanation, *, is_whole: bool) -> None:
 
     quotes = list(quotes_of(answer).items())
     for quote, opinion in quotes if is_whole else quotes[:1]:
-        page.labelled("Said by", "; ".join(filter(None, (f"{quote.by}, since {quote.since}", opinion))))
+        who = f"{quote.by}, since {quote.since}" if quote.since else quote.by
+        page.labelled("Said by", "; ".join(filter(None, (who, opinion))))
         page.fact("", message(quote.message))
     if quotes or answer.placed or answer.before is not None:
         return

@@ -104,7 +104,8 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     is None if a program decides whose rules ganger does not know.
 
     Two fields have codes of other findings, which need not be there. It `results_from` some, which then come
-    before it. It only `repeats` others, if they are about its `resource`; views then leave it out.
+    before it; a stage there stands for all that holds the job at it. It only `repeats` others, if they are
+    about its `resource`; views then leave it out.
     """
 
     code: str

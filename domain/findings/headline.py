@@ -20,12 +20,16 @@ def headline_first(findings: Iterable[Finding]) -> list[Finding]:
     return sorted(related, key=lambda finding: (_RANKS[finding.status], bool(finding.results_from)))
 
 
+def _is_cause(other: Finding, finding: Finding) -> bool:
+    return other.code in finding.results_from or (other.holds and other.stage in finding.results_from)
+
+
 def _related(finding: Finding, findings: Sequence[Finding]) -> Finding:
     if not (finding.results_from or finding.repeats):
         return finding
     alike = (each for each in findings if each.resource == finding.resource)
     return replace(
         finding,
-        results_from=tuple(each.code for each in findings if each.code in finding.results_from),
+        results_from=tuple(each.code for each in findings if _is_cause(each, finding)),
         repeats=tuple(each.code for each in alike if each.code in finding.repeats),
     )

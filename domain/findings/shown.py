@@ -8,7 +8,7 @@ from ganger.domain.kube.times import rfc3339
 
 
 class ShownQuote(msgspec.Struct, frozen=True, kw_only=True):
-    """What another program said, in its own words."""
+    """What another program said, in its own words. `since` is empty if it gave no time."""
 
     by: str
     reason: str
@@ -90,4 +90,5 @@ def shown_finding(finding: Finding, audience: Audience) -> ShownFinding:
 
 
 def _shown_quote(said: Quoted) -> ShownQuote:
-    return ShownQuote(by=said.by, reason=said.reason, message=said.message, since=rfc3339(said.since))
+    since = rfc3339(said.since) if said.since else ""
+    return ShownQuote(by=said.by, reason=said.reason, message=said.message, since=since)

@@ -117,7 +117,7 @@ class Maker(NamedTuple):
         for owner in self.owners:
             if owner.kind.lower() == ("job" if word == "vcjob" else word):
                 yield owner.name
-            elif word in ("deployment", "cronjob"):
+            elif word in ("deployment", "cronjob") or (word, owner.kind) == ("rayjob", "RayCluster"):
                 above = (self.above(owner), *named_above(owner))
                 yield from (each.name for each in above if each and each.kind.lower() == word)
 

@@ -1,5 +1,6 @@
 """What a reader tells of the object of a job. The rest of ganger knows no kind of job."""
 
+import enum
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -28,6 +29,39 @@ class PodRole(NamedTuple):
     marks: tuple[tuple[str, str], ...] = ()
 
 
+class Order(NamedTuple):
+    """The `rule` by which the Pods of the roles in `later` are made only when others are ready.
+
+    With `needs_only_node`, it is enough that those are bound. `way_out` is how its user ends the rule.
+    """
+
+    rule: str
+    later: tuple[str, ...]
+    way_out: str = ""
+    needs_only_node: bool = False
+
+
+class Progress(enum.Enum):
+    """How far a job that has not ended has come, by its own status."""
+
+    WAITS = enum.auto()
+    """It does not go on now, whatever its Pods do."""
+    WAITS_FOR_READY = enum.auto()
+    """Its work begins only when its Pods are ready."""
+    UNREADY = enum.auto()
+    """Its Pods may run, but it does not serve yet."""
+    RUNS = enum.auto()
+
+
+class OwnWord(NamedTuple):
+    """What the status of a job says. `meaning` is that as a clause. `awaited` is a job that it waits for."""
+
+    progress: Progress
+    meaning: str
+    said: Quoted | None = None
+    awaited: Ref | None = None
+
+
 class JobFacts(NamedTuple):
     """What the object of a job says.
 
@@ -35,8 +69,9 @@ class JobFacts(NamedTuple):
     them are enough to start; None for all. `suspended` leads to the field which suspends it, if that is set,
     and `zero` to a field whose value 0 lets it want no Pod. `succeeded` and `failed` are its final condition.
     `deadline` is when its controller ends it, in microseconds. `manager` is the controller that it names in
-    place of the usual one. `order` is the rule by which some of its Pods are made only after others.
-    `minimum_at` leads to the field that sets `minimum`, if its user can lower that alone.
+    place of the usual one. `minimum_at` leads to the field that sets `minimum`, if its user can lower that
+    alone. `word` comes before what its Pods suggest. `resume` is a command that takes `failed` back. It
+    `restarts` if it makes a part that has failed again.
     """
 
     roles: tuple[PodRole, ...]
@@ -47,8 +82,14 @@ class JobFacts(NamedTuple):
     zero: FieldPath = ()
     deadline: int | None = None
     manager: str = ""
-    order: str = ""
+    order: Order | None = None
     minimum_at: FieldPath = ()
+    word: OwnWord | None = None
+    resume: str = ""
+    restarts: bool = False
+
+    def says(self, *progress: Progress) -> bool:
+        return self.word is not None and self.word.progress in progress and not self.has_ended
 
     @property
     def has_ended(self) -> bool:
@@ -95,6 +136,9 @@ class JobReader(ABC):
 
     keeps_its_size: ClassVar[bool] = False
     """Whether a change of its number of Pods is refused or ignored, once it is submitted."""
+
+    makes_first: ClassVar[str] = ""
+    """The kind of group without which its controller makes no Pod."""
 
     in_the_way: ClassVar[str] = ""
     """What its user must delete before a change of its template starts it."""

@@ -32,6 +32,8 @@ _WITH_COMMON_VALUES: Final = frozenset(
 )
 _OF_PROJECTS: Final = _WITH_COMMON_VALUES | {
     *TOPOLOGY_ANNOTATIONS,
+    "alpha.jobset.sigs.k8s.io/exclusive-topology",
+    "alpha.jobset.sigs.k8s.io/node-selector",
     "batch.kubernetes.io/job-name",
     "job-name",
     "jobset.sigs.k8s.io/jobset-controller",
@@ -41,6 +43,7 @@ _OF_PROJECTS: Final = _WITH_COMMON_VALUES | {
     "kueue.x-k8s.io/multikueue",
     "kueue.x-k8s.io/priority-class",
     "kueue.x-k8s.io/queue-name",
+    "leaderworkerset.sigs.k8s.io/exclusive-topology",
     "ray.io/cluster",
     "ray.io/kuberay-operator",
     "ray.io/originated-from-cr-name",

@@ -6,10 +6,15 @@ from typing import Any, Final
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.manifests import sections_of
-from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, PodRole, is_active, unfilled
+from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, Order, PodRole, is_active, unfilled
 from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
 
 _CLAIM: Final = fields("accessModes volumeMode", "storageClassName", resources=fields(requests=Value.AMOUNTS))
+_ORDERED_READY: Final = Order(
+    "each Pod is made when the one before it is ready (OrderedReady)",
+    ("main",),
+    "with podManagementPolicy: Parallel",
+)
 
 
 class ReplicaSetReader(JobReader):
@@ -83,7 +88,7 @@ class StatefulSetReader(ReplicaSetReader):
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         is_parallel = sections_of(manifest)[1].text("podManagementPolicy") == "Parallel"
-        order = "" if is_parallel else "each Pod is made when the one before it is ready (OrderedReady)"
+        order = None if is_parallel else _ORDERED_READY
         facts = super().facts(manifest)
         return facts._replace(roles=(_with_claims(facts.roles[0], manifest["spec"]),), order=order)
 

@@ -1,5 +1,6 @@
 """Job and CronJob. Source: Kubernetes 1.34, batch/v1 and the Job controller's manageJob."""
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -17,31 +18,43 @@ JOB_SPEC: Final = fields(
 )
 
 
-def pods_at_once(spec: Section, succeeded: int = 0) -> int:
+def pods_at_once(spec: Section, succeeded: int = 0, given_up: int = 0) -> int:
     """How many Pods a Job wants after so many have succeeded. Without completions, one success is enough."""
     parallelism, completions = spec.number("parallelism", 1), spec.number("completions", None)
     if completions is None:
         return 0 if succeeded else parallelism
-    return max(0, min(parallelism, completions - succeeded))
+    return max(0, min(parallelism, completions - succeeded - given_up))
 
 
-def pods_lacking(spec: Section, pods: Sequence[Pod], counted: int = 0) -> int:
+def pods_lacking(spec: Section, pods: Sequence[Pod], counted: int = 0, given_up: int = 0) -> int:
     """How many Pods a Job lacks. Its status has `counted` successes: late, but also those of deleted Pods."""
     succeeded = max(counted, sum(pod.phase == "Succeeded" for pod in pods))
-    return max(0, pods_at_once(spec, succeeded) - sum(map(is_active, pods)))
+    return max(0, pods_at_once(spec, succeeded, given_up) - sum(map(is_active, pods)))
+
+
+def _given_up(status: Section) -> int:
+    """How many indexes have used up their backoffLimitPerIndex. They get no more Pods."""
+    count = 0
+    for each in filter(None, status.text("failedIndexes").split(",")):
+        if (found := re.fullmatch(r"(\d{1,10})(?:-(\d{1,10}))?", each)) is None:
+            raise status.invalid("failedIndexes", "must be indexes such as 1,3-5")
+        count += max(0, int(found[2] or found[1]) - int(found[1]) + 1)
+    return count
 
 
 class BatchJobReader(JobReader):
     declared = ReadKind(
         Kind(name="Job", group="batch", versions=("v1",), plural="jobs"),
-        fields(spec=JOB_SPEC, status=fields("startTime succeeded failed", conditions=CONDITIONS)),
+        fields(
+            spec=JOB_SPEC, status=fields("startTime succeeded failed failedIndexes", conditions=CONDITIONS)
+        ),
         annotations=(MIN_PARALLELISM,),
     )
     controller = "job-controller"
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = sections_of(manifest)
-        number = pods_at_once(spec, status.number("succeeded", 0))
+        number = pods_at_once(spec, status.number("succeeded", 0), _given_up(status))
         suspended = spec.if_true("suspend")
         return JobFacts(
             (spec.role("main", number, {}, {JOB_NAME: name, "job-name": name}),),
@@ -57,7 +70,8 @@ class BatchJobReader(JobReader):
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole]:
         _, spec, status = sections_of(manifest)
-        return [facts.roles[0]._replace(number=pods_lacking(spec, pods, status.number("succeeded", 0)))]
+        number = pods_lacking(spec, pods, status.number("succeeded", 0), _given_up(status))
+        return [facts.roles[0]._replace(number=number)]
 
 
 class CronJobReader(JobReader):

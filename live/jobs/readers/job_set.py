@@ -7,11 +7,15 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.manifests import Section, sections_of
 from ganger.live.jobs.owners import JOB_SET_NAME
-from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, PodRole, is_active
+from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, Order, PodRole, is_active
 from ganger.live.jobs.readers.batch import JOB_SPEC, pods_at_once, pods_lacking
 from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, fields
 
 _REPLICATED_JOB: Final = "jobset.sigs.k8s.io/replicatedjob-name"
+EXCLUSIVE_JOBS: Final = "alpha.jobset.sigs.k8s.io/exclusive-topology"
+BY_NODE_SELECTOR: Final = "alpha.jobset.sigs.k8s.io/node-selector"
+FOLLOWERS: Final = "the other Pods of a Job are made when its first one has a node (exclusive-topology)"
+_PLACEMENT: Final = (EXCLUSIVE_JOBS, BY_NODE_SELECTOR)
 
 
 class JobSetReader(JobReader):
@@ -24,12 +28,21 @@ class JobSetReader(JobReader):
                 "suspend",
                 "managedBy",
                 replicatedJobs=fields(
-                    "replicas", "name", dependsOn=fields("status", "name"), template=fields(spec=JOB_SPEC)
+                    "replicas",
+                    "name",
+                    dependsOn=fields("status", "name"),
+                    template=fields(
+                        metadata=fields(annotations=fields("", " ".join(_PLACEMENT))), spec=JOB_SPEC
+                    ),
                 ),
                 startupPolicy=fields("startupPolicyOrder"),
+                failurePolicy=fields("maxRestarts"),
             ),
-            status=fields(conditions=CONDITIONS, replicatedJobsStatus=fields("succeeded", "name")),
+            status=fields(
+                "restarts", conditions=CONDITIONS, replicatedJobsStatus=fields("succeeded", "name")
+            ),
         ),
+        annotations=_PLACEMENT,
     )
     controller = "jobset-controller"
     keeps_its_size = True
@@ -49,16 +62,14 @@ class JobSetReader(JobReader):
             roles.append(
                 job.role(role, jobs * pods_at_once(job), {_REPLICATED_JOB: role}, {JOB_SET_NAME: name})
             )
-        is_ordered = spec.at("startupPolicy").text("startupPolicyOrder") == "InOrder" or any(
-            each.each("dependsOn") for each in replicated
-        )
         return JobFacts(
             tuple(roles),
             suspended=spec.if_true("suspend"),
             succeeded=status.condition(self.controller, "Completed"),
             failed=status.condition(self.controller, "Failed"),
             manager=spec.manager("jobset.sigs.k8s.io/jobset-controller"),
-            order="each replicated job is made when those before it are ready" if is_ordered else "",
+            order=_order(Section(manifest), replicated),
+            restarts=status.number("restarts", 0) < spec.at("failurePolicy").number("maxRestarts", 0),
         )
 
     def missing(
@@ -78,6 +89,29 @@ class JobSetReader(JobReader):
                 number += max(0, each.number("replicas", 1) - len(made) - unseen) * pods_at_once(job)
             found.append(role._replace(number=number))
         return found
+
+
+def is_refusal_of_follower(message: str) -> bool:
+    """Whether JobSet's webhook only waits for the first Pod of a Job. Source: JobSet 0.12, pod_webhook.go."""
+    return "follower pod node selector" in message or "leader pod not yet scheduled" in message
+
+
+def _order(whole: Section, replicated: Sequence[Section]) -> Order | None:
+    rule = "each replicated job is made when those before it are ready"
+    if later := tuple(each.text("name") for each in replicated if each.each("dependsOn")):
+        return Order(f"{rule} (dependsOn)", later, "without dependsOn")
+    if whole.at("spec", "startupPolicy").text("startupPolicyOrder") == "InOrder":
+        later = tuple(each.text("name") for each in replicated[1:])
+        return Order(rule, later, "with startupPolicyOrder: AnyOrder")
+    of_all = whole.at("metadata", "annotations").fields
+    later = tuple(
+        each.text("name")
+        for each in replicated
+        if {*of_all, *each.at("template", "metadata", "annotations").fields} & {*_PLACEMENT}
+        == {EXCLUSIVE_JOBS}
+    )
+    way_out = f"without the annotation {EXCLUSIVE_JOBS}"
+    return Order(FOLLOWERS, later, way_out, needs_only_node=True) if later else None
 
 
 def _succeeded(status: Section) -> dict[str, int]:

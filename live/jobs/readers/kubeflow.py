@@ -7,7 +7,7 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.manifests import dotted, sections_of
 from ganger.live.jobs.owners import TRAINING_JOB_NAME
-from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, PodRole
+from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, Order, PodRole
 from ganger.live.read_kinds.declaration import CONDITIONS, Fields, ReadKind, Value, fields
 
 _REPLICAS: Final[Fields] = {"*": fields("replicas restartPolicy", template=Value.POD_TEMPLATE)}
@@ -45,6 +45,7 @@ class _ReplicaSpecsReader(JobReader):
             )
             minimum = max(minimum or 0, elastic)
         suspended = policy.if_true("suspend")
+        rule = "the launcher is made when all workers are ready"
         is_ordered = spec.text("launcherCreationPolicy") == "WaitForWorkersReady"
         return JobFacts(
             roles,
@@ -54,7 +55,9 @@ class _ReplicaSpecsReader(JobReader):
             failed=status.condition(self.controller, "Failed"),
             deadline=None if suspended else policy.deadline(status.time("startTime")),
             manager=policy.manager(f"kubeflow.org/{self.controller}", _TRAINING_OPERATOR),
-            order="the launcher is made when all workers are ready" if is_ordered else "",
+            order=Order(rule, ("Launcher", "launcher"), "without launcherCreationPolicy")
+            if is_ordered
+            else None,
         )
 
     def _default_replicas(self, role: str) -> int:

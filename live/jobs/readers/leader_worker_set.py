@@ -5,12 +5,34 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.manifests import sections_of
+from ganger.live.jobs.manifests import Section, sections_of
 from ganger.live.jobs.owners import LEADER_WORKER_SET_NAME
-from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, PodRole, is_active
-from ganger.live.read_kinds.declaration import ReadKind, Value, fields
+from ganger.live.jobs.reader import (
+    JobChild,
+    JobFacts,
+    JobReader,
+    Order,
+    OwnWord,
+    PodRole,
+    Progress,
+    is_active,
+)
+from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
 
 _LEADER: Final = "leaderworkerset.sigs.k8s.io/worker-index", "0"
+EXCLUSIVE_GROUPS: Final = "leaderworkerset.sigs.k8s.io/exclusive-topology"
+
+_LEADER_READY: Final = Order(
+    "workers are made when their leader is ready (LeaderReady)",
+    ("worker",),
+    "with startupPolicy: LeaderCreated",
+)
+_LEADER_BOUND: Final = Order(
+    "workers are made when their leader has a node (exclusive-topology)",
+    ("worker",),
+    f"without the annotation {EXCLUSIVE_GROUPS}",
+    needs_only_node=True,
+)
 
 
 class LeaderWorkerSetReader(JobReader):
@@ -28,35 +50,54 @@ class LeaderWorkerSetReader(JobReader):
                 leaderWorkerTemplate=fields(
                     "size", leaderTemplate=Value.POD_TEMPLATE, workerTemplate=Value.POD_TEMPLATE
                 ),
-            )
+            ),
+            status=fields(conditions=CONDITIONS),
         ),
+        annotations=(EXCLUSIVE_GROUPS,),
     )
     controller = "lws-controller"
     rolls_out = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        name, spec, _ = sections_of(manifest)
+        name, spec, status = sections_of(manifest)
         group, replicas = spec.at("leaderWorkerTemplate"), spec.number("replicas", 1)
         labels, workers = {LEADER_WORKER_SET_NAME: name}, max(0, group.number("size", 1) - 1)
         of_leader = "leaderTemplate" if "leaderTemplate" in group.fields else "workerTemplate"
-        is_ordered = spec.text("startupPolicy") == "LeaderReady"
+        unready = "by its status, some of its groups are not ready"
+        said = status.condition(self.controller, "Progressing")
         return JobFacts(
             (
                 group.role("leader", replicas, dict([_LEADER]), labels, of_leader),
                 group.role("worker", replicas * workers, {}, labels, "workerTemplate"),
             ),
             zero=spec.if_zero("replicas"),
-            order="workers are made when their leader is ready (LeaderReady)" if is_ordered else "",
+            order=_order(Section(manifest)),
+            word=None if said is None else OwnWord(Progress.UNREADY, unready, said),
         )
 
     def missing(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole]:
-        """A leader is called `SET-GROUP`, and a worker `SET-GROUP-INDEX`."""
+        """A leader is called `SET-GROUP`, and a worker `SET-GROUP-INDEX`.
+
+        The StatefulSet of the leaders is called `SET`. Its replicas include the surge of a rollout.
+        """
         name, active = sections_of(manifest)[0], list(filter(is_active, pods))
         leaders = sum(_LEADER in pod.labels or pod.name.rpartition("-")[0] == name for pod in active)
         leader, worker = facts.roles
+        of_leaders = (each.part.facts for each in children if each.part.ref.name == name)
+        groups = max([leader.number, *(role.number for each in of_leaders if each for role in each.roles)])
+        workers = groups * worker.number // leader.number if leader.number else 0
         return [
-            leader._replace(number=leader.number - leaders),
-            worker._replace(number=worker.number - (len(active) - leaders)),
+            leader._replace(number=(groups if leader.number else 0) - leaders),
+            worker._replace(number=workers - (len(active) - leaders)),
         ]
+
+
+def _order(whole: Section) -> Order | None:
+    """Source: LeaderWorkerSet 0.10, pod_controller.go."""
+    is_exclusive = EXCLUSIVE_GROUPS in whole.at("metadata", "annotations").fields
+    if whole.at("spec").text("startupPolicy") != "LeaderReady":
+        return _LEADER_BOUND if is_exclusive else None
+    both = f"{_LEADER_READY.way_out} and {_LEADER_BOUND.way_out}"
+    return _LEADER_READY._replace(way_out=both) if is_exclusive else _LEADER_READY

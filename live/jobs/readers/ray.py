@@ -3,11 +3,21 @@
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.manifests import Section, sections_of
 from ganger.live.jobs.owners import RAY_CLUSTER_NAME
-from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, PodRole, is_active, unfilled
+from ganger.live.jobs.reader import (
+    JobChild,
+    JobFacts,
+    JobReader,
+    OwnWord,
+    PodRole,
+    Progress,
+    is_active,
+    unfilled,
+)
 from ganger.live.read_kinds.declaration import ReadKind, Value, fields
 
 _OPERATOR: Final = "ray.io/kuberay-operator"
@@ -33,6 +43,29 @@ def _roles(spec: Section, labels: Mapping[str, str]) -> tuple[PodRole, ...]:
     return tuple(roles)
 
 
+def _least_pods(spec: Section) -> int:
+    """The head, and the workers below which no autoscaler goes."""
+    groups = (each for each in spec.each("workerGroupSpecs") if not each.if_true("suspend"))
+    return 1 + sum(each.number("minReplicas", 0) * each.number("numOfHosts", 1) for each in groups)
+
+
+def _word(manifest: Mapping[str, Any]) -> OwnWord | None:
+    """Of a RayJob. Source: KubeRay 1.7, rayjob_controller.go."""
+    _, spec, status = sections_of(manifest)
+    stage, cluster = status.text("jobDeploymentStatus"), status.text("rayClusterName")
+    if stage == "Running" and status.text("jobStatus") == "RUNNING":
+        return OwnWord(Progress.RUNS, "its jobStatus is RUNNING")
+    if stage == "Waiting":
+        return OwnWord(Progress.WAITS, "it is Waiting until its user submits the job and sets spec.jobId")
+    if stage != "Initializing":
+        return None
+    meaning = "it is Initializing, and is submitted only when all Pods of its RayCluster are ready"
+    if cluster and "rayClusterSpec" not in spec.fields:
+        namespace = Section(manifest).at("metadata").text("namespace")
+        return OwnWord(Progress.WAITS, meaning, awaited=Ref("RayCluster", namespace, cluster))
+    return OwnWord(Progress.WAITS_FOR_READY, meaning)
+
+
 class RayClusterReader(JobReader):
     declared = ReadKind(
         Kind(name="RayCluster", group="ray.io", versions=("v1",), plural="rayclusters"),
@@ -54,7 +87,9 @@ class RayJobReader(JobReader):
         Kind(name="RayJob", group="ray.io", versions=("v1",), plural="rayjobs"),
         fields(
             spec=fields("suspend activeDeadlineSeconds", "managedBy", rayClusterSpec=_CLUSTER_SPEC),
-            status=fields("jobStatus jobDeploymentStatus reason startTime endTime", message=Value.TEXT),
+            status=fields(
+                "jobStatus jobDeploymentStatus reason startTime endTime", "rayClusterName", message=Value.TEXT
+            ),
         ),
     )
     controller = "kuberay-operator"
@@ -64,12 +99,18 @@ class RayJobReader(JobReader):
         """A RayJob that selects a cluster of others has no role."""
         _, spec, status = sections_of(manifest)
         stage, suspended = status.text("jobDeploymentStatus"), spec.if_true("suspend")
-        has_failed = stage == "Failed" or (stage == "Complete" and status.text("jobStatus") == "FAILED")
+        has_failed = stage in ("Failed", "ValidationFailed") or (
+            stage == "Complete" and status.text("jobStatus") == "FAILED"
+        )
         said = status.quoted(
             self.controller, status.text("reason") or stage, status.text("message"), "endTime"
         )
+        word = _word(manifest)
+        runs = word is not None and word.progress is Progress.RUNS
         return JobFacts(
             _roles(spec.at("rayClusterSpec"), {}) if "rayClusterSpec" in spec.fields else (),
+            minimum=_least_pods(spec.at("rayClusterSpec")) if runs else None,
+            word=word,
             suspended=suspended,
             succeeded=said if stage == "Complete" and not has_failed else None,
             failed=said if has_failed else None,

@@ -11,8 +11,9 @@ from typing import Any, Final
 from ganger.domain.kube.kinds import Kind
 from ganger.live.jobs.manifests import Section, sections_of
 from ganger.live.jobs.owners import SPARK_NAME
-from ganger.live.jobs.reader import JobFacts, JobReader, PodRole
+from ganger.live.jobs.reader import JobFacts, JobReader, Order, OwnWord, PodRole, Progress
 from ganger.live.read_kinds.declaration import ReadKind, Value, fields
+from ganger.live.read_kinds.pod_templates import SECURITY_CONTEXT
 
 _AS_IN_A_POD: Final = (
     "affinity nodeSelector priorityClassName runtimeClassName schedulerName tolerations".split()
@@ -26,9 +27,15 @@ _POD: Final = fields(
     affinity={"*": Value.NAME},
     tolerations=fields("effect operator tolerationSeconds", "key value"),
     template=Value.POD_TEMPLATE,
+    securityContext=SECURITY_CONTEXT,
+    podSecurityContext=SECURITY_CONTEXT,
 )
 _SIZE: Final = re.compile(r"(\d{1,12})(?:([kmgt])i?b?)?", re.IGNORECASE)
 _LEAST_OVERHEAD_MIB: Final = 384
+_RETRIES: Final = {
+    "FAILING": ("onFailureRetries", "executionAttempts"),
+    "SUBMISSION_FAILED": ("onSubmissionFailureRetries", "submissionAttempts"),
+}
 
 
 class SparkApplicationReader(JobReader):
@@ -47,15 +54,22 @@ class SparkApplicationReader(JobReader):
                 driver=_POD,
                 executor=_POD,
                 dynamicAllocation=fields("enabled initialExecutors minExecutors"),
+                restartPolicy=fields("type onFailureRetries onSubmissionFailureRetries"),
                 nodeSelector=Value.LABELS,
             ),
-            status=fields("terminationTime", applicationState=fields("state", errorMessage=Value.TEXT)),
+            status=fields(
+                "terminationTime executionAttempts submissionAttempts",
+                applicationState=fields("state", errorMessage=Value.TEXT),
+            ),
         ),
     )
     controller = "spark-operator"
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        """With dynamic allocation, Spark lets executors go down to their minimum."""
+        """With dynamic allocation, Spark lets executors go down to their minimum.
+
+        The operator leaves `instances` empty only if `sparkConf` decides, so their number is not known then.
+        """
         name, spec, status = sections_of(manifest)
         dynamic, application = spec.at("dynamicAllocation"), status.at("applicationState")
         state, minimum = application.text("state"), None
@@ -64,15 +78,29 @@ class SparkApplicationReader(JobReader):
             least = dynamic.number("minExecutors", 0)
             first = max(least, executors, dynamic.number("initialExecutors", 0))
             executors, minimum = least if state == "RUNNING" else first, 1 + least
+        elif state == "RUNNING" and spec.at("executor").number("instances", None) is None:
+            executors = 0
         said = status.quoted(self.controller, state, application.text("errorMessage"), "terminationTime")
+        is_retried = _is_retried(state, spec.at("restartPolicy"), status)
+        retry = f"its state is {state}, and by its restartPolicy it is submitted again"
         return JobFacts(
             (_role(name, spec, "driver", 1), _role(name, spec, "executor", executors)),
             minimum,
             spec.if_true("suspend"),
             succeeded=said if state in ("COMPLETED", "SUCCEEDING") else None,
-            failed=said if state in ("FAILED", "FAILING", "SUBMISSION_FAILED") else None,
-            order="the driver makes the executors when it runs",
+            failed=said if state in ("FAILED", "FAILING", "SUBMISSION_FAILED") and not is_retried else None,
+            order=Order("the driver makes the executors when it runs", ("executor",)),
+            word=OwnWord(Progress.WAITS, retry, said) if is_retried else None,
         )
+
+
+def _is_retried(state: str, policy: Section, status: Section) -> bool:
+    """Source: spark-operator 2.5, ShouldRetry."""
+    if state not in _RETRIES:
+        return False
+    allowed, made = _RETRIES[state]
+    has_more = status.number(made, 0) <= policy.number(allowed, -1)
+    return policy.text("type") == "Always" or (policy.text("type") == "OnFailure" and has_more)
 
 
 def _role(name: str, spec: Section, role: str, number: int) -> PodRole:
@@ -90,9 +118,16 @@ def _role(name: str, spec: Section, role: str, number: int) -> PodRole:
         "nodeSelector": spec.at("nodeSelector").fields,
         "schedulerName": spec.text("batchScheduler"),
         "serviceAccountName": pod.text("serviceAccount"),
+        "securityContext": pod.at("podSecurityContext").fields,
         **{field: pod.fields[field] for field in _AS_IN_A_POD if field in pod.fields},
     }
-    container = {"name": role, "image": "spark", "resources": {"requests": requests, "limits": limits}}
+    container: dict[str, object] = {
+        "name": role,
+        "image": "spark",
+        "resources": {"requests": requests, "limits": limits},
+    }
+    if context := pod.at("securityContext").fields:
+        container["securityContext"] = context
     template = {
         "metadata": {"labels": {**pod.at("labels").fields, SPARK_NAME: name, **marks}},
         "spec": {"containers": [container], **{field: value for field, value in placing.items() if value}},

@@ -1,12 +1,13 @@
 """Volcano's Job. Source: batch.volcano.sh/v1alpha1."""
 
+import shlex
 from collections.abc import Mapping
 from typing import Any
 
 from ganger.domain.kube.kinds import Kind
 from ganger.live.jobs.manifests import Section, sections_of
 from ganger.live.jobs.owners import VOLCANO_JOB_NAME
-from ganger.live.jobs.reader import JobFacts, JobReader, PodRole
+from ganger.live.jobs.reader import JobFacts, JobReader, Order, PodRole
 from ganger.live.read_kinds.declaration import ReadKind, Value, fields
 
 
@@ -30,6 +31,7 @@ class VolcanoJobReader(JobReader):
         ),
     )
     controller = "vc-controller-manager"
+    makes_first = "PodGroup"
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = sections_of(manifest)
@@ -37,14 +39,21 @@ class VolcanoJobReader(JobReader):
         phase = state.text("phase")
         said = state.quoted(self.controller, state.text("reason") or phase, state.text("message"))
         minimum = sum(task.number("minAvailable", task.number("replicas", 0)) for task in tasks)
-        is_ordered = any(task.at("dependsOn").fields for task in tasks)
+        roles = tuple(_role(name, spec, task, index) for index, task in enumerate(tasks))
+        later = tuple(
+            role.name for role, task in zip(roles, tasks, strict=True) if task.at("dependsOn").fields
+        )
+        rule = "a task is made when those that it depends on are ready"
+        namespace = Section(manifest).at("metadata").text("namespace") or "default"
+        resume = shlex.join(("vcctl", "job", "resume", "-N", name, "-n", namespace))
         return JobFacts(
-            tuple(_role(name, spec, task, index) for index, task in enumerate(tasks)),
+            roles,
             spec.number("minAvailable", 0) or minimum,
             succeeded=said if phase in ("Completing", "Completed") else None,
             failed=said if phase in ("Aborting", "Aborted", "Terminating", "Terminated", "Failed") else None,
-            order="a task is made when those that it depends on are ready" if is_ordered else "",
+            order=Order(rule, later, "without dependsOn") if later else None,
             minimum_at=("spec", "minAvailable"),
+            resume=resume if phase in ("Aborting", "Aborted") else "",
         )
 
 

@@ -23,6 +23,7 @@ _LABELS: Final = {
 _AFTER_START: Final = {
     "controller.finished": "Ended",
     "queue.finished": "Ended",
+    "controller.note": "Note",
     "controller.ownerUnknown": "Not checked",
 }
 """The findings that still matter for a job that has started."""

@@ -16,6 +16,8 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         "no_job_yet",
         "managed_elsewhere",
         "not_understood",
+        "circle",
+        "own_word",
         "pods_not_made",
     ),
     Stage.QUEUE: (

@@ -11,12 +11,14 @@ from typing import Final
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.shown import JobCounts
 from ganger.domain.state.objects import Group, Pod
+from ganger.live.jobs.reader import Progress
 from ganger.live.read_kinds.pod_status import trouble_of
 from ganger.live.reporters.kubelet import containers_in
 from ganger.queries.why.case.case import Case
 
 _OF_SOME_PODS: Final = (Stage.CREATION, Stage.SCHEDULING)
 """What holds Pods at these stages does not count once a gang has its minimum."""
+_NOT_BEGUN: Final = (Progress.WAITS, Progress.WAITS_FOR_READY)
 _CANNOT_TELL: Final = ("queue.sentElsewhere", "controller.podsNotRead")
 
 
@@ -33,6 +35,11 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
     holding = {finding.stage for finding in findings if finding.holds}
     if not holding.issubset(_OF_SOME_PODS):
         return False
+    if facts is not None and case.forked_at is None:
+        if facts.says(*_NOT_BEGUN):
+            return False
+        if facts.says(Progress.RUNS) and not facts.roles:
+            return True  # on the Pods of another job
     if job.pods and all(pod.phase == "Succeeded" for pod in job.pods) and not job.missing:
         return Stage.CREATION not in holding
     if holding and not (job.needed or _is_gang(case)):
@@ -105,7 +112,8 @@ def plainly_runs(case: Case) -> bool:
         if pod.phase != "Succeeded" and not (runs(case, pod) and pod.node in state.node_records):
             return False
     for part in job.parts:
-        if case.said(part.uid) or (part.facts is not None and (part.facts.suspended or part.facts.failed)):
+        facts = part.facts
+        if case.said(part.uid) or (facts and (facts.suspended or facts.failed or facts.says(*_NOT_BEGUN))):
             return False
     sizes = Counter(pod.group for pod in job.pods)
     leaves = (leaf for root in job.groups for leaf in state.leaves_of(root.kind, root.key))

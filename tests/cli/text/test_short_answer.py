@@ -13,7 +13,7 @@ from ganger.domain.findings.shown import JobCounts, shown_finding
 from ganger.queries.why.answer.explanation import Explanation, HelpfulChange, SchedulerVerdict
 
 JOB = JobCounts(kind="Job", namespace="team", name="train", wanted=4, created=2, bound=2, running=2)
-SAID = Quoted(by="job-controller", reason="FailedCreate", message="exceeded quota: cap", since=0, last=0)
+SAID = Quoted(by="job-controller", reason="FailedCreate", message="exceeded quota: cap", since=1, last=1)
 
 
 def finding(status, summary, *clauses, code="creation.quotaExceeded", **more):

@@ -81,7 +81,7 @@ def test_the_story_of_a_deleted_job_has_every_stage(excerpt):
             "kubelet says of Pod tune-0: container main waits: ImagePullBackOff (the same for 1 other Pod)",
             "startup",
         ),
-        ("Job tune failed: DeadlineExceeded: too long", "controller"),
+        ("Job tune failed: DeadlineExceeded: too long", "startup"),
         ("2 Pods were deleted", None),
         ("Job tune deleted", None),
     ]

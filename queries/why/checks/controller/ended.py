@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
-from ganger.domain.findings.phrase import Phrase
-from ganger.domain.kube.times import rfc3339
+from ganger.domain.findings.commands import kubectl, kubectl_on
+from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage
+from ganger.domain.findings.phrase import Phrase, Ref, few_of
+from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import so_many
 from ganger.live.jobs.reader import JobFacts, JobPart
 from ganger.queries.why.case.case import Case
@@ -19,6 +19,7 @@ class EndedCheck(Check):
         "controller.failed",
         "controller.childFailed",
         "controller.deadlineExceeded",
+        "controller.restarts",
     )
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -35,14 +36,58 @@ class EndedCheck(Check):
             return
         for part in job.parts:
             if part.facts is not None and (said := part.facts.failed) is not None:
-                is_late = said.reason == "DeadlineExceeded"
-                yield _past_deadline(part, part.facts, said) if is_late else _failed(case, part, said)
+                if top is not None and top.restarts and not top.has_ended:
+                    yield _restarts(case, part)
+                elif part.facts.resume:
+                    yield _aborted(part, part.facts, said)
+                elif said.reason == "DeadlineExceeded":
+                    yield _past_deadline(part, part.facts, said)
+                else:
+                    yield _failed(case, part, said)
                 return
         if len(job.bound) < (job.needed or 0):
             for part, facts in going_parts(case):
                 if facts.deadline is not None and facts.deadline <= case.now:
                     yield _past_deadline(part, facts, None)
                     return
+
+
+def _restarts(case: Case, part: JobPart) -> Finding:
+    leaving = [pod for pod in case.job.pods if pod.deletion is not None and not pod.terminal]
+    clauses: list[Phrase] = [
+        ("after the failure of ", part.ref, ", its Pods are made again when the old ones have ended")
+    ]
+    remedies: tuple[Remedy, ...] = ()
+    if leaving:
+        refs = [Ref.of(pod.subject) for pod in leaving]
+        clauses.append(("still terminating: ", *few_of((ref,) for ref in refs)))
+        phrase = ("if ", refs[0], " does not end, check its node and its finalizers")
+        remedies = (Remedy(kind="checkPod", phrase=phrase, commands=(kubectl_on("describe", refs[0]),)),)
+    is_overdue = any(
+        pod.deletion and pod.deletion.at + pod.deletion.grace * SECOND < case.now for pod in leaving
+    )
+    return Finding(
+        code="controller.restarts",
+        status=Effect.BLOCKS if is_overdue else Effect.WAITS,
+        summary=("it restarts",),
+        clauses=tuple(clauses),
+        remedies=remedies,
+        results_from=() if is_overdue else (Stage.STARTUP,),
+    )
+
+
+def _aborted(part: JobPart, facts: JobFacts, said: Quoted) -> Finding:
+    return Finding(
+        code="controller.suspended",
+        status=Effect.BLOCKS,
+        summary=("it is aborted",),
+        clauses=(
+            (part.ref, f" was suspended or aborted{_when(said)}, and makes no Pods until it is resumed"),
+        ),
+        said=said if said.message else None,
+        remedies=(Remedy(kind="resume", phrase=("resume ", part.ref), commands=(facts.resume,)),),
+        results_from=(Stage.STARTUP,),
+    )
 
 
 def _failed(case: Case, part: JobPart, said: Quoted) -> Finding:
@@ -52,18 +97,23 @@ def _failed(case: Case, part: JobPart, said: Quoted) -> Finding:
     clauses: list[Phrase] = [(part.ref, f" has failed{_when(said)}, and makes no more Pods")]
     if said.reason == "BackoffLimitExceeded":
         clauses.append(("its Pods have failed more often than its backoffLimit allows",))
+    if said.reason == "ValidationFailed":
+        clauses.append((f"{said.by} refuses its spec as invalid",))
+    if unplaced := [(Ref.of(pod.subject),) for pod in case.job.pending]:
+        clauses.insert(0, (*few_of(unplaced), " never got a node"))
     if last is not None:
         clauses.append((f"{so_many(len(failed), 'Pod')} failed; the newest is {last.name}",))
     logs = () if last is None else (kubectl("logs", last.name, "--all-containers", namespace=last.namespace),)
-    phrase = ("remove the cause of the failure, and submit ", case.job.parts[0].ref, " again")
+    first = "make room for all its Pods, and then" if unplaced else "remove the cause of the failure, and"
+    phrase = (f"{first} submit ", case.job.parts[0].ref, " again")
     return Finding(
         code="controller.failed" if is_top else "controller.childFailed",
         status=Effect.BLOCKS,
         summary=("it has failed",) if is_top else ("its ", part.ref, " has failed"),
         clauses=tuple(clauses),
         said=said,
-        remedies=(Remedy(kind="resubmit", phrase=phrase, commands=logs),),
-        results_from=("startup.rejected", "startup.evicted", "startup.crashed", "startup.initFailed"),
+        remedies=(Remedy(kind="resubmit", phrase=phrase, commands=() if unplaced else logs),),
+        results_from=(Stage.SCHEDULING, Stage.STARTUP),
     )
 
 
@@ -79,6 +129,7 @@ def _past_deadline(part: JobPart, facts: JobFacts, said: Quoted | None) -> Findi
         ),
         said=said,
         remedies=(Remedy(kind="resubmit", phrase=("submit it again with a larger activeDeadlineSeconds",)),),
+        results_from=(Stage.STARTUP,) if said else (),
     )
 
 

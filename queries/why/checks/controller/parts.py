@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from ganger.domain.findings.commands import kubectl_set
 from ganger.domain.findings.edits import ChangeObject, Manifest
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.state.stored_manifests import SYSTEM
 from ganger.live.jobs.reader import FieldPath, JobFacts, JobPart
@@ -28,6 +28,26 @@ def going_parts(case: Case) -> Iterator[tuple[JobPart, JobFacts]]:
     for part in () if top is not None and top.has_ended else case.job.parts:
         if part.facts is not None and not part.facts.has_ended:
             yield part, part.facts
+
+
+def failed_probe(case: Case) -> tuple[Phrase, Quoted] | None:
+    """The newest failure of a readiness probe in a Pod that runs. It may be over: a log has no readiness."""
+    failures = [
+        (said, pod)
+        for pod in case.job.bound
+        for said in case.said(pod.uid)
+        if said.reason == "Unhealthy" and said.message.startswith("Readiness probe")
+    ]
+    if not failures:
+        return None
+    said, pod = max(failures, key=lambda each: each[0].last)
+    others = len({each.key for _, each in failures}) - 1
+    return (
+        "the readiness probe of ",
+        Ref.of(pod.subject),
+        f" and {others} more" if others else "",
+        " has failed",
+    ), said
 
 
 def metadata_of(part: JobPart) -> dict[str, Any]:

@@ -2,6 +2,8 @@
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -11,11 +13,16 @@ from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.stored import is_admitted
 from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import going_parts, is_suspended_by_queue, queue_named
+from ganger.queries.why.checks.controller.parts import (
+    failed_probe,
+    going_parts,
+    is_suspended_by_queue,
+    queue_named,
+)
 
 
 class PodsNotMadeCheck(Check):
-    codes = ("controller.podsNotMade", "controller.notResumed")
+    codes = ("controller.podsNotMade", "controller.notResumed", "controller.warns")
     is_last_resort = True
 
     def applies(self, case: Case) -> bool:
@@ -37,11 +44,8 @@ class PodsNotMadeCheck(Check):
             READER_OF[top.declared.name].controller,
         )
         delay = next(_delays(case), None)
-        said = max(
-            (each for part in job.parts for each in case.said(part.uid)),
-            key=lambda each: each.last,
-            default=None,
-        )
+        warnings = [(each, part.ref) for part in job.parts for each in case.said(part.uid)]
+        said, warned = max(warnings, key=lambda each: each[0].last) if warnings else (None, None)
         roles = ", ".join(so_many(role.number, f"{role.name} Pod") for role in job.missing)
         lacks = roles if top.facts is not None and len(top.facts.roles) > 1 else so_many(missing, "Pod")
         named = Ref(top.declared.kind.name, top.ref.namespace, top.ref.name)
@@ -50,16 +54,49 @@ class PodsNotMadeCheck(Check):
             phrase=(f"check that {controller} runs, and read its log",),
             commands=(kubectl_on("describe", named, group=top.declared.kind.group),),
         )
-        verb = number_of(missing, "does", "do")
-        unexplained = "ganger finds no cause in what it has read"
+        summary = (f"{of_its(missing, job.wanted or 0)} {number_of(missing, 'does', 'do')} not exist",)
+        not_made = (f"{controller} has not made {lacks}",)
+        if (
+            said is not None
+            and warned is not None
+            and said.last >= max((pod.created_us for pod in job.pods), default=0)
+        ):
+            heed = replace(look, kind="readWarning", phrase=("remove the cause that the warning names",))
+            yield Finding(
+                code="controller.warns",
+                status=Effect.BLOCKS,
+                summary=summary,
+                clauses=(
+                    not_made,
+                    (
+                        warned,
+                        f" has the warning {said.reason}, which is newer than all its Pods"
+                        if job.pods
+                        else f" has the warning {said.reason}",
+                    ),
+                ),
+                said=said,
+                remedies=(heed,),
+            )
+            return
+        why: list[Phrase] = [(delay or _unexplained(case, READER_OF[top.declared.name].makes_first),)]
+        if delay is not None and (probe := failed_probe(case)):
+            why.append(probe[0])
+            said = probe[1]
         yield Finding(
             code="controller.podsNotMade",
             status=Effect.BLOCKS if delay is None else Effect.WAITS,
-            summary=(f"{of_its(missing, job.wanted or 0)} {verb} not exist",),
-            clauses=((f"{controller} has not made {lacks}",), (delay or unexplained,)),
+            summary=summary,
+            clauses=(not_made, *why),
             said=said,
             remedies=(look,) if delay is None else (),
         )
+
+
+def _unexplained(case: Case, group: str) -> str:
+    if group and not case.job.groups and not case.job.pods:
+        return f"it makes Pods only for a {group}, and the job has none, or that was not read"
+    return "ganger finds no cause in what it has read"
 
 
 def _delays(case: Case) -> Iterator[str]:
@@ -67,8 +104,9 @@ def _delays(case: Case) -> Iterator[str]:
     job = case.job
     if leaving := sum(pod.deletion is not None and not pod.terminal for pod in job.pods):
         yield f"it may wait for the end of {so_many(leaving, 'terminating Pod')}"
-    if job.bound:
-        yield from (facts.order for _, facts in going_parts(case) if facts.order)
+    for _, facts in going_parts(case):
+        if facts.order and (job.pending or (job.bound and not facts.order.needs_only_node)):
+            yield facts.order.rule
     if failed := sum(pod.phase == "Failed" for pod in job.pods):
         yield f"{so_many(failed, 'Pod')} failed; a controller waits before it tries again or gives up"
 

@@ -3,9 +3,10 @@
 from collections.abc import Iterator
 from typing import Any
 
-from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.live.creation.refusals import CreationRefusal
+from ganger.live.jobs.readers.job_set import FOLLOWERS, is_refusal_of_follower
 from ganger.live.read_kinds.policies import (
     WEBHOOK_CONFIGURATIONS,
 )
@@ -29,6 +30,16 @@ class RefusedByWebhook(CreationCheck):
             policy = Ref("ValidatingAdmissionPolicy", "", refusal.name)
             objection = Objection(((policy, " denies them"),), (resubmit(case, "as the policy demands"),))
             yield refused(case, refusal.code, None, [objection], refusal)
+            return
+        if is_refusal_of_follower(refusal.said.message):
+            if case.forked_at is None:
+                yield Finding(
+                    code=refusal.code,
+                    status=Effect.WAITS,
+                    summary=("its other Pods are not made yet",),
+                    clauses=((FOLLOWERS,),),
+                    results_from=(Stage.SCHEDULING,),
+                )
             return
         found = next(_configurations(case, refusal.name), None)
         if found is None and all(map(case.has_read, WEBHOOK_CONFIGURATIONS)):

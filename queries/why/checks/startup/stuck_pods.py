@@ -81,10 +81,12 @@ def _stuck_pods(case: Case) -> list[StuckPod]:
     facts = job.parts[0].facts if job.parts else None
     if facts is not None and facts.succeeded is not None:
         return []
-    present = [pod for pod in job.pods if pod.deletion is None and pod.phase != "Succeeded"]
+    has_failed = facts is not None and facts.failed is not None  # its controller deletes what did not start
+    left = (pod for pod in job.pods if pod.deletion is None or (has_failed and pod.phase == "Pending"))
+    present = [pod for pod in left if pod.phase != "Succeeded"]
     held = (pod for pod in present if pod.bound_to is not None and not runs(case, pod))
     every = [StuckPod(pod, trouble_of(case.state, pod) or {}) for pod in held]
-    if facts is not None and facts.failed is not None:
+    if has_failed:
         return sorted(every, key=lambda each: each.pod.terminal)
     if case.once(enough_run):
         return []

@@ -1,0 +1,81 @@
+"""A scheduler holds the first Pods of a gang for others, which are made only after those are placed."""
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import Final
+
+from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.state.objects import Group
+from ganger.live.jobs.reader import Order, is_active
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.scheduling_unit import Standing
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.controller.parts import going_parts
+
+_OF_GANGS: Final = ("minCount", "minAvailable", "minMember")
+"""What schedulers call the minimum of a gang in their messages."""
+
+
+class CircleCheck(Check):
+    codes = ("controller.circle",)
+
+    def applies(self, case: Case) -> bool:
+        return bool(case.job.missing and case.job.pending and case.job.groups)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        for part, facts in going_parts(case):
+            if facts.order and (short := _short_gang(case, facts.order)) and _is_held_for_members(case):
+                yield _circle(case, part.ref, facts.order, *short)
+                return
+
+
+def _short_gang(case: Case, order: Order) -> tuple[Group, int] | None:
+    """A gang that reaches its minimum only with Pods which are made later, and the members before those."""
+    job = case.job
+    later = sum(role.number for role in job.missing if role.name in order.later)
+    coming = sum(role.number for role in job.missing) - later
+    sizes = Counter(pod.group for pod in job.pods if is_active(pod))
+    placed = {pod.group for pod in job.pods if pod.node is not None}
+    for key in dict.fromkeys(pod.group for pod in job.pending if pod.group not in placed):
+        gang, first = case.state.groups.get(key or ""), sizes[key] + coming
+        if gang is not None and first < gang.min_count <= first + later:
+            return gang, first
+    return None
+
+
+def _is_held_for_members(case: Case) -> bool:
+    """A group alone does not show that: the default scheduler ignores those of other systems."""
+    unit = case.unit
+    if unit is None or any(pod.spec.gates for pod in unit.pods):
+        return False
+    is_said = any(word in message for message in unit.reported.messages for word in _OF_GANGS)
+    return is_said or unit.standing is Standing.GATED
+
+
+def _circle(case: Case, ordered: Ref, order: Order, gang: Group, first: int) -> Finding:
+    remedies = (
+        [Remedy(kind="changeOrder", phrase=("submit ", ordered, f" {order.way_out}"))]
+        if order.way_out
+        else []
+    )
+    remedies.append(
+        Remedy(
+            kind="fixMinimum",
+            phrase=(f"give the gang a minimum of {first}, so that the others are placed one by one",),
+        )
+    )
+    return Finding(
+        code="controller.circle",
+        status=Effect.BLOCKS,
+        summary=("its Pods wait for each other",),
+        clauses=(
+            (f"the scheduler binds no Pod of the gang until {gang.min_count} exist",),
+            (f"but {order.rule}",),
+        ),
+        said=None if case.unit is None else case.unit.reported.said,
+        remedies=tuple(remedies),
+    )
+
+
+CHECK = CircleCheck()

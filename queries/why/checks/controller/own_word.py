@@ -1,0 +1,81 @@
+"""What the status of a job says, where its Pods suggest something else."""
+
+from collections.abc import Iterator
+
+from ganger.domain.findings.commands import kubectl_on
+from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.phrase import Phrase, Ref, few_of
+from ganger.live.jobs.reader import OwnWord, Progress
+from ganger.live.jobs.viewing import view_of
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.controller.parts import failed_probe, top_facts
+from ganger.queries.why.checks.started import enough_run
+
+
+class OwnWordCheck(Check):
+    codes = ("controller.waits", "controller.notReady", "controller.note")
+
+    def applies(self, case: Case) -> bool:
+        """No controller writes a status on a copy of the cluster."""
+        return case.forked_at is None
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        facts = top_facts(case)
+        if facts is None or facts.word is None or facts.has_ended or facts.suspended:
+            return
+        word = facts.word
+        if word.progress is Progress.WAITS:
+            yield _waits(case, word)
+        elif not case.once(enough_run):
+            return
+        elif word.progress is Progress.WAITS_FOR_READY:
+            yield _not_ready(case, word)
+        elif word.progress is Progress.UNREADY:
+            probe = failed_probe(case)
+            yield _note((word.meaning,), *(probe[:1] if probe else ()))
+        elif waiting := [(Ref.of(pod.subject),) for pod in case.job.pending]:
+            yield _note((word.meaning,), ("it goes on without a node for ", *few_of(waiting)))
+
+
+def _waits(case: Case, word: OwnWord) -> Finding:
+    clauses: list[Phrase] = [(word.meaning,)]
+    remedies: tuple[Remedy, ...] = ()
+    if (other := word.awaited) is not None:
+        pending = view_of(case.state, case.manifests_at, other).pending
+        if pending:
+            clauses.append((other, " lacks a node for ", *few_of((Ref.of(pod.subject),) for pod in pending)))
+        remedies = (Remedy(kind="askAbout", phrase=("ask why ", other, " has not started")),)
+    return Finding(
+        code="controller.waits",
+        status=Effect.WAITS,
+        summary=("its controller waits",) if other is None else ("it waits for ", other),
+        clauses=tuple(clauses),
+        said=word.said,
+        remedies=remedies,
+    )
+
+
+def _not_ready(case: Case, word: OwnWord) -> Finding:
+    probe = failed_probe(case)
+    commands = (
+        tuple(kubectl_on("describe", each) for each in probe[0] if isinstance(each, Ref)) if probe else ()
+    )
+    remedy = Remedy(
+        kind="fixProbe", phrase=("if the probe goes on failing, correct it or the image",), commands=commands
+    )
+    return Finding(
+        code="controller.notReady",
+        status=Effect.WAITS,
+        summary=("its Pods run, but it is not ready",),
+        clauses=((word.meaning,), *(probe[:1] if probe else ())),
+        said=probe[1] if probe else word.said,
+        remedies=(remedy,) if probe else (),
+    )
+
+
+def _note(summary: Phrase, *clauses: Phrase) -> Finding:
+    return Finding(code="controller.note", status=Effect.CLEARED, summary=summary, clauses=clauses)
+
+
+CHECK = OwnWordCheck()

@@ -1,0 +1,128 @@
+"""The status and the warnings of a job come before what its Pods suggest."""
+
+import gzip
+import json
+from copy import deepcopy
+from pathlib import Path
+
+import pytest
+
+from support.commands.cli_world import Ganger
+from support.paths import TESTS
+from support.questions.asking import answer, codes
+from support.running.observed import added
+
+CASES = json.loads(gzip.decompress((TESTS / "saved_clusters" / "operators" / "cases.json.gz").read_bytes()))
+TOLD = {
+    "aborted": ("controller.suspended", "vcctl job resume -N train -n default"),
+    "deadline": ("startup.configMissing", "its deadline is over"),
+    "healthy-lws-runs-unready": ("controller.note", "groups are not ready"),
+    "healthy-ray-autoscaled-up": ("scheduling.resources", "goes on without a node"),
+    "job-failed-index": (None, "3 wanted"),
+    "jobset-depends-on-unready": ("controller.podsNotMade", "probe of Pod tune-driver-0-0-hch2g"),
+    "jobset-exclusive-too-large": ("scheduling.resources", "when its first one has a node"),
+    "jobset-gang-depends-on": ("controller.circle", "without dependsOn"),
+    "jobset-quota-of-jobs": ("controller.warns", "count/jobs.batch"),
+    "jobset-restart-waits-for-terminating": ("startup.crashed", "terminating: Pod tune-node-0-1-gfn8q"),
+    "lws-gang-exclusive": ("controller.circle", "without the annotation"),
+    "lws-surge-quota": ("creation.quotaExceeded", "6 wanted"),
+    "mpi-launcher-gave-up": ("scheduling.resources", "fold-worker-1 never got a node"),
+    "ray-never-ready": ("controller.notReady", "wget: command not found"),
+    "ray-selected-cluster": ("controller.waits", "RayCluster shared lacks a node"),
+    "ray-validation-failed-later": (
+        "controller.failed",
+        "Said by kuberay-operator The RayJob spec is invalid",
+    ),
+    "rayjob-pods-only": ("scheduling.resources", "16 nvidia.com/gpu"),
+    "spark-dynamic-in-conf": (None, "1 wanted"),
+    "spark-restricted-namespace": ("scheduling.resources", "64 cpu"),
+    "spark-submission-retried": ("controller.waits", "submitted again"),
+    "volcano-podgroup-lost": ("controller.podsNotMade", "only for a PodGroup"),
+}
+
+
+@pytest.fixture
+def ganger(capsys, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    return Ganger(capsys, monkeypatch)
+
+
+def dump(name):
+    Path("dump.json").write_text(
+        json.dumps({"apiVersion": "v1", "kind": "List", "items": CASES[name]["items"]})
+    )
+    return "dump.json"
+
+
+def changed(name, kind):
+    """The objects of a case, the first of `kind` among them, and its subject."""
+    objects = deepcopy(CASES[name]["items"])
+    found = next(each for each in objects if each["kind"] == kind)
+    return objects, found, f"{kind}/{found['metadata']['namespace']}/{found['metadata']['name']}"
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_the_cause_beside_an_operator(ganger, name):
+    asked, (headline, words) = ("why", *CASES[name]["ask"], "-f", dump(name)), TOLD[name]
+    code, out, _ = ganger(*asked)
+    assert code == CASES[name]["exit"]
+    assert words in " ".join(out.split())
+    findings = json.loads(ganger(*asked, "--level", "0", "-o", "json").out).get("findings", ())
+    assert (
+        next((each["code"] for each in findings if not each["code"].endswith(".notRead")), None) == headline
+    )
+
+
+def test_a_job_whose_pods_all_run_is_listed_while_it_says_that_it_waits(ganger):
+    assert "/embed " in ganger("why", "-A", "-f", dump("ray-never-ready")).out
+
+
+@pytest.mark.parametrize(
+    ("name", "words"),
+    [("lws-gang-exclusive", "their leader has a node"), ("ray-selected-cluster", "lacks a node for")],
+)
+def test_a_redacted_log_keeps_what_a_job_waits_for(ganger, name, words):
+    Path("watch.json").write_text("\n".join(map(json.dumps, added(*CASES[name]["items"]))))
+    assert ganger("log", "import", "watch.json").code == 0
+    exported = ganger("log", "export", "--redact").out
+    assert '"shared"' not in exported
+    Path("log.jsonl").write_text(exported)
+    assert words in ganger("why", "-A", "-f", "log.jsonl", "-o", "json").out
+
+
+def test_there_is_no_circle_if_the_workers_are_made_at_once():
+    objects, job, subject = changed("lws-gang-exclusive", "LeaderWorkerSet")
+    job["metadata"]["annotations"] = {}
+    assert "controller.circle" not in dict(codes(answer(objects, subject)))
+
+
+def test_a_warning_from_before_the_newest_pod_is_no_cause():
+    objects, _, subject = changed("jobset-quota-of-jobs", "JobSet")
+    next(each for each in objects if each["kind"] == "Pod")["metadata"]["creationTimestamp"] = (
+        "2026-12-26T03:40:00Z"
+    )
+    assert codes(answer(objects, subject))[0] == ("controller.podsNotMade", "blocks")
+
+
+def test_a_pod_beyond_its_grace_period_blocks_the_restart():
+    objects, job, subject = changed("jobset-restart-waits-for-terminating", "JobSet")
+    next(each for each in objects if each["kind"] == "Node")["metadata"]["creationTimestamp"] = (
+        "2026-12-26T04:00:00Z"
+    )
+    assert codes(answer(objects, subject))[0] == ("controller.restarts", "blocks")
+    job["status"]["restarts"] = job["spec"]["failurePolicy"]["maxRestarts"]
+    assert "controller.childFailed" in dict(codes(answer(objects, subject)))
+
+
+def test_a_submission_without_retries_left_has_failed():
+    objects, job, subject = changed("spark-submission-retried", "SparkApplication")
+    job["status"]["submissionAttempts"] = 6
+    assert codes(answer(objects, subject))[0] == ("controller.failed", "blocks")
+
+
+def test_failed_indexes_of_an_unknown_shape_are_named():
+    objects, job, subject = changed("job-failed-index", "Job")
+    job["status"]["failedIndexes"] = "two"
+    assert any(
+        "status.failedIndexes: Invalid value" in each.text for each in answer(objects, subject).findings
+    )
