@@ -64,6 +64,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "schedule": "Schedule the gangs of a running cluster, and record it.",
         "disagreements": "Print where ganger and the scheduler of a cluster decide differently.",
         "mcp": "Answer the questions of an agent, as an MCP server on standard input and output.",
+        "dump": "Save all that an answer needs in a file.",
         "dump-command": "Print the kubectl command that saves all that an answer needs.",
     },
     "Simulation": {

@@ -168,11 +168,13 @@ def _sources(
             namespace=observed.namespace,
             overrides=observed.overrides,
             tally=tally,
+            asked=observed.kind,
         )
         return [opened.enter_context(running)]
     namespace = observed.namespace or DEFAULT_NAMESPACE
     return [
-        opened.enter_context(opened_source(path, name_of(file), tally, namespace)) for file, path in paths
+        opened.enter_context(opened_source(path, name_of(file), tally, namespace, observed.kind))
+        for file, path in paths
     ]
 
 

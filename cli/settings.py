@@ -22,6 +22,8 @@ class ObservedCluster:
     overrides: Overrides = NO_OVERRIDES
     namespace: str | None = None
     """What `-n` says. Objects in `files` that name none are in it. If a user may not list all, it is read."""
+    kind: str = ""
+    """The kind in the question. It is read, whichever it is."""
 
 
 @dataclass(frozen=True)

@@ -22,6 +22,8 @@ from ganger.live.audit_logs import AuditLog, is_audit_log, opened_audit_log
 from ganger.live.listed_objects import ListedObject, in_namespace, listed_objects, without_decoding
 from ganger.live.needed_kinds import is_only_read, is_read
 from ganger.live.observer import Change, Observation
+from ganger.live.other_kinds import Named, other_kind, parts_of_jobs
+from ganger.live.saved.dumps import absent_kinds_among, empty_kinds_in, facts_in
 from ganger.live.saved.limits import MOST_OF_OBJECT
 from ganger.live.saved.mapped_text import release, releasing
 from ganger.live.saved.messages import LOGS
@@ -56,9 +58,9 @@ class Tally:
     on_count: Callable[[int], None] = lambda _: None
     _seen: set[tuple[str, str]] = field(default_factory=set)
 
-    def count(self, api_group: str, kind: str, name: str) -> bool:
-        """Count an object; whether it is of a kind that is read."""
-        wanted = is_read(api_group, kind)
+    def count(self, api_group: str, kind: str, name: str, *, is_job: bool = False) -> bool:
+        """Count an object; whether it is read. One of any kind is, if it `is_job`."""
+        wanted = is_job or is_read(api_group, kind)
         if (kind, name) not in self._seen:
             self._seen.add((kind, name))
             (self.read if wanted else self.skipped)[kind] += 1
@@ -125,22 +127,24 @@ _CHANGES: Final[dict[str, Change]] = {"Add": "ADDED", "Update": "MODIFIED", "Del
 
 
 @contextmanager
-def opened_source(path: Path, name: str, tally: Tally, namespace: str = "default") -> Iterator[Source]:
+def opened_source(
+    path: Path, name: str, tally: Tally, namespace: str = "default", asked: str = ""
+) -> Iterator[Source]:
     """What the file, folder or archive at `path`, which messages call `name`, says of a cluster.
 
-    Listed objects without a namespace are in `namespace`. Raises BadSource, BadRequest or BadArchive with
-    line, field and rule, also while it is read.
+    Listed objects without a namespace are in `namespace`. `asked` is the kind in the user's question.
+    Raises BadSource, BadRequest or BadArchive with line, field and rule, also while it is read.
     """
     with ExitStack() as opened:
         stream = None if is_container(path) else _stream(path, name, tally, opened)
         if stream is not None:
             yield stream
             return
-        saved = read_saved(path, name, only_scheduling=True)
+        saved = read_saved(path, name, only_scheduling=True, asked=asked)
         if (content := _audit_log_in(saved)) is not None:
             yield _audited(opened.enter_context(opened_audit_log([content], name)), name, tally)
         else:
-            source = _listed(saved, name, tally, namespace)
+            source = _listed(saved, name, tally, namespace, asked)
             del saved  # its texts are freed with the last of their objects
             yield source
 
@@ -249,27 +253,57 @@ def _in_time(lines: Iterable[_Line], tally: Tally) -> Iterator[Moment]:
             yield Moment(at, Observation(change, api_group, kind, body), place)
 
 
-def _listed(saved: Saved, name: str, tally: Tally, namespace: str) -> Source:
+def _listed(saved: Saved, name: str, tally: Tally, namespace: str, asked: str) -> Source:
     """Objects as they are at one moment, which is the newest time that stands in one of them."""
     found: list[tuple[Observation, str, str, int]] = []
     skipped: Counter[str] = Counter()
     times: set[str] = set()
-    for listed, (api_group, kind, key) in releasing(chain.from_iterable(map(_named_objects, saved.files))):
-        times.update(_times_in(listed.heading))
-        if key.startswith("/") and is_read(api_group, kind):
-            listed = in_namespace(listed, namespace)
-            _, _, key = _identity(listed.heading, listed.place)
-        if tally.count(api_group, kind, key):
+    undeclared: list[tuple[Named, ListedObject]] = []
+
+    def take(listed: ListedObject, api_group: str, kind: str, key: str, *, is_job: bool = False) -> None:
+        if tally.count(api_group, kind, key, is_job=is_job):
             seen = Observation("ADDED", api_group, kind, listed.text)
             found.append((seen, listed.place, key, _version_of(listed.heading)))
         else:
             skipped[kind] += 1
-    at = _newest(times)
+
+    def objects() -> Iterator[tuple[ListedObject, tuple[str, str, str]]]:
+        for file in saved.files:
+            with saved.if_not_needed(file, asked):
+                yield from _named_objects(file)
+
+    for listed, (api_group, kind, key) in releasing(objects()):
+        times.update(_times_in(listed.heading))
+        if key.startswith("/") and is_read(api_group, kind):
+            listed = in_namespace(listed, namespace)
+            _, _, key = _identity(listed.heading, listed.place)
+        if other_kind(api_group, kind) and not key.startswith("/"):
+            undeclared.append((Named(api_group, kind, *key.split("/", 1)), listed))
+        else:
+            take(listed, api_group, kind, key)
+    if undeclared:
+        read = (seen.object for seen, *_ in releasing(found))
+        parts = parts_of_jobs({each: listed.text for each, listed in undeclared}, read, asked)
+        for each, listed in undeclared:
+            take(listed, each.group, each.kind, f"{each.namespace}/{each.name}", is_job=each in parts)
+    dumps = [each for file in saved.files for each in facts_in(file)]
+    at = _newest([*times, *(each.time for each in dumps)])
+    asked_for = [KindListed(kind=one.kind, namespace=one.namespace) for each in dumps for one in each.listed]
+    asked_for += (one for file in saved.files for one in empty_kinds_in(file))
+    asked_for += absent_kinds_among([each[0] for each in found])
     tally.notes += saved.notes
     others = ", ".join(f"{count} {kind}" for kind, count in sorted(skipped.items()))
     remarks = "; ".join(filter(None, [others and f"skipped: {others}", *saved.lacks[:1]]))
     if_empty = f"{name} has no Node, Pod or PodGroup{f' ({remarks})' if remarks else ''}: {SAVE_AGAIN}"
-    return Source("objects", (Moment(at, *each) for each in found), saved.lacks, if_empty=if_empty)
+    return Source(
+        "objects",
+        (Moment(at, *each) for each in found),
+        [*saved.lacks, *(lack for each in dumps for lack in each.lacks)],
+        cluster=next((each.cluster for each in dumps), ""),
+        listed=list(dict.fromkeys(asked_for)),
+        minor=max((each.minor_version for each in dumps), default=0),
+        if_empty=if_empty,
+    )
 
 
 def _named_objects(file: SavedFile) -> Iterator[tuple[ListedObject, tuple[str, str, str]]]:

@@ -81,6 +81,7 @@ from ganger.live.observed_manifests import (
     without_devices,
 )
 from ganger.live.observed_pods import EncodedPod, status_of
+from ganger.live.other_kinds import other_kind
 from ganger.live.read_kinds.event_slots import is_kept
 from ganger.live.read_kinds.keeping import owner_among
 from ganger.live.read_kinds.observing import ReadObserver
@@ -202,6 +203,8 @@ class Observer:
     def observe(self, seen: Observation, at: int) -> Iterator[Payload]:
         """What `seen` says that was not known, at a time in microseconds."""
         kind, declared = OWN.get((seen.api_group, seen.kind)), DECLARED.get((seen.api_group, seen.kind))
+        if kind is None and declared is None:
+            declared = other_kind(seen.api_group, seen.kind)
         key = ""
         try:
             if seen.change == "DELETED":

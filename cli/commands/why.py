@@ -2,6 +2,7 @@
 
 import math
 import sys
+from dataclasses import replace
 
 import click
 
@@ -10,7 +11,7 @@ from ganger.cli.console import print_data, print_text
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.source.kubectl_flags import RequestTimeout
-from ganger.cli.targets import AskedName
+from ganger.cli.targets import AskedName, split_name
 from ganger.queries.why.answer.explanation import LEVELS, Explanation, at_level
 
 
@@ -110,6 +111,8 @@ def command(
         sys.stdout.flush()
 
     target = AskedName(words, namespace, options.is_given("namespace"))
+    if settings.observed is not None:
+        settings = replace(settings, observed=replace(settings.observed, kind=split_name(words).kind or ""))
     if wait is not None:
         from ganger.cli.waiting import RepeatedQuestion, wait_for_start
 

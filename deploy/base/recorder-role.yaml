@@ -20,6 +20,9 @@ rules:
   - apiGroups: [apps]
     resources: [deployments, replicasets, statefulsets]
     verbs: [list, watch]
+  - apiGroups: [argoproj.io]
+    resources: [workflows]
+    verbs: [list, watch]
   - apiGroups: [batch]
     resources: [cronjobs, jobs]
     verbs: [list, watch]
@@ -33,7 +36,7 @@ rules:
     resources: [topologies]
     verbs: [list, watch]
   - apiGroups: [kubeflow.org]
-    resources: [mpijobs, pytorchjobs]
+    resources: [jaxjobs, mpijobs, paddlejobs, pytorchjobs, tfjobs, xgboostjobs]
     verbs: [list, watch]
   - apiGroups: [kueue.x-k8s.io]
     resources: [admissionchecks, clusterqueues, cohorts, localqueues, resourceflavors, topologies,
@@ -49,7 +52,7 @@ rules:
     resources: [poddisruptionbudgets]
     verbs: [list, watch]
   - apiGroups: [ray.io]
-    resources: [rayclusters, rayjobs]
+    resources: [rayclusters, rayjobs, rayservices]
     verbs: [list, watch]
   - apiGroups: [resource.k8s.io]
     resources: [deviceclasses, devicetaintrules, resourceclaims, resourceclaimtemplates, resourceslices]
@@ -77,6 +80,9 @@ rules:
     verbs: [list, watch]
   - apiGroups: [trainer.kubeflow.org]
     resources: [trainjobs]
+    verbs: [list, watch]
+  - apiGroups: [workload.codeflare.dev]
+    resources: [appwrappers]
     verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -8,6 +8,7 @@ from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read, unread_for_devices, unread_for_volumes
+from ganger.live.jobs.owners import kind_word
 
 MISSING_LIST_RULE: Final = "Missing in a ClusterRole: `list` on "
 """In `lacks` of an observed cluster, it comes before the resources that were forbidden."""
@@ -43,11 +44,22 @@ def rule_for(state: State, kinds: Sequence[Kind]) -> str | None:
     if observed.source == "watch" and (NODE.name, "") in state.listed:  # only a recorder lists and watches
         resources = ", ".join(kind.resource for kind in kinds)
         return f"the ClusterRole of the recorder needs `list` and `watch` on {resources}"
-    named_in_rules = {
-        resource for lack in observed.lacks for resource in lack.partition(MISSING_LIST_RULE)[2].split(", ")
-    }
-    resources = ", ".join(kind.resource for kind in kinds if kind.resource in named_in_rules)
+    refused = _refused_resources(state)
+    resources = ", ".join(kind.resource for kind in kinds if kind.resource in refused)
     return f"your ClusterRole needs `list` on {resources}" if resources else None
+
+
+def refused_kind(state: State, word: str) -> Kind | None:
+    """The kind that an API server did not let ganger list, by its `kind_word`."""
+    for plural, _, group in (each.partition(".") for each in _refused_resources(state)):
+        if kind_word(plural) == word:
+            return Kind(name=word, group=group, versions=(), plural=plural)
+    return None
+
+
+def _refused_resources(state: State) -> list[str]:
+    lacks = () if state.observed is None else state.observed.lacks
+    return [resource for lack in lacks for resource in lack.partition(MISSING_LIST_RULE)[2].split(", ")]
 
 
 def _with_kubectl(kinds: Iterable[Kind]) -> str:

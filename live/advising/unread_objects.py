@@ -6,7 +6,7 @@ A dump can leave some out, and a recording or an audit log can begin after they 
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from ganger.domain.kube.kinds import NODE, POD
+from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log.events import NodeAdded, NotUnderstood, PodAdded
 from ganger.domain.state.state import State
@@ -53,18 +53,25 @@ def has_read_pods(cluster: Cluster, state: State) -> bool:
     if state.observed is None or state.pods:
         return True
     is_refused = any(lack.startswith(f"{POD.resource} could not") for lack in state.observed.lacks)
-    is_listed = bool(state.listed) and not is_refused  # whoever lists any kind lists the Pods
+    is_listed = _has_asked_server(state) and not is_refused
     return is_listed or any(cluster.log.of_type(PodAdded.__name__, until=state.position, limit=1))
+
+
+def _has_asked_server(state: State) -> bool:
+    """Whether ganger has listed kinds, and so the Pods. A user's empty list can name volumes and devices."""
+    return bool({name for name, _ in state.listed} - {kind.name for kind in CLAIM_KINDS})
 
 
 def lacks_other_namespaces(state: State) -> bool:
     """Whether Pods of some namespaces alone were read, though those of others use the same Nodes.
 
-    An API server says what it does not list. A dump does not, so Pods of only one namespace are the sign.
+    An API server says what it does not list, and so does `ganger dump`. In other lists, Pods of only one
+    namespace are the sign.
     """
     if state.observed is not None and SOME_NAMESPACES in state.observed.lacks:
         return True
-    if state.observed is not None and state.observed.source == "api":
+    is_told = is_list(state) and _has_asked_server(state)
+    if state.observed is not None and (state.observed.source == "api" or is_told):
         return any(lack.startswith(f"{POD.resource} ") for lack in state.observed.lacks)
     return is_list(state) and len({pod.namespace for pod in state.pods.values()}) == 1
 

@@ -79,8 +79,8 @@ class _OldResources(msgspec.Struct, frozen=True):
     resources: list[_OldResource] | None = None
 
 
-def served_kinds(client: ApiClient, groups: Collection[str]) -> list[Kind]:
-    """The kinds of `groups` that can be listed; `versions` are those in the order that the server prefers.
+def served_kinds(client: ApiClient, groups: Collection[str] | None) -> list[Kind]:
+    """The kinds of `groups`, or of all, that can be listed; `versions` are in the server's order.
 
     Raises as `ApiClient.get`.
     """
@@ -102,11 +102,13 @@ def served_kinds(client: ApiClient, groups: Collection[str]) -> list[Kind]:
     return list(found.values())
 
 
-def _resources(client: ApiClient, path: str, groups: Collection[str]) -> Iterator[tuple[str, str, _Resource]]:
+def _resources(
+    client: ApiClient, path: str, groups: Collection[str] | None
+) -> Iterator[tuple[str, str, _Resource]]:
     root = client.decoded(client.get(path, accept=_ACCEPT).body, _Root, path)
     if root.items is not None:
         for group in root.items:
-            if group.metadata.name in groups:
+            if groups is None or group.metadata.name in groups:
                 for version in group.versions or ():
                     for each in version.resources or ():
                         yield group.metadata.name, version.version, each
@@ -114,7 +116,7 @@ def _resources(client: ApiClient, path: str, groups: Collection[str]) -> Iterato
     served = [("", version) for version in root.versions or ()]
     served += [(group.name, each.version) for group in root.groups or () for each in group.versions or ()]
     for name, version_name in served:
-        if name in groups:
+        if groups is None or name in groups:
             for each in _old_resources(client, f"{path}/{name}/{version_name}".replace("//", "/")):
                 yield name, version_name, each
 

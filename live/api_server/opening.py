@@ -7,7 +7,9 @@ from http import HTTPStatus
 from pathlib import Path
 from typing import Final
 
-from ganger.domain.kube.kinds import NODE, Kind
+from msgspec.structs import replace
+
+from ganger.domain.kube.kinds import NODE, Kind, known_kind
 from ganger.domain.log.events import KindListed
 from ganger.live.advising.unread_kinds import MISSING_LIST_RULE
 from ganger.live.api_server.client import ApiClient
@@ -20,10 +22,15 @@ from ganger.live.api_server.overrides import NO_OVERRIDES, Overrides
 from ganger.live.api_server.service_account import service_account
 from ganger.live.files import Moment, Source, Tally
 from ganger.live.foreign.registry import adapter_for
+from ganger.live.jobs.owners import kind_word
+from ganger.live.jobs.registry import READER_OF
 from ganger.live.needed_kinds import CLAIM_RESOURCES, GROUPS, listed_as, needed_kinds, optional_among
+from ganger.live.other_kinds import is_meant, other_kind, other_owners
 
 SOURCE: Final = "api"
 """The kind of source in ClusterObserved."""
+
+_WITH_READERS: Final = frozenset(map(kind_word, READER_OF))
 
 
 def find_access(
@@ -60,6 +67,8 @@ def open_cluster(
     namespace: str | None = None,
     overrides: Overrides = NO_OVERRIDES,
     tally: Tally | None = None,
+    asked: str = "",
+    with_owners: bool = False,
 ) -> Iterator[Source]:
     """All that an answer needs of a running cluster, for `live.following.follow`. The cluster is only read.
 
@@ -67,17 +76,28 @@ def open_cluster(
     allowed, in `namespace` alone, or in that of the context. What could not be read, and which rule of RBAC
     would allow it, is in `lacks`. `tally` counts the objects.
 
+    The kind that a user's word `asked` means is read too, whichever it is. If it has no reader of its own,
+    or `with_owners`, so are all such kinds that own something.
+
     Raises ClusterError, with one line that says what is wrong and what to do, also while the source is read.
     """
     access = find_access(context, kubeconfig, overrides=overrides)
     with closing(ApiClient(access)) as client:
-        needed = needed_kinds(served_kinds(client, GROUPS))
-        begun, lacks = _begun(client, needed, namespace or access.namespace)
-        moments = _moments(client, begun, tally or Tally())
+        is_other = bool(asked) and known_kind(asked) is None and kind_word(asked) not in _WITH_READERS
+        served = served_kinds(client, None if is_other or with_owners else GROUPS)
+        needed = needed_kinds(kind for kind in served if kind.group in GROUPS)
+        others = [kind for kind in served if kind.namespaced and other_kind(kind.group, kind.name)]
+        meant = [kind for kind in others if is_meant(asked, kind.group, kind.name) or asked == kind.plural]
+        namespace, tally = namespace or access.namespace, tally or Tally()
+        begun, lacks = _begun(client, [*meant, *needed], namespace)
+        moments = _moments(client, begun, tally)
+        if meant or with_owners:
+            moments = _with_owners(client, moments, [kind for kind in others if kind not in meant], tally)
         listed = [
             KindListed(kind=name, namespace=place or "")
             for (kind, place), _ in begun
-            if (name := listed_as(kind.group, kind.name)) and name != NODE.name
+            if (name := kind.qualified if kind in meant else listed_as(kind.group, kind.name))
+            and name != NODE.name
         ]
         yield Source(
             SOURCE,
@@ -99,7 +119,7 @@ def _begun(
     begun: list[tuple[Collection, Page]] = []
     lacks: list[str] = []
     forbidden: list[Kind] = []
-    optional = optional_among(kinds)
+    optional = optional_among(kinds) | {kind.resource for kind in kinds if other_kind(kind.group, kind.name)}
     for kind in kinds:
         try:
             page = _allowed(client, Collection(kind))
@@ -163,11 +183,39 @@ def _lack(kind: Kind, namespace: str | None) -> str:
     return f"{kind.resource} {read}. Missing in a ClusterRole: {rule}"
 
 
+def _with_owners(
+    client: ApiClient, moments: Iterator[Moment], others: Sequence[Kind], tally: Tally
+) -> Iterator[Moment]:
+    """`moments`, then the objects of those `others` that own something, in the namespaces where they do."""
+    unread = {(kind.group, kind.name): kind for kind in others}
+    done: set[Collection] = set()
+    at = 0
+    while True:
+        wanted: dict[Collection, None] = {}
+        for moment in moments:
+            at = max(at, moment.at)
+            yield replace(moment, at=at)
+            for owner in other_owners(moment.seen.object):
+                if owner.namespace and (kind := unread.get((owner.group, owner.kind))):
+                    wanted[Collection(kind, owner.namespace)] = None
+        begun = []
+        for collection in (each for each in wanted if each not in done):
+            try:
+                begun.append((collection, page_of(client, collection)))
+            except RequestRefused as error:
+                where = f"{collection.kind.resource} in namespace {collection.namespace}"
+                tally.notes.append(f"{where} own parts of jobs, and could not be read: {error}")
+        if not begun:
+            return
+        done.update(wanted)
+        moments = _moments(client, begun, tally)
+
+
 def _moments(client: ApiClient, begun: list[tuple[Collection, Page]], tally: Tally) -> Iterator[Moment]:
     at = 0
     for collection, first in begun:
         kind = collection.kind
         for listed in objects_of(client, collection, first):
             at = max(at, listed.at)
-            tally.count(kind.group, kind.name, listed.name)
+            tally.count(kind.group, kind.name, listed.name, is_job=True)
             yield Moment(at, listed.seen, f"{kind.resource} {listed.name}")

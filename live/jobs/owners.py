@@ -22,6 +22,7 @@ _RAY_ORIGIN: Final = "ray.io/originated-from-cr-name"
 _TEMPLATE_HASH: Final = "pod-template-hash"
 
 LABELS: Final[Mapping[str, str]] = {
+    "jaxjob": TRAINING_JOB_NAME,
     "job": JOB_NAME,
     "jobset": JOB_SET_NAME,
     "leaderworkerset": LEADER_WORKER_SET_NAME,
@@ -48,8 +49,9 @@ _SHORT: Final[Mapping[str, str]] = {
     "sparkapp": "sparkapplication",
     "sts": "statefulset",
     "vj": "vcjob",
+    "wf": "workflow",
 }
-KIND_WORDS: Final = frozenset({*LABELS, *_SHORT.values()})
+KIND_WORDS: Final = frozenset({*LABELS, *_SHORT.values(), "appwrapper"})
 """The well-known kinds of job, as `kind_word` gives them."""
 
 VOLCANO_JOB: Final = "Job.batch.volcano.sh"
@@ -156,5 +158,6 @@ def kind_word(text: str) -> str:
     """The kind that `text` means, such as `pytorchjob` for `PyTorchJobs`. Volcano's Job is `vcjob`."""
     word, _, group = text.lower().partition(".")
     word = _SHORT.get(word, word)
+    word = f"{word[:-3]}y" if word.endswith("ies") else word
     word = word[:-1] if word.endswith("s") and not word.endswith("ss") else word
     return "vcjob" if word == "job" and group.endswith("volcano.sh") else word

@@ -14,6 +14,7 @@ from ganger.domain.state.state import State
 from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.owners import JOB_NAME, JOB_UID, VOLCANO_JOB, Maker, Owner, kind_word, named_above
 from ganger.live.jobs.registry import READER_OF
+from ganger.live.other_kinds import job_kinds_in
 from ganger.live.read_kinds.events import KUBE_EVENT
 
 _DEEPEST: Final = 16
@@ -165,7 +166,7 @@ class _Namespaces:
         ]
         for record in records:
             self.records[record.namespace].append(record)
-        for kind in READER_OF:
+        for kind in job_kinds_in(state):
             for found in list(state.read_objects.get(kind, {}).values()):
                 namespace, _, name = found.key.partition("/")
                 self.read[namespace][kind, name] = found

@@ -122,8 +122,8 @@ class JobChild(NamedTuple):
 class JobReader(ABC):
     """Reads the objects of one kind of job. `controller` is the program that makes their Pods."""
 
-    declared: ClassVar[ReadKind]
-    controller: ClassVar[str]
+    declared: ReadKind
+    controller: str
 
     replaces_succeeded: ClassVar[bool] = False
     """Whether its controller makes a new Pod for one that has succeeded."""

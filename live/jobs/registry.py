@@ -1,9 +1,20 @@
-"""The kinds of job that have a reader. Any other is known by owner references and Events alone."""
+"""The kinds of job that have a reader. Any other gets the general one."""
 
 from typing import Final
 
 from ganger.live.jobs.reader import JobReader
-from ganger.live.jobs.readers import apps, batch, job_set, kubeflow, leader_worker_set, ray, spark, volcano
+from ganger.live.jobs.readers import (
+    apps,
+    argo,
+    batch,
+    job_set,
+    kubeflow,
+    leader_worker_set,
+    ray,
+    spark,
+    volcano,
+)
+from ganger.live.jobs.readers.general import GeneralReader, general_kind
 
 READERS: Final[tuple[JobReader, ...]] = (
     batch.BatchJobReader(),
@@ -15,12 +26,26 @@ READERS: Final[tuple[JobReader, ...]] = (
     leader_worker_set.LeaderWorkerSetReader(),
     kubeflow.PyTorchJobReader(),
     kubeflow.MPIJobReader(),
+    kubeflow.TrainingJobReader("TFJob", "tfReplicaSpecs"),
+    kubeflow.TrainingJobReader("XGBoostJob", "xgbReplicaSpecs"),
+    kubeflow.TrainingJobReader("PaddleJob", "paddleReplicaSpecs"),
+    kubeflow.TrainingJobReader("JAXJob", "jaxReplicaSpecs"),
     kubeflow.TrainJobReader(),
     ray.RayJobReader(),
     ray.RayClusterReader(),
     spark.SparkApplicationReader(),
     volcano.VolcanoJobReader(),
+    argo.WorkflowReader(argo.WORKFLOW, "workflow-controller"),
+    GeneralReader(general_kind("RayService", "ray.io", "v1"), "kuberay-operator"),
+    GeneralReader(general_kind("AppWrapper", "workload.codeflare.dev", "v1beta2"), "appwrapper-controller"),
 )
 
-READER_OF: Final = {reader.declared.name: reader for reader in READERS}
-"""By the name of the kind with its API group: `Job.batch`."""
+
+class _Readers(dict[str, JobReader]):
+    def __missing__(self, name: str) -> JobReader:
+        kind, _, group = name.partition(".")
+        return GeneralReader(general_kind(kind, group))
+
+
+READER_OF: Final = _Readers({reader.declared.name: reader for reader in READERS})
+"""By the name of the kind with its API group: `Job.batch`. For other names, `[]` gives a general reader."""

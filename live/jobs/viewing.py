@@ -13,7 +13,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.makers import Makers, ManifestsAt
 from ganger.live.jobs.ownership import JobNode, Ownership, ownership_in
-from ganger.live.jobs.reader import JobChild, JobPart, is_active
+from ganger.live.jobs.reader import JobChild, JobPart, JobReader, is_active
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.jobs.view import JobView
 from ganger.live.read_kinds.objects import is_kind_read
@@ -63,7 +63,7 @@ def _view_of_job(state: State, node: JobNode) -> JobView:
 def _walk(state: State, node: JobNode, parts: dict[JobNode, JobPart]) -> JobChild:
     """`node` with the Pods that it has and lacks. It and the parts below that count are added to `parts`."""
     part = parts[node] = _part(state, node)
-    reader = READER_OF.get(node.owner.qualified)
+    reader = _reader_of(node)
     children = every = [_walk(state, child, parts) for child in node.children]
     if reader is not None:
         children = list(reader.current(every))
@@ -83,10 +83,15 @@ def _walk(state: State, node: JobNode, parts: dict[JobNode, JobPart]) -> JobChil
     return JobChild(part, pods, None if missing is None else [role for role in missing if role.number > 0])
 
 
+def _reader_of(node: JobNode) -> JobReader | None:
+    kind = node.owner.qualified
+    return READER_OF[kind] if kind in READER_OF or node.read is not None else None
+
+
 def _part(state: State, node: JobNode) -> JobPart:
-    reader = READER_OF.get(node.owner.qualified)
+    reader = _reader_of(node)
     if reader is None:
-        return JobPart(node.ref, node.owner.uid, problem="ganger does not read this kind")
+        return JobPart(node.ref, node.owner.uid, problem="it was not read")
     part = JobPart(node.ref, node.owner.uid, reader.declared)
     if node.read is None:
         is_gone = is_kind_read(state, reader.declared, node.ref.namespace)
@@ -94,7 +99,8 @@ def _part(state: State, node: JobNode) -> JobPart:
     manifest = node.read.manifest
     version = str(manifest.get("apiVersion") or "").rpartition("/")[2]
     doubt = "its owner references form a cycle" if node.is_in_cycle else ""
-    if version and version not in (known := reader.declared.kind.versions):
+    known = reader.declared.kind.versions
+    if version and any(known) and version not in known:
         doubt = f"its version {version} is unknown, and was read as {known[0]}"
     try:
         return part._replace(manifest=manifest, facts=reader.facts(manifest), problem=doubt)

@@ -1,8 +1,8 @@
 """The declaration of a kind that is only read: its names, and the fields that a log keeps."""
 
 import enum
-from collections.abc import Mapping
-from typing import Final, NamedTuple, TypeAlias
+from collections.abc import Callable, Mapping
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from ganger.domain.kube.kinds import Kind
 
@@ -54,11 +54,13 @@ class ReadKind(NamedTuple):
     """A kind, and what is `kept` of it besides its metadata. Of its annotations, only the named ones are.
 
     `kind.versions` are those that were checked against the types of its project. Others are read, too.
+    `narrow_status` leaves out of a status what `kept` cannot tell from the rest.
     """
 
     kind: Kind
     kept: Fields
     annotations: tuple[str, ...] = ()
+    narrow_status: Callable[[dict[str, Any]], dict[str, Any]] | None = None
 
     @property
     def name(self) -> str:

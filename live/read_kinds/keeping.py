@@ -138,5 +138,7 @@ def only(value: Any, kept: Fields | Value, annotations: tuple[str, ...] = (), de
 @lru_cache(maxsize=512)
 def _picked_field(identity: int, name: str, text: bytes) -> msgspec.Raw | None:
     declared, value = _KINDS[identity], _decode(text)
+    if name == "status" and declared.narrow_status is not None and isinstance(value, dict):
+        value = declared.narrow_status(value)
     kept = declared.kept[name if name in declared.kept else "*"]
     return None if value is None else msgspec.Raw(canonical(only(value, kept, declared.annotations)))

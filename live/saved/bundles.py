@@ -7,6 +7,8 @@ import re
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
+from ganger.live.jobs.owners import kind_word
+from ganger.live.jobs.registry import READERS
 from ganger.live.needed_kinds import BUILT_IN
 from ganger.live.saved.mapped_text import Text
 from ganger.live.saved.messages import KIND_NAMES
@@ -22,7 +24,8 @@ _OF_OBJECTS: Final = re.compile(
 )
 _ARCHIVE: Final = re.compile(r"\.(?:zip|tgz|tar(?:\.\w+)?)$", re.IGNORECASE)
 _NAMES: Final = "|".join(KIND_NAMES.values()).encode()
-_NAMES_A_KIND: Final = re.compile(rb"""kind["']?\s{0,9}:\s{0,9}["']?(?:%b)(?:List)?\b""" % _NAMES)
+_KIND_IS: Final = rb"""kind["']?\s{0,9}:\s{0,9}["']?"""
+_NAMES_A_KIND: Final = re.compile(rb"%b(?:%b)(?:List)?\b" % (_KIND_IS, _NAMES))
 _RESOURCE: Final = re.compile(r"(?:^|/)cluster-resources/([a-z-]+)(?:/[^/]+)?(?<!-errors)\.json$")
 _BY_FILE: Final = {kind.plural: kind for kind in (*KINDS, EVENT, *BUILT_IN)}
 _SHORT: Final = {
@@ -44,15 +47,30 @@ def is_named_like_an_archive(path: str) -> bool:
     return _ARCHIVE.search(path) is not None
 
 
-def is_about_scheduling(path: str, content: Text) -> bool:
-    """Whether the name or the text of a file has a kind that is read."""
+def is_about_scheduling(path: str, content: Text, asked: str = "") -> bool:
+    """Whether the name or the text of a file has a kind that is read, or the one that is `asked` about."""
     is_named = path.rpartition("/")[2].partition(".")[0] in KIND_NAMES and len(content) < _MOST_OF_MESSAGE
     return (
         is_named
         or bool(implied_by_path(path))
         or len(content) > MOST_WHOLE
         or bool(_NAMES_A_KIND.search(content))
+        or bool(asked and re.search(_KIND_IS + re.escape(kind_word(asked).encode()), content, re.IGNORECASE))
     )
+
+
+def is_needed(path: str, content: Text, asked: str) -> bool:
+    """Whether a question about the `asked` kind, or about all jobs, can have no answer without a file.
+
+    Its path tells its kind. If not, it may have each kind that its text names.
+    """
+    folder, _, name = path.rpartition("/")
+    words = (name.partition(".")[0], folder.rpartition("/")[2].partition(".")[0])
+    kind = implied_by_path(path).get("kind") or next(filter(None, map(KIND_NAMES.get, words)), None)
+    jobs = [kind_word(asked)] if asked else [each.declared.kind.name for each in READERS]
+    needed = "|".join(map(re.escape, [*(each.name for each in KINDS), *jobs])).encode()
+    text = content if kind is None else f"kind: {kind}".encode()
+    return re.search(rb"%b(?:%b)(?:List)?\b" % (_KIND_IS, needed), text, re.IGNORECASE) is not None
 
 
 def lists_errors(path: str) -> bool:

@@ -5,13 +5,13 @@ beyond a limit is refused early. The second hands out the objects one by one, an
 """
 
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from io import SEEK_END, BytesIO
 from pathlib import Path
 from typing import IO, BinaryIO, cast
 
-from ganger.domain.errors import BadRequest
+from ganger.domain.errors import BadRequest, GangerError
 from ganger.domain.kube.wording import named, so_many
 from ganger.live.saved import bundles
 from ganger.live.saved.containers import BLOCK, Member, in_archive, in_folder, is_archive
@@ -21,7 +21,7 @@ from ganger.live.saved.messages import forbidden_in, is_failure
 from ganger.live.saved.objects import SavedObject, objects_in
 from ganger.live.saved.parts import Part, parts_of
 from ganger.live.saved.unreadable import unknown_format
-from ganger.store.errors import BadArchive
+from ganger.store.errors import BadArchive, TooLarge
 from ganger.store.files.compression import as_utf8_stream, decompressed
 
 
@@ -59,6 +59,18 @@ class Saved:
     lacks: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
 
+    @contextmanager
+    def if_not_needed(self, file: SavedFile, asked: str) -> Iterator[None]:
+        """Turn an error in one file of a bundle into a warning, unless the question needs that file."""
+        try:
+            yield
+        except TooLarge:
+            raise
+        except GangerError as error:
+            if not file.path or bundles.is_needed(file.path, file.content, asked):
+                raise
+            self.lacks.append(f"a file cannot be read, so objects may be missing: {error}")
+
 
 def is_container(path: Path) -> bool:
     """Whether `path` is a folder or an archive. Raises BadArchive."""
@@ -69,13 +81,19 @@ def is_container(path: Path) -> bool:
 
 
 def read_saved(
-    source: Path | BinaryIO, name: str, *, recursive: bool = True, only_scheduling: bool = False
+    source: Path | BinaryIO,
+    name: str,
+    *,
+    recursive: bool = True,
+    only_scheduling: bool = False,
+    asked: str = "",
 ) -> Saved:
     """What is in `source`, which messages call `name`. Raises BadRequest, BadArchive and TooLarge.
 
     With `only_scheduling`, the files of a folder or an archive are passed over that name no kind of use.
+    `asked` is the kind in the user's question.
     """
-    reading = _Reading(name, only_scheduling=only_scheduling)
+    reading = _Reading(name, only_scheduling=only_scheduling, asked=asked)
     if not isinstance(source, Path):
         reading.add_file(BytesIO(Allowance(name).read(source)))
     elif source.is_dir():
@@ -90,7 +108,8 @@ def read_saved(
 class _Reading:
     """The first step."""
 
-    def __init__(self, name: str, *, only_scheduling: bool) -> None:
+    def __init__(self, name: str, *, only_scheduling: bool, asked: str) -> None:
+        self._asked = asked
         self.allowance = Allowance(name)
         self._name = name
         self._only_scheduling = only_scheduling
@@ -129,7 +148,7 @@ class _Reading:
             self._saved.lacks.append(bundles.CLUSTER_INFO)
         if bundles.lists_errors(path):
             self._saved.lacks += forbidden_in([content[: 1 << 20].decode(errors="replace")])
-        elif not self._only_scheduling or bundles.is_about_scheduling(path, content):
+        elif not self._only_scheduling or bundles.is_about_scheduling(path, content, self._asked):
             self._saved.files.append(SavedFile(name, path, content))
         else:
             self._others += 1
@@ -144,7 +163,8 @@ class _Reading:
                 raise BadRequest(f"{inner}: give one of them")
             saved.notes.append(inner)
         for file in saved.files:
-            self._cut(file)
+            with saved.if_not_needed(file, self._asked) if self._only_scheduling else nullcontext():
+                self._cut(file)
         if self._others and self._only_scheduling:
             saved.notes.append(f"{self._name}: passed over {so_many(self._others, 'file')} of other content")
         saved.lacks = list(dict.fromkeys(saved.lacks))

@@ -13,11 +13,12 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_kinds import rule_for
+from ganger.live.advising.unread_kinds import refused_kind, rule_for
 from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.owners import kind_word
 from ganger.live.jobs.ownership import JobNode, namespaces_in, ownership_in, records_in
 from ganger.live.jobs.registry import READER_OF
+from ganger.live.other_kinds import job_kinds_in
 from ganger.live.read_kinds.objects import is_kind_read
 from ganger.queries.lookup.deleted import NEWEST
 from ganger.queries.lookup.find import MOST_LISTED, FoundObject, found_in
@@ -169,17 +170,23 @@ class JobFinder:
         """An error which names the rule that ganger lacks to read jobs of `kind`; None if it lacks none."""
         word = kind_word(kind)
         declared = next((each.declared for key, each in READER_OF.items() if kind_word(key) == word), None)
-        if declared is None or is_kind_read(self._state, declared, self._namespace):
+        if declared is not None and is_kind_read(self._state, declared, self._namespace):
             return None
-        if (rule := rule_for(self._state, [declared.kind])) is None:
+        unread = refused_kind(self._state, word) if declared is None else declared.kind
+        if unread is None or (rule := rule_for(self._state, [unread])) is None:
             return None
         text = f"no Pod and no PodGroup in namespace {self._namespace} belongs to {word}/{name}"
-        return NotFound(f"{text}, and {declared.kind.plural} were not read: {rule}", name=name, kind=kind)
+        return NotFound(f"{text}, and {unread.plural} were not read: {rule}", name=name, kind=kind)
 
     def _not_found(self, kind: str, name: str) -> NotFound | None:
         """An error which names jobs that may have been meant; None if none of those was read."""
         word = kind_word(kind)
-        if not any(_is_called(each, word) for each in READER_OF if each in self._state.read_objects):
+        read = (
+            each
+            for each in job_kinds_in(self._state)
+            if each in self._state.read_objects or each not in READER_OF
+        )
+        if not any(_is_called(each, word) for each in read):
             return None
         similar = get_close_matches(
             name, sorted(node.ref.name for node in self._of_kind(word, self._namespace))

@@ -210,7 +210,7 @@ def test_kinds_that_do_not_matter_are_skipped(ganger):
 @pytest.mark.parametrize(
     ("api_version", "kind", "spec"),
     [
-        ("argoproj.io/v1alpha1", "Workflow", {}),
+        ("example.com/v1", "Workflow", {}),
         ("v1", "ReplicationController", {}),
         ("example.com/v1", "Cluster", {"headGroupSpec": {"template": {}}}),
         ("scheduling.volcano.sh/v1beta1", "PodGroup", {}),

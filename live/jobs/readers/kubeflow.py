@@ -1,7 +1,7 @@
-"""PyTorchJob, MPIJob and TrainJob. Sources: Kubeflow's training-operator 1.9, mpi-operator and trainer 2."""
+"""The jobs of Kubeflow. Sources: its training-operator 1.9, mpi-operator and trainer 2."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any, ClassVar, Final
+from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
@@ -22,7 +22,7 @@ _STATUS: Final = fields("startTime", conditions=CONDITIONS)
 class _ReplicaSpecsReader(JobReader):
     """A kind with a template for each type of replica, in the field `replica_specs`."""
 
-    replica_specs: ClassVar[str]
+    replica_specs: str
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = sections_of(manifest)
@@ -76,6 +76,20 @@ class PyTorchJobReader(_ReplicaSpecsReader):
     )
     controller = "training-operator"
     replica_specs = "pytorchReplicaSpecs"
+
+
+class TrainingJobReader(_ReplicaSpecsReader):
+    """The other kinds of the training-operator. They differ only in the name of the field."""
+
+    controller = "training-operator"
+
+    def __init__(self, kind: str, replica_specs: str) -> None:
+        self.replica_specs = replica_specs
+        spec = {replica_specs: _REPLICAS, "runPolicy": _RUN_POLICY, "elasticPolicy": fields("minReplicas")}
+        self.declared = ReadKind(
+            Kind(name=kind, group="kubeflow.org", versions=("v1",), plural=f"{kind.lower()}s"),
+            fields(spec=spec, status=_STATUS),
+        )
 
 
 class MPIJobReader(_ReplicaSpecsReader):

@@ -18,7 +18,9 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         "not_understood",
         "circle",
         "own_word",
+        "reports_fault",
         "pods_not_made",
+        "no_pods",
     ),
     Stage.QUEUE: (
         "kueue.elsewhere",

@@ -26,6 +26,7 @@ from ganger.live.jobs.reader import JobFacts, JobReader
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.jobs.view import JobView
 from ganger.live.jobs.viewing import view_of
+from ganger.live.other_kinds import other_kind_named
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.keeping import picked
 from ganger.live.read_kinds.registry import READ_KINDS
@@ -42,7 +43,9 @@ def read_kind_of(edit: Edit) -> ReadKind | None:
     """The kind of the object that `edit` changes, if that is only read."""
     if isinstance(edit, PutObject):
         return declared_for(edit.manifest)
-    return _DECLARED.get(edit.kind) if isinstance(edit, ChangeObject | DeleteObject) else None
+    if isinstance(edit, ChangeObject | DeleteObject):
+        return _DECLARED.get(edit.kind) or other_kind_named(edit.kind)
+    return None
 
 
 def ref_of(kind: ReadKind, manifest: Mapping[str, Any]) -> Ref:
@@ -57,6 +60,8 @@ def read_edit(state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edi
     assert isinstance(edit, PutObject | ChangeObject | DeleteObject)
     key = ref_of(kind, edit.manifest).key if isinstance(edit, PutObject) else edit.key
     ref, reader = Ref.of(f"{kind.kind.name}/{key}"), READER_OF.get(kind.name)
+    if other_kind_named(kind.name):
+        reader = READER_OF[kind.name]
     known = state.read_objects.get(kind.name, {}).get(key)
     if isinstance(edit, PutObject):
         manifest = _applied(

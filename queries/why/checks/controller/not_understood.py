@@ -4,7 +4,8 @@ from collections.abc import Iterator
 
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase
-from ganger.live.advising.unread_kinds import how_to_get
+from ganger.live.advising.unread_kinds import how_to_get, refused_kind
+from ganger.live.jobs.owners import kind_word
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.stored import needs_no_room
 from ganger.queries.why.checks.check import Check
@@ -33,6 +34,8 @@ class NotUnderstoodCheck(Check):
             clauses: list[Phrase] = [(top.ref, f": {top.problem}")]
             if top.declared is not None and not case.has_read(top.declared):
                 clauses.append((how_to_get(case.state, [top.declared.kind]),))
+            elif (refused := refused_kind(case.state, kind_word(top.ref.kind))) is not None:
+                clauses.append((how_to_get(case.state, [refused]),))
             yield Finding(
                 code="controller.ownerUnknown",
                 status=Effect.UNKNOWN,

@@ -5,12 +5,13 @@ from functools import reduce
 from operator import getitem
 from typing import Any, Final
 
-from ganger.domain.findings.commands import kubectl_set
+from ganger.domain.findings.commands import kubectl_on, kubectl_set
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.state.stored_manifests import SYSTEM
 from ganger.live.jobs.reader import FieldPath, JobFacts, JobPart
+from ganger.live.jobs.readers.general import GeneralReader
 from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
 
@@ -87,4 +88,16 @@ def setting(kind: str, phrase: Phrase, part: JobPart, path: FieldPath, *, old: o
         before=str(old).lower(),
         after=str(new).lower(),
         commands=(kubectl_set(named, path, new, group=part.declared.kind.group),),
+    )
+
+
+def is_general(part: JobPart) -> bool:
+    """Whether the kind of `part` has no reader that knows its Pods."""
+    return part.declared is None or isinstance(READER_OF[part.declared.name], GeneralReader)
+
+
+def look_at(part: JobPart, *phrase: str) -> Remedy:
+    group = "" if part.declared is None else part.declared.kind.group
+    return Remedy(
+        kind="checkController", phrase=phrase, commands=(kubectl_on("describe", part.ref, group=group),)
     )

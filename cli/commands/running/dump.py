@@ -1,0 +1,64 @@
+"""`ganger dump`."""
+
+import shutil
+import sys
+from pathlib import Path
+from tempfile import TemporaryFile
+
+import click
+
+from ganger.cli import options
+from ganger.cli.console import note
+from ganger.cli.settings import Settings, pass_settings
+
+
+@click.command()
+@click.option(
+    "-o",
+    "--output",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="Write this file; the ending .zst compresses it. Default: standard output.",
+)
+@click.option(
+    "-n",
+    "--namespace",
+    metavar="NAME",
+    help="The namespace to save of kinds that you may not list in all. Default: that of the context.",
+)
+@options.context_option
+@options.kubeconfig_option
+@pass_settings
+def command(
+    settings: Settings,
+    output: Path | None,
+    namespace: str | None,
+    context: str | None,
+    kubeconfig: Path | None,
+) -> None:
+    """Save all that an answer needs in a file.
+
+    It is for `-f`: a List in JSON, with the cluster's version, the time, and the kinds that were listed or
+    refused. It has no Secret, no ConfigMap, no value of `env` and no command line.
+    """
+    from ganger.cli.files import counted
+    from ganger.cli.whole_files import whole_or_not_at_all
+    from ganger.live.api_server.opening import open_cluster
+    from ganger.live.dumping import write_dump
+    from ganger.live.files import Tally
+    from ganger.store.files.compression import open_archive
+
+    tally = Tally()
+    with open_cluster(
+        context, kubeconfig, namespace=namespace, overrides=settings.overrides, tally=tally, with_owners=True
+    ) as source:
+        if output is None or str(output) == "-":
+            with TemporaryFile() as whole:
+                write_dump(source, whole)
+                whole.seek(0)
+                shutil.copyfileobj(whole, sys.stdout.buffer)
+        else:
+            with whole_or_not_at_all(output, private=True) as part, open_archive(part, "w") as file:
+                write_dump(source, file)
+    for sentence in (f"saved {counted(tally.read) or 'no objects'}", *tally.notes, *source.lacks):
+        note(sentence)

@@ -1,0 +1,99 @@
+"""Which objects of kinds without a declaration are read: those that are asked about, and those of a job.
+
+Any custom resource may be a job, but most are not. One shows that it is by owning something that is read.
+"""
+
+from collections.abc import Iterable
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+import msgspec
+
+from ganger.domain.state.state import State
+from ganger.live.jobs.owners import kind_word
+from ganger.live.jobs.registry import READER_OF
+from ganger.live.kept_objects import Source
+from ganger.live.needed_kinds import is_read
+from ganger.live.read_kinds.declaration import ReadKind
+from ganger.live.read_kinds.keeping import as_json
+
+_CONFIDENTIAL: Final = ("Secret", "ConfigMap")
+
+
+class Named(NamedTuple):
+    """An object that can own others."""
+
+    group: str
+    kind: str
+    namespace: str
+    name: str
+
+
+class _Reference(msgspec.Struct, rename="camel"):
+    kind: str
+    name: str
+    api_version: str = ""
+
+
+class _Metadata(msgspec.Struct, rename="camel"):
+    namespace: str | None = None
+    owner_references: list[_Reference] | None = None
+
+
+class _Owned(msgspec.Struct):
+    metadata: _Metadata
+
+
+_decode: Final = msgspec.json.Decoder(_Owned).decode
+
+
+@lru_cache(maxsize=1024)
+def other_kind(group: str, kind: str) -> ReadKind | None:
+    """The declaration for the general reader, if objects of this kind may be jobs and have no other one."""
+    is_custom = "." in group and not group.endswith(".k8s.io") and kind.isalnum()
+    if not is_custom or is_read(group, kind) or any(word in kind for word in _CONFIDENTIAL):
+        return None
+    return READER_OF[f"{kind}.{group}"].declared
+
+
+def other_kind_named(qualified: str) -> ReadKind | None:
+    """The same for `Sweep.example.com`."""
+    kind, _, group = qualified.partition(".")
+    return other_kind(group, kind)
+
+
+def job_kinds_in(state: State) -> list[str]:
+    """The kinds with a reader of their own, and the other kinds of job that `state` has read."""
+    seen = {*state.read_objects, *(name for name, _ in state.listed)}
+    return [*READER_OF, *sorted(name for name in seen if other_kind_named(name))]
+
+
+def is_meant(asked: str, group: str, kind: str) -> bool:
+    """Whether a user's word for a kind, such as `sweeps.example.com`, means this one."""
+    return kind_word(asked) == kind_word(kind) and asked.lower().partition(".")[2] in ("", group)
+
+
+def other_owners(source: Source) -> list[Named]:
+    """The owners of an object that are of other kinds. The observer says what is wrong with its metadata."""
+    try:
+        metadata = _decode(as_json(source)).metadata
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
+        return []
+    owners = (
+        Named(each.api_version.rpartition("/")[0], each.kind, metadata.namespace or "", each.name)
+        for each in metadata.owner_references or ()
+    )
+    return [each for each in owners if other_kind(each.group, each.kind)]
+
+
+def parts_of_jobs(others: dict[Named, Source], read: Iterable[Source], asked: str) -> set[Named]:
+    """Those of `others` that are of the `asked` kind or below one, or above something that is `read`."""
+    owners = {name: other_owners(source) for name, source in others.items()}
+    found = {name for name in others if is_meant(asked, name.group, name.kind)}
+    while below := {name for name in others.keys() - found if not found.isdisjoint(owners[name])}:
+        found |= below
+    above = {owner for source in read for owner in other_owners(source)} | found
+    while above := above & others.keys():
+        found |= above
+        above = {owner for name in above for owner in owners[name]} - found
+    return found

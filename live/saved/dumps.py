@@ -1,0 +1,94 @@
+"""What a saved list says beside its objects: when it was made, and which kinds were asked for."""
+
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any, Final
+
+import msgspec
+
+from ganger.domain.errors import BadRequest
+from ganger.domain.kube.kinds import CLAIM_KINDS, DEVICE_CLASS, POD, RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE
+from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.log.events import KindListed
+from ganger.live.observer import Observation
+from ganger.live.read_kinds.keeping import as_json
+from ganger.live.saved.mapped_text import releasing
+from ganger.live.saved.reader import SavedFile
+
+FIELD: Final = "ganger"
+"""The field of a List in which `ganger dump` writes `DumpFacts`."""
+
+_MOST_OF_EMPTY: Final = 300
+_EMPTY: Final = re.compile(rb"""\bitems"?\s*:\s*\[\s*\]""")
+_KIND: Final = re.compile(rb"""\bkind"?\s*:\s*"?(\w*)List\b""")
+_CLASS_NAME: Final = re.compile(rb'"deviceClassName":\s*"([^"]+)"')
+_NO_CLASS: Final = re.compile(rb"device class (\S+) does not exist")
+
+
+class AskedKind(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A kind that was listed, by its name in a log; in all namespaces if it has none."""
+
+    kind: str
+    namespace: str = ""
+
+
+class DumpFacts(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """`cluster` is the uid of kube-system. `lacks` names the kinds that were refused, and the rule to add."""
+
+    time: str
+    cluster: str = ""
+    minor_version: int = 0
+    listed: tuple[AskedKind, ...] = ()
+    lacks: tuple[str, ...] = ()
+
+
+class _Frame(msgspec.Struct):
+    facts: Any = msgspec.field(default=None, name=FIELD)
+
+
+def facts_in(file: SavedFile) -> list[DumpFacts]:
+    """Those of each list that `ganger dump` has written. Raises BadRequest."""
+    found = []
+    for part in (each for each in file.parts if each.is_json):
+        text = memoryview(file.content)[part.start : part.end] if part.listed is None else part.listed.frame
+        written = None
+        with suppress(msgspec.DecodeError, UnicodeError, RecursionError):  # reading its objects tells of that
+            written = msgspec.json.decode(text, type=_Frame).facts
+        if isinstance(written, dict):
+            try:
+                found.append(msgspec.convert(written, DumpFacts))
+                parse_rfc3339(found[-1].time)
+            except ValueError as error:
+                raise BadRequest(f"{file.name}: {FIELD}: Invalid value: {error}") from error
+    return found
+
+
+def empty_kinds_in(file: SavedFile) -> list[KindListed]:
+    """The cluster-wide kinds about volumes and devices of which an empty list shows that none exists.
+
+    kubectl calls every list `List`. Then only the name of the file tells, as `deviceclasses.yaml` does.
+    """
+    stem = file.name.rpartition("/")[2].partition(".")[0].lower()
+    found = []
+    for part in (each for each in file.parts if each.end - each.start < _MOST_OF_EMPTY):
+        text = file.content[part.start : part.end]
+        if _EMPTY.search(text) and (named := _KIND.search(text)):
+            word = named[1].decode() or (stem if len(file.parts) == 1 else "")
+            kinds = (kind for kind in CLAIM_KINDS if word in (kind.name, kind.singular, kind.plural))
+            found += [KindListed(kind=kind.name, namespace="") for kind in kinds if not kind.namespaced]
+    return found
+
+
+def absent_kinds_among(objects: Sequence[Observation]) -> list[KindListed]:
+    """DeviceClasses are as good as listed if the scheduler says of each claimed one that it is missing."""
+
+    def named(pattern: re.Pattern[bytes], *kinds: str) -> set[bytes]:
+        texts = (as_json(each.object) for each in releasing(objects) if each.kind in kinds)
+        return {name for text in texts for name in pattern.findall(bytes(text))}
+
+    if any(each.kind == DEVICE_CLASS.name for each in objects):
+        return []
+    claimed = named(_CLASS_NAME, RESOURCE_CLAIM.name, RESOURCE_CLAIM_TEMPLATE.name)
+    is_absent = claimed and claimed <= named(_NO_CLASS, POD.name)
+    return [KindListed(kind=DEVICE_CLASS.name, namespace="")] if is_absent else []

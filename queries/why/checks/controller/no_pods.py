@@ -1,0 +1,51 @@
+"""A job has no Pod, and its kind does not say how many it wants."""
+
+from collections.abc import Iterator
+
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.live.jobs.registry import READER_OF
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.controller.parts import is_general, look_at
+
+
+class NoPodsCheck(Check):
+    codes = ("controller.noStatus", "controller.noPods")
+    is_last_resort = True
+
+    def applies(self, case: Case) -> bool:
+        """No controller runs on a copy of the cluster."""
+        job = case.job
+        is_empty = bool(job.parts) and not job.pods and job.wanted is None
+        return case.forked_at is None and is_empty and is_general(job.parts[0])
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        top = case.job.parts[0]
+        if top.declared is None or top.manifest is None or top.facts is None or top.facts.has_ended:
+            return
+        if "status" not in top.manifest and len(case.job.parts) == 1 and not top.facts.suspended:
+            controller, place = READER_OF[top.declared.name].controller, top.ref.namespace
+            yield Finding(
+                code="controller.noStatus",
+                status=Effect.BLOCKS,
+                summary=("no controller has handled it",),
+                clauses=((top.ref, " has no status and no Pod"),),
+                remedies=(look_at(top, f"check that {controller} runs, and watches namespace {place}"),),
+            )
+            return
+        yield Finding(
+            code="controller.noPods",
+            status=Effect.UNKNOWN,
+            summary=("it has no Pod",),
+            clauses=(
+                ("it is suspended until its queue admits it",)
+                if top.facts.suspended
+                else ("the status of ", top.ref, " does not tell ganger whether it wants one"),
+            ),
+            said=None if top.facts.word is None else top.facts.word.said,
+            not_judged=(top.ref.kind,),
+            remedies=(look_at(top, "read its status"),),
+        )
+
+
+CHECK = NoPodsCheck()

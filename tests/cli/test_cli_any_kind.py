@@ -1,0 +1,245 @@
+"""`why` about kinds without a reader of their own, in files and at an API server, and `ganger dump`."""
+
+import gzip
+import json
+from itertools import product
+from pathlib import Path
+
+import pytest
+
+from support.api_servers.scripted_api_server import (
+    ScriptedApiServer,
+    made,
+    recorded_body,
+    small_cluster,
+    write_kubeconfig,
+)
+from support.commands.cli_world import Ganger
+from support.objects import job_objects as jobs
+from support.objects.job_objects import NODE, TEMPLATE, owned, pod
+from support.paths import TESTS
+from support.questions.creating import CREATED, thing
+
+API = "lab.example.com/v3"
+MESSAGE = "the licence server is out of seats"
+FAULT = {"conditions": [{"type": "Synced", "status": "False", "reason": "SyncFailed", "message": MESSAGE}]}
+
+
+def custom(kind, name="train", api=API, **fields):
+    found = thing(kind, name, api=api, **fields)
+    found["metadata"]["uid"] = f"uid-{kind}-{name}"
+    return found
+
+
+def warning(about):
+    named = {key: about["metadata"][key] for key in ("name", "namespace", "uid")}
+    involved = {"apiVersion": about["apiVersion"], "kind": about["kind"], **named}
+    fields = {"type": "Warning", "reason": "NoSeat", "message": MESSAGE, "lastTimestamp": CREATED}
+    return thing("Event", "warned", involvedObject=involved, **fields)
+
+
+def save(path: Path, *objects) -> str:
+    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    return str(path)
+
+
+def why(ganger: Ganger, folder: Path, asked: str, *objects):
+    return ganger("why", asked, "-n", "team", "-f", save(folder / "cluster.json", NODE, *objects))
+
+
+@pytest.mark.parametrize(
+    ("faulty", "sign", "phase"),
+    list(product(range(3), ("event", "condition", "failed"), (None, "Pending", "Failed", "Succeeded"))),
+)
+def test_a_fault_between_a_job_and_its_pods_is_shown(ganger, folder, faulty, sign, phase) -> None:
+    line = [custom(kind, status={"phase": "Running"}) for kind in ("Sweep", "Study", "Trial")]
+    owned(line[1], line[0]), owned(line[2], line[1])
+    pods = [pod("train-0", line[2], phase)] if phase else []
+    if sign == "condition":
+        line[faulty]["status"] = FAULT
+    elif sign == "failed":
+        line[faulty]["status"] = {"conditions": [{"type": "Failed", "status": "True", "message": MESSAGE}]}
+    events = [warning(line[faulty])] if sign == "event" else []
+    told = why(ganger, folder, "sweep/train", *line, *pods, *events)
+    assert (told.code, MESSAGE in told.out) == (1, True), told.out
+
+
+@pytest.mark.parametrize(
+    ("fields", "code", "text"),
+    [
+        pytest.param({}, 1, "has no status and no Pod", id="no status"),
+        pytest.param({"spec": {"suspend": True}}, 1, "kubectl patch sweep.lab.example.com", id="suspended"),
+        pytest.param({"status": {"phase": "Succeeded"}}, 0, "has succeeded", id="succeeded"),
+        pytest.param({"status": {"state": "FAILED", "message": MESSAGE}}, 1, MESSAGE, id="failed"),
+        pytest.param({"status": {"state": {"x": 1}}}, 1, "does not tell ganger", id="unknown shape"),
+        pytest.param({"status": {"conditions": 3}}, 1, "status.conditions: Invalid value", id="wrong type"),
+    ],
+)
+def test_a_job_without_pods(ganger, folder, fields, code, text) -> None:
+    told = why(ganger, folder, "sweeps.lab.example.com/train", custom("Sweep", **fields))
+    assert (told.code, text in " ".join(told.out.split())) == (code, True), told.out
+    assert "not enough" not in told.out
+
+
+def test_owners_in_a_cycle(ganger, folder) -> None:
+    first, second = custom("Sweep", status={}), custom("Trial", status={})
+    told = why(ganger, folder, "sweep/train", owned(first, second), owned(second, first))
+    assert (told.code, "cycle" in told.out) == (1, True), told.out
+
+
+def test_it_lacks_what_its_children_lack(ganger, folder) -> None:
+    top = custom("AppWrapper", api="workload.codeflare.dev/v1beta2", status={"phase": "Running"})
+    job = jobs.batch_job(by=top, parallelism=2)
+    assert "2 wanted, 1 created" in why(ganger, folder, "appwrapper/train", top, job, pod("a", job)).out
+    assert why(ganger, folder, "appwrapper/train", top, job, pod("a", job), pod("b", job)).code == 0
+
+
+def test_only_what_owns_a_part_of_a_job_is_a_job(ganger, folder) -> None:
+    sweep = custom("Sweep", status=FAULT)
+    objects = NODE, sweep, pod("a", sweep), custom("Dashboard", "board", status=FAULT)
+    told = ganger("why", "-A", "-f", save(folder / "cluster.json", *objects))
+    assert (told.code, "train" in told.out, "board" in told.out) == (1, True, False)
+
+
+@pytest.mark.parametrize(
+    ("message", "phase", "code", "text"),
+    [
+        ('pods "fit" is forbidden: exceeded quota: gpus', "Succeeded", 1, "exceeded quota"),
+        ("PodInitializing", "Running", 0, "has started"),
+    ],
+)
+def test_a_step_of_a_workflow(ganger, folder, message, phase, code, text) -> None:
+    steps = {f"done-{number}": {"phase": "Succeeded", "message": "x" * 99} for number in range(3000)}
+    status = {"phase": "Running", "nodes": steps | {"next": {"phase": "Pending", "message": message}}}
+    flow = custom("Workflow", api="argoproj.io/v1alpha1", status=status)
+    told = why(ganger, folder, "wf/train", flow, pod("first", flow, phase))
+    assert (told.code, text in told.out) == (code, True), told.out
+
+
+@pytest.mark.parametrize(
+    ("kind", "field"), [("TFJob", "tf"), ("XGBoostJob", "xgb"), ("PaddleJob", "paddle"), ("JAXJob", "jax")]
+)
+def test_the_jobs_of_the_training_operator(ganger, folder, kind, field) -> None:
+    spec = {f"{field}ReplicaSpecs": {"Worker": {"replicas": 2, "template": TEMPLATE}}}
+    told = why(ganger, folder, f"{kind}/train", jobs.made(kind, runPolicy={"suspend": True}, **spec))
+    assert (told.code, "it is suspended" in told.out, "2 wanted" in told.out) == (1, True, True)
+
+
+def test_a_workflow_is_not_applied(ganger, folder) -> None:
+    file = save(folder / "flow.json", custom("Workflow", api="argoproj.io/v1alpha1"))
+    assert "does not say what its Pods request" in ganger.error("apply", "-f", file)
+
+
+# At an API server
+
+
+def lab() -> ScriptedApiServer:
+    """A Sweep has made a Trial, which tells of a fault and has a Pod."""
+    sweep = custom("Sweep", spec={"script": "hunter2"}, status={"phase": "Running"})
+    trial = owned(custom("Trial", status=FAULT), sweep)
+    member = pod(
+        "train-0",
+        trial,
+        "Pending",
+        annotations={"kubectl.kubernetes.io/last-applied-configuration": "hunter2"},
+    )
+    private = {"env": [{"name": "KEY", "value": "hunter2"}], "args": ["hunter2"]}
+    member["spec"] = {"containers": [TEMPLATE["spec"]["containers"][0] | private]}
+    resources = [
+        {
+            "resource": f"{kind.lower()}s",
+            "responseKind": {"kind": kind},
+            "scope": "Namespaced",
+            "verbs": ["list"],
+        }
+        for kind in ("Sweep", "Trial", "SealedSecret", "Dashboard")
+    ]
+    groups = json.loads(recorded_body("discovery/aggregated-apis"))
+    versions = [{"version": "v3", "resources": resources}]
+    groups["items"].append({"metadata": {"name": "lab.example.com"}, "versions": versions})
+    server = small_cluster(ScriptedApiServer()).answer("/apis", made(groups))
+    server.answer("/api/v1/pods", made({"items": [member]}))
+    for inside in ("", "/namespaces/team"):
+        server.answer(f"/apis/{API}{inside}/sweeps", made({"items": [sweep]}))
+    return server.answer(f"/apis/{API}/namespaces/team/trials", made({"items": [trial]}))
+
+
+def test_the_server_tells_which_kind_is_meant(ganger: Ganger, folder: Path) -> None:
+    with lab().running() as server:
+        access = "--kubeconfig", str(write_kubeconfig(folder, server.url)), "-n", "team"
+        told = ganger("why", "sweep/train", *access)
+        assert (told.code, MESSAGE in told.out) == (1, True), told.out
+        assert "similar: sweep/train" in ganger("why", "sweep/trains", *access).err
+        assert 'resource type "swoop"' in ganger("why", "swoop/train", *access).err
+        assert ganger("why", "sealedsecret/train", *access).code == 2
+        assert not [each for each in server.requests if "secret" in each.path or "dashboard" in each.path]
+        server.forbid("sweeps")
+        refused = ganger("why", "sweep/other", *access)
+        assert (refused.code, "needs `list` on sweeps.lab.example.com" in refused.err) == (2, True)
+
+
+def test_a_dump_answers_as_the_server_does(ganger: Ganger, folder: Path) -> None:
+    file = folder / "dump.json"
+    with lab().running() as server:
+        server.forbid("resourcequotas")
+        access = "--kubeconfig", str(write_kubeconfig(folder, server.url))
+        live = ganger("why", "sweep/train", "-n", "team", "--level", "2", *access)
+        assert ganger("dump", "-o", str(file), *access).code == 0
+        printed = ganger("dump", *access).out
+    saved = ganger("why", "sweep/train", "-n", "team", "--level", "2", "-f", str(file))
+    assert (saved.code, saved.out) == (live.code, live.out)
+    assert saved.err.partition("; rules of")[2] == live.err.partition("; rules of")[2] != ""
+    assert "`list` on resourcequotas" in saved.err
+    assert json.loads(printed)["items"] == json.loads(file.read_text())["items"]
+    assert json.loads(printed)["kind"] == "List"
+    assert "hunter2" not in printed
+
+
+def test_a_dump_that_fails_leaves_the_old_file(ganger: Ganger, folder: Path) -> None:
+    (file := folder / "dump.json").write_text("old")
+    with small_cluster(ScriptedApiServer()).running() as server:
+        server.answer("/api/v1/pods", "list/pages-1", "refused/one-kind-403")
+        access = "--kubeconfig", str(write_kubeconfig(folder, server.url))
+        ganger.error("dump", "-o", str(file), *access)
+    assert file.read_text() == "old"
+    assert not list(folder.glob(".part*"))
+
+
+# What files leave out
+
+
+@pytest.mark.parametrize(
+    ("name", "content", "code"),
+    [
+        (
+            "operators.yaml",
+            "kind: Operator\nmetadata: {name: a}\nspec:\n  kind: Deployment\n  a: ***HIDDEN***\n",
+            0,
+        ),
+        ("events.json", '{"kind": "EventList", "items": [{"involvedObject": {"kind": "Pod"', 0),
+        ("pods.json", '{"kind": "PodList", "items": [{"metadata"', 2),
+        ("jobs.json", '{"kind": "List", "items": [{"kind": "Job"', 2),
+    ],
+)
+def test_a_broken_file_of_a_bundle_counts_if_it_is_needed(ganger, folder, name, content, code) -> None:
+    (bundle := folder / "bundle").mkdir()
+    save(bundle / "cluster.json", NODE, job := jobs.batch_job(), pod("a", job))
+    (bundle / name).write_text(content)
+    told = ganger("why", "job/train", "-n", "team", "-f", str(bundle))
+    assert (told.code, name in told.err) == (code, True), told.err
+
+
+@pytest.mark.parametrize("is_said", [True, False], ids=["the scheduler says so", "an empty list"])
+def test_a_device_class_that_does_not_exist_is_not_asked_for(ganger, folder, is_said) -> None:
+    objects = json.loads(
+        gzip.decompress((TESTS / "saved_clusters/devices/class-missing.json.gz").read_bytes())
+    )["items"]
+    files = ["-f", str(folder / "cluster.json")]
+    if not is_said:
+        objects = json.loads(json.dumps(objects).replace("does not exist", "is unknown"))
+        files += ["-f", save(folder / "deviceclasses.json")]
+    save(folder / "cluster.json", *objects)
+    told = ganger("why", "job/probe", "-n", "lab", *files).out
+    assert "kubectl get deviceclasses -A" not in " ".join(told.split())
+    assert "gpu.nvidia.com" in told.partition("Said by")[0]
+    assert "parallelism" not in told
