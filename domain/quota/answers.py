@@ -25,6 +25,7 @@ ProtectionRule: TypeAlias = Literal[
 StopCause: TypeAlias = Literal[
     "finished",
     "deactivated",  # spec.active is false
+    "keptOut",  # `field` has `value`, so the Workload is in no queue
     "backoff",  # until the Workload's requeue_at_us
     "checkRefused",  # an AdmissionCheck says `value`: Retry or Rejected
     "missing",  # the LocalQueue, ClusterQueue, ResourceFlavor or AdmissionCheck does not exist

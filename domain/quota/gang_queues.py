@@ -25,6 +25,7 @@ class GangQueue(NamedTuple):
     weight: int = 1
     state: str = "Open"
     reported: ByResource = _NOTHING
+    pool: str = ""
 
 
 class QueuedGang(NamedTuple):
@@ -32,7 +33,8 @@ class QueuedGang(NamedTuple):
 
     Its Pods on nodes have `allocated`, and the others request `pending`. Of that, it needs `step` at once to
     go on. `minimum` is Volcano's `minResources`. `since` is when its first Pod began to run, or else when it
-    was created, in microseconds.
+    was created, in microseconds. `gated` is the part of `pending` that Pods with scheduling gates request.
+    `pool` is KAI's node pool, as that of a queue is. It `is_abandoned` if it has neither Pods nor an owner.
     """
 
     uid: str
@@ -46,6 +48,9 @@ class QueuedGang(NamedTuple):
     minimum: ByResource = _NOTHING
     phase: str = ""
     preemptible: bool = True
+    gated: ByResource = _NOTHING
+    pool: str = ""
+    is_abandoned: bool = False
 
 
 class Overrun(NamedTuple):

@@ -139,6 +139,8 @@ class KueueWorkload(msgspec.Struct, frozen=True, kw_only=True):
     `requeued_us` is the time of an eviction by a readiness timeout or a check, which then counts as its age.
     `requeue_at_us` is `status.requeueState.requeueAt`. `checks` has the state of each AdmissionCheck.
     `evicted` is the condition: with a reservation, the Workload is about to give its quota back.
+    `kept_out` is the field that keeps it out of its queue, and its value. `replaces` is the key of the slice
+    of an elastic job whose quota it takes over. Its pod sets then have only the Pods that it adds.
     """
 
     namespace: str
@@ -155,6 +157,8 @@ class KueueWorkload(msgspec.Struct, frozen=True, kw_only=True):
     evicted: bool = False
     checks: Mapping[str, str] = {}
     reservation: QuotaReservation | None = None
+    kept_out: tuple[str, str] | None = None
+    replaces: str | None = None
 
     @property
     def key(self) -> str:

@@ -39,6 +39,8 @@ def workload_stops(objects: QuotaObjects, workload: KueueWorkload) -> Iterator[Q
         yield QueueStop("finished", "Workload", workload.key)
     if not workload.active:
         yield QueueStop("deactivated", "Workload", workload.key, "spec.active", "false")
+    if workload.kept_out:
+        yield QueueStop("keptOut", "Workload", workload.key, *workload.kept_out)
     for name, state in sorted(workload.checks.items()):
         if state in ("Retry", "Rejected"):
             yield QueueStop("checkRefused", "AdmissionCheck", name, "state", state)

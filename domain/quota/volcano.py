@@ -6,6 +6,7 @@ ancestors, too. Which plugin runs is not in the objects.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final
 
 from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, Overrun, QueuedGang, summed
@@ -14,7 +15,10 @@ CAPABILITY: Final = "capability"
 GUARANTEES: Final = "guarantees"
 SHARE: Final = "share"
 ROOT: Final = "root"
+OVERCOMMIT: Final = "overcommit"
 PENDING: Final = "Pending"
+_OVERCOMMIT_PERCENT: Final = 120
+"""The default of `overcommit-factor`."""
 
 
 def uses_capacity(tree: GangQueues) -> bool:
@@ -44,6 +48,33 @@ def share_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[Overrun]:
         limits = {name: shares(tree, name).get(gang.queue) for name in gang.step}
         known = {name: amount for name, amount in limits.items() if amount is not None}
         yield from tree.overruns(tree.queues[gang.queue], SHARE, known, gang.step)
+
+
+def overcommit_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[Overrun]:
+    """Where the plugin `overcommit` would let `gang` in, but for gangs that are in and not on nodes yet."""
+    gangs = sorted(tree.gangs.values(), key=lambda each: (each.since, each.job, each.uid))
+    for resource, asked in sorted(gang.minimum.items()) if gang.phase == PENDING else ():
+        limit = (tree.cluster or {}).get(resource, 0) * _OVERCOMMIT_PERCENT // 100
+        on_nodes = sum(each.allocated.get(resource, 0) for each in gangs)
+        holders = tuple(
+            (each, amount)
+            for each in gangs
+            if (amount := _reserved(each).get(resource, 0) - each.allocated.get(resource, 0)) > 0
+        )
+        used = on_nodes + sum(amount for _, amount in holders)
+        if asked and on_nodes + asked <= limit < used + asked:
+            yield Overrun(gang.queue, OVERCOMMIT, resource, limit, asked, used, holders)
+
+
+def borrowers(tree: GangQueues, gang: QueuedGang, resource: str) -> Iterator[tuple[str, int, int]]:
+    """The queues above their share of `resource`, with use and share, if that of `gang` would stay in its."""
+    asking = gang._replace(pending=gang.minimum)
+    given = shares(replace(tree, gangs={**tree.gangs, gang.uid: asking}), resource)
+    if uses_capacity(tree):
+        given = {name: each.quota[resource] for name, each in tree.queues.items() if resource in each.quota}
+    used = {name: sum(each.allocated.get(resource, 0) for each in tree.own(name)) for name in given}
+    if used.get(gang.queue, 0) + gang.minimum[resource] <= given.get(gang.queue, 0):
+        yield from ((name, used[name], given[name]) for name in sorted(given) if used[name] > given[name])
 
 
 def ceiling(tree: GangQueues, queue: GangQueue) -> dict[str, int]:
@@ -91,7 +122,14 @@ def _left_by_guarantees(tree: GangQueues, queue: GangQueue) -> dict[str, int]:
 
 
 def _reserved(gang: QueuedGang) -> ByResource:
-    """Enqueue counts the minimum of each gang that it has let in, and nothing that a gang has above that."""
+    """Enqueue counts the minimum of each gang that it has let in, and nothing that a gang has above that.
+
+    It leaves out Pods with scheduling gates.
+    """
+    has = {name: min(amount, gang.minimum.get(name, 0)) for name, amount in gang.allocated.items()}
     if gang.phase == "Inqueue" or (gang.phase == "Running" and gang.allocated and not gang.step):
-        return gang.minimum
-    return {name: min(amount, gang.minimum.get(name, 0)) for name, amount in gang.allocated.items()}
+        return {
+            name: max(least - gang.gated.get(name, 0), has.get(name, 0))
+            for name, least in gang.minimum.items()
+        }
+    return has

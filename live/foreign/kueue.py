@@ -28,6 +28,7 @@ class _KueueTemplate(Kept):
 
 class _KueueTopologyRequest(Kept):
     pod_set_slice_required_topology: str = ""
+    podset_slice_required_topology_constraints: tuple[Any, ...] = ()
     required: str = ""
 
 

@@ -151,6 +151,10 @@ class JobReader(ABC):
         """Those of its children that count. The others are history, as are their Pods."""
         return children
 
+    def reserved(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
+        """The Pods for which a queue reserves quota at once, also those that the job wants only later."""
+        return facts.roles
+
     def missing(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole] | None:

@@ -21,6 +21,8 @@ class GangQueueReader(ABC):
     system: ClassVar[str]
     queue_kind: ClassVar[ReadKind]
     group_kind: ClassVar[ReadKind]
+    own_gates: ClassVar[tuple[str, ...]] = ()
+    """The scheduling gates that its scheduler lifts itself."""
 
     def __init__(self) -> None:
         self._known: WeakKeyDictionary[State, tuple[int, GangQueues]] = WeakKeyDictionary()
@@ -63,6 +65,10 @@ class GangQueueReader(ABC):
             for manifest in objects_of_kind(state, self.group_kind)
             if (root := roots.get(manifest["metadata"]["uid"])) is not None
         }
+        seen = {pod.namespace for pod in state.pods.values()} if is_partial else set()
+        for uid, gang in gangs.items():
+            if is_partial and roots[uid].key.partition("/")[0] not in seen:
+                gangs[uid] = gang._replace(is_abandoned=False)  # its Pods were not read
         nodes = [state.nodes.facts(name).allocatable for name in state.nodes.names()]
         cluster = summed({name: int(amount) for name, amount in each.items()} for each in nodes)
         return GangQueues(queues, gangs, cluster if nodes and not state.absent else None, problems)
@@ -86,6 +92,8 @@ class GangQueueReader(ABC):
             allocated=summed(requests[pod.key] for pod in bound),
             pending=summed(requests[pod.key] for pod in pending),
             step=summed(requests[pod.key] for pod in step),
+            gated=summed(requests[pod.key] for pod in pending if pod.spec.gates not in ((), self.own_gates)),
+            is_abandoned=not (bound or pending or metadata.get("ownerReferences")),
         )
 
 

@@ -22,7 +22,12 @@ GPUS: Final = ("nvidia.com/gpu", "amd.com/gpu")
 UNITS: Final = {GPU: 1000, CPU: 1, MEMORY: 10**6}
 """What 1 in the spec of a Queue is in the amounts of the rules."""
 
+NODE_POOL: Final = "kai.scheduler/node-pool"
+"""A shard of KAI's scheduler sees only the objects that have its value in this label."""
+NO_QUEUE: Final = "QueueDoesNotExist"
+
 _UNLIMITED: Final = -1
+_MIG: Final = re.compile(r"nvidia\.com/mig-([0-9]+)g\.[0-9]+gb")
 _FRACTION: Final = re.compile(r"0?\.[0-9]{1,9}")
 
 
@@ -60,7 +65,10 @@ class KaiQueueReader(GangQueueReader):
             queue.spec.parent_queue or None,
             _bounded("limit", {name: each.limit for name, each in bounds.items()}),
             _bounded("quota", {name: each.quota for name, each in bounds.items()}),
-            reported=_counted(amounts_of(allocated), sum(milli(allocated.get(name, "0")) for name in GPUS)),
+            reported=_counted(
+                amounts_of(allocated), _gpus({name: milli(each) for name, each in allocated.items()})
+            ),
+            pool=_pool(manifest),
         )
 
     def completed(self, state: State, gang: QueuedGang, manifest: Mapping[str, Any]) -> QueuedGang:
@@ -69,14 +77,14 @@ class KaiQueueReader(GangQueueReader):
         named = state.priority_classes.get(spec.get("priorityClassName", ""))
         priority = gang.priority if named is None else named.value
         preemptible = is_preemptible(spec.get("preemptibility", ""), priority)
-        return gang._replace(priority=priority, preemptible=preemptible)
+        return gang._replace(priority=priority, preemptible=preemptible, pool=_pool(manifest))
 
     def assumed(self, tree: GangQueues) -> str:
         return "KAI has its default configuration, with one pool of nodes"
 
     def requests(self, pods: Sequence[Pod], manifests_at: ManifestsAt) -> dict[str, ByResource]:
         plain = super().requests(pods, manifests_at)
-        whole = {key: sum(each.get(name, 0) for name in GPUS) * UNITS[GPU] for key, each in plain.items()}
+        whole = {key: _gpus(each) * UNITS[GPU] for key, each in plain.items()}
         others = [pod.manifest for pod in pods if not whole[pod.key]]
         manifests = manifests_at(others) if others else {}
         return {
@@ -89,6 +97,16 @@ def gpu_fraction(pod: Mapping[str, Any]) -> int:
     """The thousandths of a GPU that the manifest of a Pod asks for in its annotation; 0 if none."""
     text = (pod["metadata"].get("annotations") or {}).get("gpu-fraction", "")
     return int(Decimal(text) * UNITS[GPU]) if _FRACTION.fullmatch(text) else 0
+
+
+def _gpus(amounts: ByResource) -> int:
+    """A MIG device counts as its number of slices: `mig-3g.40gb` as 3."""
+    slices = (int(found[1]) * amount for name, amount in amounts.items() if (found := _MIG.fullmatch(name)))
+    return sum(amounts.get(name, 0) for name in GPUS) + sum(slices)
+
+
+def _pool(manifest: Mapping[str, Any]) -> str:
+    return str((manifest["metadata"].get("labels") or {}).get(NODE_POOL, ""))
 
 
 def _counted(amounts: ByResource, gpu: int) -> dict[str, int]:

@@ -43,6 +43,7 @@ class VolcanoQueueReader(GangQueueReader):
     system = "Volcano"
     queue_kind = VOLCANO_QUEUE
     group_kind = VOLCANO_POD_GROUP
+    own_gates = ("scheduling.volcano.sh/queue-allocation-gate",)
 
     def queue(self, manifest: Mapping[str, Any]) -> GangQueue:
         """A capability of 0 is no limit for cpu and memory."""

@@ -38,11 +38,17 @@ CONDITIONS: Final[Fields] = {
 
 MIN_PARALLELISM: Final = "kueue.x-k8s.io/job-min-parallelism"
 """The annotation of a Job that Kueue may admit with fewer Pods."""
+ADMISSION_GATES: Final = "kueue.x-k8s.io/admission-gated-by"
+"""The annotation that keeps a job of any kind, and its Workload, out of the queue."""
+REPLACED_SLICE: Final = "kueue.x-k8s.io/workload-slice-replacement-for"
+"""The annotation of the Workload of an elastic job that grows. Its value is the key of the one before."""
 REQUIRED_TOPOLOGY: Final = "kueue.x-k8s.io/podset-required-topology"
 PREFERRED_TOPOLOGY: Final = "kueue.x-k8s.io/podset-preferred-topology"
 SLICE_TOPOLOGY: Final = "kueue.x-k8s.io/podset-slice-required-topology"
 TOPOLOGY_ANNOTATIONS: Final = (REQUIRED_TOPOLOGY, PREFERRED_TOPOLOGY, SLICE_TOPOLOGY)
 """Of a Pod template in any kind of job. The value of each is the key of a label of Nodes."""
+SLICE_LAYERS: Final = "kueue.x-k8s.io/podset-slice-required-topology-constraints"
+"""Of a Pod template, too. Its value is a list in JSON."""
 
 
 def fields(plain: str = "", names: str = "", **others: "Fields | Value") -> Fields:
@@ -51,7 +57,8 @@ def fields(plain: str = "", names: str = "", **others: "Fields | Value") -> Fiel
 
 
 class ReadKind(NamedTuple):
-    """A kind, and what is `kept` of it besides its metadata. Of its annotations, only the named ones are.
+    """A kind, and what is `kept` of it besides its metadata. Of its annotations, only the named ones are,
+    and `ADMISSION_GATES`.
 
     `kind.versions` are those that were checked against the types of its project. Others are read, too.
     `narrow_status` leaves out of a status what `kept` cannot tell from the rest.

@@ -7,7 +7,7 @@ Of `status.fairSharing` only the presence is kept, which shows that fair sharing
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.live.read_kinds.declaration import CONDITIONS, Fields, ReadKind, Value, fields
+from ganger.live.read_kinds.declaration import CONDITIONS, REPLACED_SLICE, Fields, ReadKind, Value, fields
 
 KUEUE_GROUP: Final = "kueue.x-k8s.io"
 KUEUE_VERSIONS: Final = ("v1beta2", "v1beta1")
@@ -41,6 +41,7 @@ KUEUE_WORKLOAD: Final = _declared(
                 topologyRequest=fields(
                     "unconstrained podSetSliceSize",
                     "required preferred podSetGroupName podSetSliceRequiredTopology",
+                    podsetSliceRequiredTopologyConstraints=fields("size", "topology"),
                 ),
             ),
         ),
@@ -63,7 +64,7 @@ KUEUE_WORKLOAD: Final = _declared(
         ),
     ),
     namespaced=True,
-)
+)._replace(annotations=(REPLACED_SLICE,))
 
 CLUSTER_QUEUE: Final = _declared(
     "ClusterQueue",

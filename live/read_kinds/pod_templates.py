@@ -6,7 +6,7 @@ from typing import Any, Final, get_args
 import msgspec
 
 from ganger.live.kept_objects import COUNTED_ANNOTATIONS, KeptContainer, KeptPodSpec, KeptVolume
-from ganger.live.read_kinds.declaration import TOPOLOGY_ANNOTATIONS, Fields, Value, fields
+from ganger.live.read_kinds.declaration import SLICE_LAYERS, TOPOLOGY_ANNOTATIONS, Fields, Value, fields
 
 _PROFILE: Final = fields("type", "localhostProfile")
 
@@ -45,7 +45,9 @@ def template_fields(annotations: tuple[str, ...]) -> Fields:
         "initContainers": container,
         "volumes": {**_fields_of(KeptVolume), "*": {}},
     }
-    named = dict.fromkeys((*COUNTED_ANNOTATIONS, *TOPOLOGY_ANNOTATIONS, *annotations), Value.NAME)
+    named = dict.fromkeys(
+        (*COUNTED_ANNOTATIONS, *TOPOLOGY_ANNOTATIONS, SLICE_LAYERS, *annotations), Value.NAME
+    )
     return fields(metadata=fields(labels=Value.LABELS, annotations=named), spec=spec)
 
 

@@ -15,7 +15,15 @@ from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.redaction.message_words import MESSAGE_WORDS
 from ganger.domain.redaction.redaction import Redactor
 from ganger.live.needed_kinds import DECLARED, GROUPS, OWN
-from ganger.live.read_kinds.declaration import MIN_PARALLELISM, TOPOLOGY_ANNOTATIONS, Fields, Value
+from ganger.live.read_kinds.declaration import (
+    ADMISSION_GATES,
+    MIN_PARALLELISM,
+    REPLACED_SLICE,
+    SLICE_LAYERS,
+    TOPOLOGY_ANNOTATIONS,
+    Fields,
+    Value,
+)
 from ganger.live.read_kinds.events import KUBE_EVENT, slot_key
 from ganger.live.read_kinds.pod_status import POD_STATUS
 from ganger.live.read_kinds.pod_templates import FOR_CREATION, SECURITY_CONTEXT
@@ -34,9 +42,13 @@ _OF_PROJECTS: Final = _WITH_COMMON_VALUES | {
     *TOPOLOGY_ANNOTATIONS,
     "alpha.jobset.sigs.k8s.io/exclusive-topology",
     "alpha.jobset.sigs.k8s.io/node-selector",
+    ADMISSION_GATES,
+    REPLACED_SLICE,
+    SLICE_LAYERS,
     "batch.kubernetes.io/job-name",
     "job-name",
     "jobset.sigs.k8s.io/jobset-controller",
+    "kai.scheduler/node-pool",
     "kubeflow.org/mpi-operator",
     "kubeflow.org/training-operator",
     "kubernetes.io/job-controller",
@@ -103,6 +115,8 @@ class ReadRedactor(Redactor):
     def _value(self, key: str, value: Any) -> Any:
         if key in TOPOLOGY_ANNOTATIONS and isinstance(value, str):
             return self.key(value)
+        if key == REPLACED_SLICE and isinstance(value, str):
+            return self._key("Workload", value)
         is_common = key in _WITH_COMMON_VALUES and isinstance(value, str) and _is_common(value)
         return value if is_common else super()._value(key, value)
 

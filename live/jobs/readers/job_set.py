@@ -72,6 +72,14 @@ class JobSetReader(JobReader):
             restarts=status.number("restarts", 0) < spec.at("failurePolicy").number("maxRestarts", 0),
         )
 
+    def reserved(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
+        _, spec, status = sections_of(manifest)
+        found = []
+        for each, role in zip(spec.each("replicatedJobs"), facts.roles, strict=True):
+            jobs = max(0, each.number("replicas", 1) - _succeeded(status).get(role.name, 0))
+            found.append(role._replace(number=jobs * pods_at_once(each.at("template", "spec"))))
+        return found
+
     def missing(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole]:

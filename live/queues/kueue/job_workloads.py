@@ -1,6 +1,7 @@
 """The Workload of a job: the one that exists, or the one that Kueue would make."""
 
-from typing import Final, NamedTuple
+from collections.abc import Mapping, Sequence
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -10,17 +11,20 @@ from ganger.domain.quota.objects import KueuePodSet, KueueWorkload
 from ganger.domain.state.state import State
 from ganger.live.jobs.manifests import Section
 from ganger.live.jobs.reader import JobPart, PodRole
+from ganger.live.jobs.registry import READER_OF
 from ganger.live.jobs.view import JobView
 from ganger.live.queues.kueue.reading import QUEUE_LABEL, KueueReading, invalid_object, kueue_reading
-from ganger.live.queues.kueue.workloads import StoredWorkload, pod_set_of
+from ganger.live.queues.kueue.workloads import StoredWorkload, admission_gates, claims_of, pod_set_of
 from ganger.live.read_kinds.declaration import (
     MIN_PARALLELISM,
     REQUIRED_TOPOLOGY,
+    SLICE_LAYERS,
     SLICE_TOPOLOGY,
     TOPOLOGY_ANNOTATIONS,
 )
 
 PRIORITY_LABEL: Final = "kueue.x-k8s.io/priority-class"
+_RAY: Final = "ray.io"
 
 
 class JobWorkload(NamedTuple):
@@ -50,7 +54,10 @@ def workload_of(state: State, job: JobView) -> JobWorkload | None:
         return None if known is None else JobWorkload(known, True, reading.stops_for(known))
     workload = replace(known or _new(state, top), queue=queue_named_by(top))
     try:
-        if stored is None or not job.pods:
+        workload = replace(
+            workload, kept_out=admission_gates(Section(top.manifest or {})) or workload.kept_out
+        )
+        if stored is None or not (job.pods or workload.replaces):
             workload = replace(workload, pod_sets=_pod_sets(state, top, workload, stored, stops))
         workload = replace(workload, priority=_priority(state, top, stored, stops))
     except ValueError as error:
@@ -85,7 +92,7 @@ def _pod_sets(
     state: State, top: JobPart, workload: KueueWorkload, stored: StoredWorkload | None, stops: list[QueueStop]
 ) -> tuple[KueuePodSet, ...]:
     """Those of `workload`, each made anew if the job says something else than the `stored` one."""
-    reading, roles = kueue_reading(state), top.facts.roles if top.facts else ()
+    reading, roles = kueue_reading(state), _reserved_roles(top)
     if stored is None and not (roles and all(role.template for role in roles)):
         raise ValueError(top.problem or "spec: it does not say what each of its Pods requests")
     before = {pods.name: pods for pods in stored.workload.pod_sets} if stored else {}
@@ -93,16 +100,39 @@ def _pod_sets(
     for role in roles:
         if role.template is None or (stored is not None and role.name.lower() not in before):
             continue
-        template = Section(role.template, role.path)
+        whole = role.template
+        if stored is not None and top.declared is not None and top.declared.kind.group == _RAY:
+            whole = _with_sidecars(whole, stored.specs[role.name.lower()])
+        template = Section(whole, role.path)
         pods, spec = _asked(top, role, template), template.at("spec").fields
         old = before.get(pods.name)
         if old is not None and old.requests == pods.requests:
             sets[pods.name] = replace(pods, requests=sets[pods.name].requests)
         else:
             sets[pods.name] = reading.counted(state, workload.namespace, pods, spec)
-        if stored is None and (level := template.at("metadata", "annotations").text(SLICE_TOPOLOGY)):
-            stops.append(QueueStop("notModelled", top.ref.kind, top.ref.key, SLICE_TOPOLOGY, level))
+            if claims := claims_of(spec):
+                stops.append(QueueStop("notModelled", top.ref.kind, top.ref.key, "resourceClaims", claims))
+        stops += (
+            QueueStop("notModelled", top.ref.kind, top.ref.key, name, level)
+            for name in (SLICE_TOPOLOGY, SLICE_LAYERS)
+            if stored is None and (level := template.at("metadata", "annotations").text(name))
+        )
     return tuple(sets.values())
+
+
+def _reserved_roles(top: JobPart) -> Sequence[PodRole]:
+    if top.facts is None or top.declared is None or top.manifest is None:
+        return ()
+    return READER_OF[top.declared.name].reserved(top.manifest, top.facts)
+
+
+def _with_sidecars(template: Mapping[str, Any], counted: Mapping[str, Any]) -> Mapping[str, Any]:
+    """With the containers that only the spec `counted` has: Kueue adds those that KubeRay will add."""
+    spec = Section(template).at("spec")
+    names = {each.text("name") for each in spec.each("containers")}
+    added = (each for each in Section(counted).each("containers") if each.text("name") not in names)
+    containers = [each.fields for each in (*spec.each("containers"), *added)]
+    return {**template, "spec": {**spec.fields, "containers": containers}}
 
 
 def _asked(top: JobPart, role: PodRole, template: Section) -> KueuePodSet:

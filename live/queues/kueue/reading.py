@@ -20,9 +20,9 @@ from ganger.domain.state.state import State
 from ganger.live.creation.wrong_amounts import wrong_amount
 from ganger.live.jobs.manifests import Section
 from ganger.live.queues.kueue import queues
-from ganger.live.queues.kueue.workloads import StoredWorkload, pod_requests, read_workload
+from ganger.live.queues.kueue.workloads import StoredWorkload, claims_of, pod_requests, read_workload
 from ganger.live.read_kinds import kueue as kinds
-from ganger.live.read_kinds.declaration import ReadKind
+from ganger.live.read_kinds.declaration import REPLACED_SLICE, ReadKind
 from ganger.live.read_kinds.objects import is_kind_read, object_of, objects_of_kind
 from ganger.live.read_kinds.policies import LIMIT_RANGE, RUNTIME_CLASS
 
@@ -48,7 +48,7 @@ class KueueReading:
         self.stored = self._all(state, kinds.KUEUE_WORKLOAD, read_workload)
         self.levels = self._all(state, kinds.TOPOLOGY, queues.read_levels)
         self.priorities = self._all(state, kinds.WORKLOAD_PRIORITY_CLASS, queues.read_priority)
-        self.owned = {uid: each for each in self.stored.values() for uid in each.owners}
+        self.owned = {uid: each for each in sorted(self.stored.values(), key=_recency) for uid in each.owners}
         self.excluded, self.replaced = _uncounted(self.stored)
         self._limit_ranges: dict[str, list[dict[str, Any]]] = {}
         labels = state.nodes.pods_on_nodes.namespaces
@@ -109,6 +109,10 @@ class KueueReading:
             if stored is None or pods.name not in stored.counted:
                 replaced = sorted(self.replaced.intersection(pods.requests))
                 unmodelled += (("resources.transformations", each) for each in replaced)
+                if stored is not None and (claims := claims_of(stored.specs.get(pods.name, {}))):
+                    unmodelled.append(("resourceClaims", claims))
+        if workload.replaces and queue is not None and any(each.flavors[1:] for each in queue.groups):
+            unmodelled.append((REPLACED_SLICE, workload.replaces))  # it must keep its flavors
         return (*stops, *(QueueStop("notModelled", "Workload", workload.key, *each) for each in unmodelled))
 
     def lacking(self, kind: str, name: str) -> QueueStop:
@@ -133,7 +137,12 @@ class KueueReading:
             else self.counted(state, workload.namespace, pods, stored.specs[pods.name])
             for pods in workload.pod_sets
         )
-        return replace(workload, pod_sets=tuple(sets))
+        before = self.stored[stored.replaces].workload if stored.replaces in self.stored else None
+        if workload.reservation or before is None or before.reservation is None or before.finished:
+            return replace(workload, pod_sets=tuple(sets))
+        held = before.reservation.counts
+        added = (replace(pods, count=max(pods.count - held.get(pods.name, 0), 0)) for pods in sets)
+        return replace(workload, pod_sets=tuple(added), replaces=before.key)
 
     def _is_valid(self, kind: ReadKind, manifest: Mapping[str, Any]) -> bool:
         if (wrong := wrong_amount(kind, manifest)) is not None:
@@ -181,6 +190,11 @@ def _translated(
         return None, invalid_object(kind, key, str(error))
     is_known = version.rpartition("/")[2] in kinds.KUEUE_VERSIONS
     return value, None if is_known else QueueStop("unknownPolicy", kind, key, "apiVersion", version)
+
+
+def _recency(stored: StoredWorkload) -> tuple[bool, int]:
+    """Of the Workloads of one job, the last slice that has not finished speaks for it."""
+    return not stored.workload.finished, stored.workload.created_us if stored.replaces else 0
 
 
 def _shows_share(whole: Section) -> bool:

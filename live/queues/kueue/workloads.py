@@ -4,7 +4,7 @@ Kueue's Configuration can exclude or replace resources, and no object shows it. 
 the status of a Workload is preferred to its templates. Source: Kueue 0.17, pkg/workload.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from typing import Any, Final, NamedTuple
 
@@ -18,10 +18,12 @@ from ganger.domain.kube.resources import PODS, effective_requests
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, Pair, QuotaReservation
 from ganger.live.jobs.manifests import Section, dotted
 from ganger.live.queues.kueue.queues import amounts_in, labels_in, requirements_in, signed, tolerations_in
+from ganger.live.read_kinds.declaration import ADMISSION_GATES, REPLACED_SLICE
 
 _NEW_AGE: Final = ("PodsReadyTimeout", "AdmissionCheck")
 """After an eviction for one of these reasons, a Workload goes to the end of its queue."""
-_TOPOLOGY_FIELDS: Final = ("required", "preferred", "unconstrained", "podSetSliceRequiredTopology")
+_LAYERS: Final = "podsetSliceRequiredTopologyConstraints"
+_TOPOLOGY_FIELDS: Final = ("required", "preferred", "unconstrained", "podSetSliceRequiredTopology", _LAYERS)
 
 
 class StoredWorkload(NamedTuple):
@@ -29,6 +31,7 @@ class StoredWorkload(NamedTuple):
 
     `specs` are those templates' and `counted` is what Kueue said that one Pod requests, both by pod set.
     `owners` are uids. `unmodelled` are fields of it on which Kueue's decision depends, with their values.
+    `replaces` is the key of the slice before it, if its job is elastic and has grown.
     """
 
     workload: KueueWorkload
@@ -37,6 +40,7 @@ class StoredWorkload(NamedTuple):
     owners: tuple[str, ...]
     priority_class: str
     unmodelled: tuple[tuple[str, str], ...]
+    replaces: str
 
 
 def read_workload(whole: Section) -> StoredWorkload:
@@ -61,21 +65,45 @@ def read_workload(whole: Section) -> StoredWorkload:
         evicted=evicted is not None,
         checks={each.text("name"): each.text("state") for each in status.each("admissionChecks")},
         reservation=_reservation(status, sets),
+        kept_out=admission_gates(whole) or _kept_out(status),
     )
-    requests = (each.at("topologyRequest") for each in written.values())
     return StoredWorkload(
         workload,
         {name: each.at("template", "spec").fields for name, each in written.items()},
         _counted(status, sets),
         tuple(each.text("uid") for each in metadata.each("ownerReferences")),
         spec.at("priorityClassRef").text("name") or spec.text("priorityClassName"),
-        tuple(
-            (dotted((*each.path, name)), each.text(name))
-            for each in requests
-            for name in ("podSetSliceRequiredTopology", "podSetGroupName")
-            if each.text(name)
-        ),
+        tuple(field for each in written.values() for field in _unmodelled(each.at("topologyRequest"))),
+        metadata.at("annotations").text(REPLACED_SLICE),
     )
+
+
+def admission_gates(whole: Section) -> tuple[str, str] | None:
+    """The annotation of a job or a Workload that keeps it out of its queue, and its value."""
+    gates = whole.at("metadata", "annotations").text(ADMISSION_GATES)
+    return (ADMISSION_GATES, gates) if gates else None
+
+
+def _kept_out(status: Section) -> tuple[str, str] | None:
+    """Source: Kueue 0.19, IsAdmissible. An older record shows a gate only in the condition."""
+    for each in status.each("conditions"):
+        name, value, reason = map(each.text, ("type", "status", "reason"))
+        if (name, value) == ("QuotaReserved", "False") and reason in ("AdmissionGated", "OnHold"):
+            return name, reason
+        if (name, value) == ("WaitingForReplacementPods", "True"):
+            return name, value
+    return None
+
+
+def _unmodelled(request: Section) -> Iterator[tuple[str, str]]:
+    values = {name: request.text(name) for name in ("podSetSliceRequiredTopology", "podSetGroupName")}
+    values[_LAYERS] = ", ".join(each.text("topology") for each in request.each(_LAYERS))
+    return ((dotted((*request.path, name)), value) for name, value in values.items() if value)
+
+
+def claims_of(spec: Mapping[str, Any]) -> str:
+    """The names of the `resourceClaims` of a Pod. Kueue's Configuration says what quota they need."""
+    return ", ".join(each.text("name") for each in Section(spec).each("resourceClaims"))
 
 
 def pod_set_of(name: str, count: int, spec: Section) -> KueuePodSet:
@@ -84,6 +112,7 @@ def pod_set_of(name: str, count: int, spec: Section) -> KueuePodSet:
         for side in SIDES:
             amounts_in(container.at("resources", side))
     amounts_in(spec.at("overhead"))
+    claims_of(spec.fields)
     terms = spec.at("affinity", "nodeAffinity", REQUIRED).each("nodeSelectorTerms")
     return KueuePodSet(
         name=name,

@@ -200,6 +200,24 @@ def test_a_redacted_log_has_the_same_causes(tmp_path, path):
 
 
 @pytest.mark.parametrize(
+    ("name", "words"),
+    [
+        ("kueue-elastic-scale-up", "it needs 4 nvidia.com/gpu"),
+        ("kueue-admission-gated", "admission-gated-by: "),
+        ("kai-queue-in-other-shard", "node-pool="),
+    ],
+)
+def test_a_redacted_log_keeps_what_queues_read_of_metadata(tmp_path, name, words):
+    cases = json.loads(gzip.decompress((TESTS / "saved_clusters" / "queues" / "cases.json.gz").read_bytes()))
+    with observed(tmp_path, added(*cases[name]["items"]), listed=True) as cluster:
+        redacted = shared(cluster)
+        told = [why_job(redacted, ref) for ref in all_jobs(redacted, redacted.state, None)]
+        assert any(words in each.text for one in told for each in one.findings)
+        lines = " ".join(str(each.line) for each in redacted.log.read())
+        assert not re.search("job-grow|example.com/budget|h-pool", lines)
+
+
+@pytest.mark.parametrize(
     ("kind", "body"),
     [
         ("Job.batch", b"[]"),

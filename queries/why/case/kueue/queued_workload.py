@@ -128,17 +128,28 @@ class QueuedWorkload:
         """Why Kueue gives it no quota, or which admission check is not ready."""
         if not self.is_waiting:
             return None
-        if self.case.unit is not None and self.case.unit.reported.holder is not None:
-            return self.case.unit.reported.said
+        unit = self.case.unit
+        if unit is not None and unit.reported.holder is not None and not self.workload.replaces:
+            return unit.reported.said
         refusal = self.condition("QuotaReserved")
         if refusal.get("status") != "False" or not refusal.get("message"):
             return None
-        at = (
-            parse_rfc3339(refusal["lastTransitionTime"]) if "lastTransitionTime" in refusal else self.case.now
-        )
+        at = self._time_of(refusal)
         return Quoted(
             by="kueue", reason=refusal.get("reason", ""), message=refusal["message"], since=at, last=at
         )
+
+    def said_by_check(self, name: str) -> Quoted | None:
+        """The message of the controller of an admission check."""
+        for each in ((self.manifest or {}).get("status") or {}).get("admissionChecks") or ():
+            if self.is_waiting and each.get("name") == name and each.get("message"):
+                at = self._time_of(each)
+                by, state = f"AdmissionCheck {name}", each.get("state", "")
+                return Quoted(by=by, reason=state, message=each["message"], since=at, last=at)
+        return None
+
+    def _time_of(self, entry: dict[str, Any]) -> int:
+        return parse_rfc3339(entry["lastTransitionTime"]) if "lastTransitionTime" in entry else self.case.now
 
     @cached_property
     def priority_classes(self) -> list[tuple[str, int]]:
@@ -174,7 +185,7 @@ class QueuedWorkload:
         near = [each for each in queues if each == own or tree.borrowed(each, pair)]
         found = [one for each in near for one in tree.holders(each, pair)]
         found = found or [one for each in queues for one in tree.holders(each, pair)]
-        others = (each for each in found if each.key != self.workload.key)
+        others = (each for each in found if each.key not in (self.workload.key, self.workload.replaces))
         return sorted(others, key=lambda each: -each.reservation.usage[pair] if each.reservation else 0)
 
     @property

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
+from ganger.live.read_kinds.declaration import REPLACED_SLICE
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.live.read_kinds.objects import object_of
 from ganger.queries.why.case.case import Case
@@ -20,7 +21,13 @@ def _stored(case: Case) -> dict[str, Any] | None:
     groups = case.job.groups or (case.unit.group if case.unit else None,)
     keys = (each.key.removesuffix(also_called("", "Kueue")) for each in groups if each and each.foreign)
     found = [manifest for key in keys if (manifest := object_of(case.state, KUEUE_WORKLOAD, key))]
-    return min(found, key=has_finished, default=None)
+    return min(found, key=lambda each: (has_finished(each), not _is_next_slice(each)), default=None)
+
+
+def _is_next_slice(workload: Mapping[str, Any]) -> bool:
+    """Whether it is the larger Workload of an elastic job, and waits for quota."""
+    annotations = workload["metadata"].get("annotations") or {}
+    return REPLACED_SLICE in annotations and not (workload.get("status") or {}).get("admission")
 
 
 def condition_of(workload: Mapping[str, Any], name: str) -> dict[str, Any]:

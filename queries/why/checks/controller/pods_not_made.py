@@ -114,8 +114,11 @@ def _delays(case: Case) -> Iterator[str]:
 def _not_resumed(case: Case, part: JobPart) -> Finding:
     queue = queue_named(part, case.job.parts[0])
     waits: Phrase = ("it is suspended until Kueue admits it", f" through LocalQueue {queue}" if queue else "")
+    remedies: tuple[Remedy, ...] = ()
     if is_admitted(case):
         clauses: list[Phrase] = [("Kueue has admitted it, but has not resumed it",)]
+        look = "if that lasts, read the log of Kueue's controller: a webhook may refuse its update of the job"
+        remedies = (Remedy(kind="checkController", phrase=(look,)),)
     elif case.job.groups:
         clauses = [waits, ("Kueue has not resumed it yet",)]
     else:
@@ -130,6 +133,7 @@ def _not_resumed(case: Case, part: JobPart) -> Finding:
         status=Effect.WAITS,
         summary=("it waits for Kueue",),
         clauses=tuple(clauses),
+        remedies=remedies,
     )
 
 

@@ -11,7 +11,7 @@ from typing import ClassVar, Final
 from msgspec.structs import replace
 
 from ganger.domain.explaining.figures import CauseKind
-from ganger.domain.findings.commands import kubectl_set
+from ganger.domain.findings.commands import kubectl_delete, kubectl_set
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.readable_amounts import readable, scarce_first
@@ -19,6 +19,7 @@ from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
 from ganger.domain.quota.kai import GPU
+from ganger.domain.quota.volcano import OVERCOMMIT
 from ganger.live.advising.same_cause import causes_in
 from ganger.live.queues.gang_queues import GangQueueReader
 from ganger.queries.why.case.case import Case
@@ -52,15 +53,20 @@ class GangQueueCheck(Check):
     def judge(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         """The findings for a gang whose queue exists."""
 
-    def _findings(self, case: Case) -> list[Finding]:
+    def gang_of(self, case: Case) -> tuple[GangQueues, QueuedGang] | None:
+        """All queues, and the gang of the job. None if either was not read."""
         unit = case.unit
         if unit is None or unit.group is None or not case.has_read(self.reader.queue_kind):
-            return []
+            return None
         tree = self.reader.read(case.state, case.manifests_at)
         if (before := case.original) is not None:
             tree = tree.since(self.reader.read(before.state, before.manifests_at))
-        if (gang := tree.gangs.get(unit.group.uid)) is None:
+        return (tree, tree.gangs[unit.group.uid]) if unit.group.uid in tree.gangs else None
+
+    def _findings(self, case: Case) -> list[Finding]:
+        if (unit := case.unit) is None or (read := self.gang_of(case)) is None:
             return []
+        tree, gang = read
         found = list(self._broken_chain(tree, gang)) or list(self.judge(case, tree, gang))
         agrees = CauseKind.QUOTA in causes_in(unit.reported.messages) or None
         return [
@@ -111,18 +117,18 @@ class GangQueueCheck(Check):
         for over in sorted(overruns, key=lambda each: scarce_first(each.resource)):
             used, asked = (amount_text(over.resource, each) for each in (over.used, over.asked))
             above = "" if over.queue == gang.queue else f", above its queue {gang.queue},"
+            whose = ("the cluster",) if over.rule == OVERCOMMIT else (queue_ref(over.queue),)
             clauses: list[Phrase] = [
-                (queue_ref(over.queue), f"{above} ", *self.limit_text(tree, gang, over)),
+                (*whose, f"{above} ", *self.limit_text(tree, gang, over)),
                 (f"{used} in use, it needs {asked} more" if over.used else f"it needs {asked}",),
             ]
             remedies = list(self.remedies(tree, gang, over))
             if others := [(each, amount) for each, amount in over.holders if each.uid != gang.uid]:
-                held = (
-                    (Ref.of(each.job), f" ({amount_text(over.resource, amount)} since {rfc3339(each.since)})")
-                    for each, amount in sorted(others, key=lambda pair: -pair[1])
-                )
-                clauses.append(("held by ", *few_of(held)))
-                if (lacking := over.used + over.asked - over.limit) <= sum(each for _, each in others):
+                others.sort(key=lambda pair: -pair[1])
+                clauses.append(("held by ", *few_of(_holder(*each, over.resource) for each in others)))
+                lacking = over.used + over.asked - over.limit
+                remedies[:0] = self._without_abandoned(others, lacking)
+                if lacking <= sum(amount for each, amount in others if not each.is_abandoned):
                     wait = f"wait until other jobs free {amount_text(over.resource, lacking)} {over.resource}"
                     remedies.insert(0, Remedy(kind="wait", phrase=(wait,)))
             yield Finding(
@@ -132,6 +138,23 @@ class GangQueueCheck(Check):
                 clauses=(*clauses, (f"assumed: {self.reader.assumed(tree)}",)),
                 remedies=tuple(remedies),
                 held_by_others=any(each.kind == "wait" for each in remedies),
+            )
+
+    def _without_abandoned(self, holders: Sequence[tuple[QueuedGang, int]], lacking: int) -> Iterator[Remedy]:
+        """Delete as few PodGroups without Pods as free what is `lacking`. These never end by themselves."""
+        refs = []
+        for gang, amount in holders:
+            if gang.is_abandoned and lacking > 0:
+                refs.append(Ref.of(gang.job))
+                lacking -= amount
+        if refs and lacking <= 0:
+            yield Remedy(
+                kind="deleteObject",
+                phrase=("delete ", *few_of((each,) for each in refs), ", if no job will use it"),
+                subjects=tuple(each.subject for each in refs),
+                commands=tuple(
+                    kubectl_delete(each, group=self.reader.group_kind.kind.group) for each in refs
+                ),
             )
 
     @abstractmethod
@@ -152,6 +175,11 @@ class GangQueueCheck(Check):
             after=str(after),
             commands=(kubectl_set(queue, path, after, group=self.reader.queue_kind.kind.group),),
         )
+
+
+def _holder(gang: QueuedGang, amount: int, resource: str) -> Phrase:
+    idle = ", without Pods" if gang.is_abandoned else ""
+    return Ref.of(gang.job), f" ({amount_text(resource, amount)} since {rfc3339(gang.since)}{idle})"
 
 
 def queue_ref(name: str) -> Ref:

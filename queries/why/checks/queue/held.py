@@ -13,7 +13,7 @@ from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit
 from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.queue.by_objects import is_held_by_gang_queue
+from ganger.queries.why.checks.queue.by_objects import borrowed_by_other_queues, is_held_by_gang_queue
 
 
 class HeldByQueue(Check):
@@ -26,12 +26,12 @@ class HeldByQueue(Check):
         if (queued := queued_workload(case)) is not None and queued.explains_hold:
             return
         if unit.reported.holder is not None:
-            yield _held(unit, unit.reported.holder)
+            yield _held(case, unit, unit.reported.holder)
         elif unit.entity is not None and unit.reported.system is not None and _blames_quota(unit):
             yield _over_quota(unit, unit.reported.system)
 
 
-def _held(unit: SchedulingUnit, system: Adapter) -> Finding:
+def _held(case: Case, unit: SchedulingUnit, system: Adapter) -> Finding:
     name, group, refusal = system.system, unit.group, unit.reported.last_refusal
     if unit.reported.admitted:
         released = f"it is admitted, but {name} has not released its Pods yet"
@@ -45,7 +45,8 @@ def _held(unit: SchedulingUnit, system: Adapter) -> Finding:
     if _blames_quota(unit):
         return _over_quota(unit, system)
     if unit.reported.is_held_for_room:
-        return _finding(unit, system, "notAdmitted", f"{name} found no room in the cluster", Effect.WAITS)
+        found = _finding(unit, system, "notAdmitted", f"{name} found no room in the cluster", Effect.WAITS)
+        return replace(found, clauses=(*found.clauses, *borrowed_by_other_queues(case)))
     why = f"it goes on when {system.lets_go}" if _message(unit) else f"{name} has not said why"
     if (quorum := unit.logged.quorum) is not None and 0 < quorum.created < quorum.min_count:
         why = f"{quorum.created} of {quorum.min_count} Pods exist, and {name} waits for all of them"

@@ -6,9 +6,9 @@ from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
 from ganger.domain.quota.kai import GPU, NOT_PREEMPTIBLE_FROM, QUOTA, kai_overruns
-from ganger.live.queues.kai import KAI_QUEUES, UNITS
+from ganger.live.queues.kai import KAI_QUEUES, NO_QUEUE, NODE_POOL, UNITS
 from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.queue.gang_queues import GangQueueCheck, amount_text
+from ganger.queries.why.checks.queue.gang_queues import GangQueueCheck, amount_text, queue_ref
 
 
 class KaiQueueCheck(GangQueueCheck):
@@ -16,8 +16,23 @@ class KaiQueueCheck(GangQueueCheck):
     reads = (KAI_QUEUES.queue_kind,)
 
     def judge(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
+        refusal = case.unit and case.unit.reported.last_refusal
+        if refusal and NO_QUEUE in refusal.words.reason:  # without shards, the label means nothing
+            yield from self._in_other_pool(tree, gang)
         yield from self.not_a_leaf(tree, gang)
         yield from self.over_limit(tree, gang, kai_overruns(tree, gang))
+
+    def _in_other_pool(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
+        other = next((each for each in tree.chain(gang.queue) if each.pool != gang.pool), None)
+        if other is not None:
+            has = f" has {_label(other.pool)}, and the PodGroup has {_label(gang.pool)}"
+            why = (queue_ref(other.name), f"{has}; a shard of KAI sees only the queues of its own pool")
+            if other.name == gang.queue:
+                yield self.unusable(why, (f"submit it again, with {_label(other.pool)} on its Pods",))
+            else:
+                yield self.unusable(
+                    why, ("put ", queue_ref(other.name), " in the pool of the queues below it")
+                )
 
     def limit_text(self, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Phrase:
         only = " for jobs that are not preemptible, like this one" if over.rule == QUOTA else ""
@@ -30,6 +45,10 @@ class KaiQueueCheck(GangQueueCheck):
         if over.rule == QUOTA:
             how = f"set preemptibility, or leave it out and use a priority below {NOT_PREEMPTIBLE_FROM}"
             yield Remedy(kind="makePreemptible", phrase=(f"make it preemptible: {how}",))
+
+
+def _label(pool: str) -> str:
+    return f"the label {NODE_POOL}={pool}" if pool else f"no label {NODE_POOL}"
 
 
 def _in_spec(resource: str, amount: int) -> float:

@@ -2,15 +2,21 @@
 
 import shlex
 from collections.abc import Iterator
+from functools import partial
 
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, few_of
+from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
 from ganger.domain.quota.volcano import (
     CAPABILITY,
     GUARANTEES,
+    OVERCOMMIT,
+    PENDING,
     ROOT,
+    borrowers,
+    overcommit_overruns,
     share_overruns,
     uses_capacity,
     volcano_overruns,
@@ -35,10 +41,30 @@ class VolcanoQueueCheck(GangQueueCheck):
         overruns = volcano_overruns(tree, gang)
         if not overruns and case.unit is not None and case.unit.standing is Standing.FITS:
             overruns = list(share_overruns(tree, gang))  # without room, the share only repeats that
+        if not overruns and case.unit is not None and case.unit.reported.is_held_for_room:
+            overruns = sorted(overcommit_overruns(tree, gang), key=lambda each: scarce_first(each.resource))[
+                :1
+            ]
         yield from self.over_limit(tree, gang, overruns)
+
+    def borrowed(self, case: Case) -> Iterator[Phrase]:
+        """Which queues have more than their share of the scarcest resource that a gang waits for."""
+        if not self.applies(case) or (found := self.gang_of(case)) is None:
+            return
+        tree, gang = found
+        resource = min(gang.minimum, key=scarce_first, default="")
+        if resource and gang.phase == PENDING and (above := list(borrowers(tree, gang, resource))):
+            text = partial(amount_text, resource)
+            yield few_of(
+                (queue_ref(name), f" uses {text(used)} {resource} with a share of {text(share)}")
+                for name, used, share in above
+            )
+            yield ("Volcano does not reclaim by default",)
 
     def limit_text(self, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Phrase:
         most = f"may use {amount_text(over.resource, over.limit)} {over.resource}"
+        if over.rule == OVERCOMMIT:
+            return (f"{most} (the plugin overcommit), and each PodGroup that is Inqueue counts",)
         if over.rule == CAPABILITY:
             return (f"{most} (spec.capability)",)
         if over.rule == GUARANTEES:
@@ -59,7 +85,7 @@ class VolcanoQueueCheck(GangQueueCheck):
             yield self.raised(over, ("spec", "capability", over.resource), before, after)
         elif over.rule == GUARANTEES:
             yield Remedy(kind="raiseQuota", phrase=("lower spec.guarantee of ", *_guaranteed(tree, over)))
-        else:
+        elif over.rule != OVERCOMMIT:
             yield Remedy(kind="raiseQuota", phrase=("raise spec.weight of ", queue_ref(over.queue)))
 
 

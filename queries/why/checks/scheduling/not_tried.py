@@ -6,12 +6,14 @@ from msgspec.structs import replace
 
 from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.explaining.next_try import missing_below, next_step_of
-from ganger.domain.findings.finding import Effect, Finding
-from ganger.domain.findings.phrase import Phrase
+from ganger.domain.findings.commands import kubectl_set
+from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.wording import named
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.live.advising.same_cause import causes_in
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.job_size import can_lower_group
 from ganger.queries.why.case.kueue.stored import is_admitted, needs_no_room
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.check import Check
@@ -93,7 +95,29 @@ def _gated(case: Case, unit: SchedulingUnit) -> Finding:
     if (cause is not None and cause.kind is CauseKind.RESOURCE_CLAIMS) or entity.is_pod:
         lacks = its_pods(case, waiting, "lacks a claim", "lack a claim")
         return _finding(unit, "missingClaim", lacks, *(below or ((stands,),)))
-    return _finding(unit, "minimum", ("it has too few Pods",), (stands,), *below)
+    found = _finding(unit, "minimum", ("it has too few Pods",), (stands,), *below)
+    return replace(found, remedies=tuple(_matching_sizes(case, unit)))
+
+
+def _matching_sizes(case: Case, unit: SchedulingUnit) -> Iterator[Remedy]:
+    """The job has all the Pods that it wants, and a PodGroup that its user wrote asks for more."""
+    job, group, system = case.job, unit.group, unit.reported.system
+    if group is None or system is None or not system.has_queues or not job.parts or job.missing:
+        return
+    ref, has = Ref.of(f"{group.kind}/{group.key}"), case.state.members_of(group.key).created
+    if 0 < has < group.min_count and can_lower_group(case, ref.subject):
+        yield Remedy(
+            kind="matchSizes",
+            phrase=(
+                "lower minMember of ",
+                ref,
+                f" from {group.min_count} to {has}, if no other job joins it",
+            ),
+            subjects=(ref.subject,),
+            commands=(kubectl_set(ref, ("spec", "minMember"), has, group=min(system.kinds)[0]),),
+        )
+        more = f" by {group.min_count - has}"
+        yield Remedy(kind="matchSizes", phrase=("raise parallelism or replicas of ", job.parts[0].ref, more))
 
 
 def _finding(unit: SchedulingUnit, cause: str, summary: Phrase, *clauses: Phrase) -> Finding:

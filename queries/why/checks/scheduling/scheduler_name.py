@@ -17,6 +17,7 @@ from ganger.live.verdicts import GATED
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.pod_faults import advice
+from ganger.queries.why.checks.queue.by_objects import is_held_by_gang_queue
 from ganger.queries.why.checks.scheduling.unplaced_pods import UnplacedPods, unplaced_pods, with_other_spec
 
 _PATIENCE_US: Final = 300 * SECOND
@@ -84,6 +85,8 @@ def _is_served(case: Case, name: str, unplaced: UnplacedPods) -> bool:
     if name in (DEFAULT_SCHEDULER, *state.schedules) or any(
         _was_tried(pod) for pod in job.pending if pod.spec.scheduler == name
     ):
+        return True
+    if is_held_by_gang_queue(case):  # Volcano says nothing of a gang whose Queue is missing
         return True
     # Some systems answer in the group of a gang alone. A plan or a copy does not have these answers.
     if any(group.foreign or group.condition for group in job.groups) and (

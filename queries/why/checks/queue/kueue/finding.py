@@ -14,6 +14,7 @@ _SUMMARIES: Final = {
     "borrowingBlocked": "Kueue keeps the idle quota for another job",
     "deactivated": "its Workload is deactivated",
     "hasQuota": "Kueue has not admitted it yet",
+    "keptOut": "Kueue keeps it out of its queue",
     "namespaceNotSelected": "its queue does not admit its namespace",
     "noFlavor": "no flavor of its queue suits it",
     "resourceNotCovered": "its queue does not cover a resource",

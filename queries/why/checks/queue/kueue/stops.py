@@ -3,6 +3,8 @@
 from collections.abc import Iterator
 from typing import Final
 
+from msgspec.structs import replace
+
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.edits import PutObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy
@@ -11,6 +13,7 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import named, plural, so_many
 from ganger.domain.quota.answers import QueueStop
 from ganger.live.foreign.kueue import Kueue
+from ganger.live.read_kinds.declaration import ADMISSION_GATES
 from ganger.live.read_kinds.kueue import (
     CLUSTER_QUEUE,
     KUEUE_GROUP,
@@ -37,6 +40,7 @@ class QueueStopsCheck(Check):
         "queue.backoff",
         "queue.admissionCheck",
         "queue.deactivated",
+        "queue.keptOut",
         "queue.notJudged",
     )
 
@@ -70,11 +74,17 @@ def _stopped(queued: QueuedWorkload, stop: QueueStop) -> Finding:
             remedy = setting("activate", phrase, KUEUE_WORKLOAD, own.key, (("spec", "active"), True))
             clause: Phrase = (Kueue().given_up(own.name, "Deactivated"),)
             return kueue_finding(queued, "deactivated", [clause], [remedy])
+        case "keptOut":
+            return _kept_out(queued, stop)
         case "backoff":
             return kueue_finding(queued, "backoff", list(_backoff(queued)), status=Effect.WAITS)
         case "checkRefused":
+            if stop.value == "Retry" and queued.case.forked_at is not None:  # so no change counts as tested
+                return _cannot_tell(queued, replace(stop, cause="notModelled"))
             status = Effect.WAITS if stop.value == "Retry" else None
-            return kueue_finding(queued, "admissionCheck", [(ref, f" says {stop.value}")], status=status)
+            found = kueue_finding(queued, "admissionCheck", [(ref, f" says {stop.value}")], status=status)
+            said = queued.said_by_check(stop.name)
+            return found if said is None else replace(found, said=said, agrees=None)
         case "checkInactive":
             return kueue_finding(
                 queued, "admissionCheck", [(ref, " is not active, so its queue admits nothing")]
@@ -92,6 +102,20 @@ def _stopped(queued: QueuedWorkload, stop: QueueStop) -> Finding:
             return _no_priority_class(queued, stop.name)
         case _:
             return _missing(queued, ref)
+
+
+def _kept_out(queued: QueuedWorkload, stop: QueueStop) -> Finding:
+    """Another program lifts each of these, so no command is offered."""
+    if stop.value == "OnHold":
+        why, then = "its Workload is OnHold, as that of a StatefulSet with 0 replicas", "scale its job up"
+    elif stop.field == "WaitingForReplacementPods":
+        why, then = "its Workload is WaitingForReplacementPods", "create the Pods that its group lacks"
+    else:
+        names = f": {stop.value}" if stop.field == ADMISSION_GATES else ""
+        why = f"it has the annotation {ADMISSION_GATES}{names}"
+        then = "find out why the controller that the annotation names has not removed it"
+    found = kueue_finding(queued, "keptOut", [(why,)], [Remedy(kind="liftHold", phrase=(then,))])
+    return replace(found, held_by_others=None)
 
 
 def _backoff(queued: QueuedWorkload) -> Iterator[Phrase]:
