@@ -3,6 +3,7 @@
 Any custom resource may be a job, but most are not. One shows that it is by owning something that is read.
 """
 
+import re
 from collections.abc import Iterable
 from functools import lru_cache
 from typing import Final, NamedTuple
@@ -18,6 +19,8 @@ from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.keeping import as_json
 
 _CONFIDENTIAL: Final = ("Secret", "ConfigMap")
+_KIND: Final = re.compile(r"[A-Z][A-Za-z0-9]*")
+"""Not a pseudonym: redaction leaves only the name of such an object."""
 
 
 class Named(NamedTuple):
@@ -50,7 +53,7 @@ _decode: Final = msgspec.json.Decoder(_Owned).decode
 @lru_cache(maxsize=1024)
 def other_kind(group: str, kind: str) -> ReadKind | None:
     """The declaration for the general reader, if objects of this kind may be jobs and have no other one."""
-    is_custom = "." in group and not group.endswith(".k8s.io") and kind.isalnum()
+    is_custom = "." in group and not group.endswith(".k8s.io") and _KIND.fullmatch(kind)
     if not is_custom or is_read(group, kind) or any(word in kind for word in _CONFIDENTIAL):
         return None
     return READER_OF[f"{kind}.{group}"].declared

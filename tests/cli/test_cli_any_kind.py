@@ -79,6 +79,20 @@ def test_a_job_without_pods(ganger, folder, fields, code, text) -> None:
     told = why(ganger, folder, "sweeps.lab.example.com/train", custom("Sweep", **fields))
     assert (told.code, text in " ".join(told.out.split())) == (code, True), told.out
     assert "not enough" not in told.out
+    assert "(tested)" not in told.out
+
+
+def test_pods_that_have_succeeded_do_not_show_that_it_wants_no_more(ganger, folder) -> None:
+    sweep = custom("Sweep", status={"phase": "Running"})
+    told = why(ganger, folder, "sweep/train", sweep, pod("first", sweep, "Succeeded"))
+    assert (told.code, "does not tell ganger" in " ".join(told.out.split())) == (1, True), told.out
+
+
+def test_a_redacted_object_says_nothing(ganger, folder) -> None:
+    sweep = custom("Sweep", status={"phase": "Running"})
+    assert ganger("log", "import", save(folder / "cluster.json", NODE, sweep, pod("first", sweep))).code == 0
+    assert ganger("log", "export", "--redact", str(folder / "log.jsonl")).code == 0
+    assert ganger("why", "-A", "-f", str(folder / "log.jsonl")).code == 0
 
 
 def test_owners_in_a_cycle(ganger, folder) -> None:

@@ -19,7 +19,7 @@ from ganger.queries.why.case.case import Case
 _OF_SOME_PODS: Final = (Stage.CREATION, Stage.SCHEDULING)
 """What holds Pods at these stages does not count once a gang has its minimum."""
 _NOT_BEGUN: Final = (Progress.WAITS, Progress.WAITS_FOR_READY)
-_CANNOT_TELL: Final = ("queue.sentElsewhere", "controller.podsNotRead")
+_CANNOT_TELL: Final = ("queue.sentElsewhere", "controller.podsNotRead", "controller.noPods")
 
 
 def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:

@@ -1,4 +1,4 @@
-"""A job has no Pod, and its kind does not say how many it wants."""
+"""A job has no Pod, or none but those that have succeeded, and its kind does not say if it wants more."""
 
 from collections.abc import Iterator
 
@@ -16,14 +16,17 @@ class NoPodsCheck(Check):
     def applies(self, case: Case) -> bool:
         """No controller runs on a copy of the cluster."""
         job = case.job
-        is_empty = bool(job.parts) and not job.pods and job.wanted is None
+        is_empty = (
+            bool(job.parts) and job.wanted is None and all(pod.phase == "Succeeded" for pod in job.pods)
+        )
         return case.forked_at is None and is_empty and is_general(job.parts[0])
 
     def run(self, case: Case) -> Iterator[Finding]:
         top = case.job.parts[0]
         if top.declared is None or top.manifest is None or top.facts is None or top.facts.has_ended:
             return
-        if "status" not in top.manifest and len(case.job.parts) == 1 and not top.facts.suspended:
+        has_made = bool(case.job.pods) or len(case.job.parts) > 1
+        if "status" not in top.manifest and not has_made and not top.facts.suspended:
             controller, place = READER_OF[top.declared.name].controller, top.ref.namespace
             yield Finding(
                 code="controller.noStatus",
@@ -36,11 +39,11 @@ class NoPodsCheck(Check):
         yield Finding(
             code="controller.noPods",
             status=Effect.UNKNOWN,
-            summary=("it has no Pod",),
+            summary=("all its Pods have ended" if case.job.pods else "it has no Pod",),
             clauses=(
                 ("it is suspended until its queue admits it",)
                 if top.facts.suspended
-                else ("the status of ", top.ref, " does not tell ganger whether it wants one"),
+                else ("the status of ", top.ref, " does not tell ganger whether it wants a new Pod"),
             ),
             said=None if top.facts.word is None else top.facts.word.said,
             not_judged=(top.ref.kind,),

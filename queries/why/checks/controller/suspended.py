@@ -11,7 +11,7 @@ from ganger.live.jobs.reader import FieldPath, JobPart
 from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import going_parts, is_suspended_by_queue, setting
+from ganger.queries.why.checks.controller.parts import going_parts, is_general, is_suspended_by_queue, setting
 
 
 class SuspendedCheck(Check):
@@ -37,6 +37,7 @@ class SuspendedCheck(Check):
         remedy = setting("resume", ("resume ", *names), part, path, old=True, new=False)
         assert part.declared is not None
         can_be_queued = READER_OF[part.declared.name].can_be_queued
+        can_test = case.job.wanted is not None or not is_general(part)  # else its Pods are not known
         no_queue = [("no queue is known that would resume it",)] if can_be_queued else []
         yield Finding(
             code="controller.suspended" if is_top else "controller.childSuspended",
@@ -46,7 +47,7 @@ class SuspendedCheck(Check):
             remedies=(
                 replace(
                     remedy,
-                    edits=tuple(edit for each in (*resumes, *follow) for edit in each.edits),
+                    edits=tuple(edit for each in (*resumes, *follow) for edit in each.edits if can_test),
                     commands=tuple(command for each in resumes for command in each.commands),
                 ),
             ),
