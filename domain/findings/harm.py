@@ -50,6 +50,7 @@ def least_harm_first(remedy: Remedy) -> tuple[int, ...]:
     """The sort key of remedies. Equal ones keep the order in which they were found."""
     return (
         not remedy.proved,
+        bool(remedy.remains),
         harm_of(remedy),
         sum(each.gpus for each in remedy.loses),
         sum(each.pods for each in remedy.loses),
