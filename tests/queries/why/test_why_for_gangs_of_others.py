@@ -70,7 +70,8 @@ MOMENTS = [
         "podgroup/urgent",
         PREEMPTING,
         "2 Insufficient nvidia.com/gpu",
-        "it needs 2 Pods, urgent-0 does not fit: it requests 1 nvidia.com/gpu, the best node has 0 free",
+        "it needs 2 Pods, urgent-0 does not fit: it requests 1 nvidia.com/gpu, the best node has 0 free; "
+        "there is room once 2 Pods of lower priority made way",
         agrees=True,
     ),
     Moment(
@@ -291,7 +292,8 @@ MOMENTS = [
         "podgroup/urgent",
         PREEMPTING,
         "2 Pipelined, 2 minAvailable",
-        "it needs 2 Pods, urgent-0 does not fit: it requests 1 nvidia.com/gpu, the best node has 0 free",
+        "it needs 2 Pods, urgent-0 does not fit: it requests 1 nvidia.com/gpu, the best node has 0 free; "
+        "there is room once 2 Pods of lower priority made way",
         agrees=True,
     ),
 ]

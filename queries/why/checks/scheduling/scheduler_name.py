@@ -94,6 +94,13 @@ def _is_served(case: Case, name: str, unplaced: UnplacedPods) -> bool:
     ):
         return True
     last, since = _at_work(state).get(name), min(pod.created_us for pod in unplaced.pods)
+    if (
+        (unit := case.unit)
+        and unit.reported.admitted
+        and (by := unit.reported.system)
+        and name in by.schedulers
+    ):
+        last = last or 0  # it has let the gang into its queue
     return last is not None and (unplaced.is_ahead or last >= since or case.now - since < _PATIENCE_US)
 
 
