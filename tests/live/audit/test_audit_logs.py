@@ -192,9 +192,7 @@ def test_why_answers_for_past_times_as_for_the_watch(sqlite_store: Store, second
     assert told[0].verdict == told[1].verdict
     assert told[0].summary == told[1].summary
     if told[0].placed:  # the kubelets answer within that second, which the two sources date differently
-        assert (
-            why(by_log, POD_GROUP, "default/llm").started and why(by_watch, POD_GROUP, "default/llm").started
-        )
+        assert all(why(each, POD_GROUP, "default/llm").started for each in (by_log, by_watch))
     else:
         assert told[0].finding == told[1].finding
 
