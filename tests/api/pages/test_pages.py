@@ -174,6 +174,7 @@ LEFT_OUT = frozenset(
     {
         *("apiVersion", "uid", "namespace", "name", "kind"),  # said by the title
         *("lane", "phase", "hold", "wokenBy", "time", "nextTry"),  # said by the note, or in another form
+        "loses",  # named by the remedy, without the namespace of the question
         "outlook",  # the headline, as one word for scripts
         *("outcome", "proof", "plugin", "preemptionMayHelp", "subjects", "from", "to", "evicts"),
         *("pods", "resource", "domain", "topologyKey", "objects"),  # of a cause, whose text says them

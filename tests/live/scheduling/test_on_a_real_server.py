@@ -107,6 +107,6 @@ def test_no_scenario_is_left_out_unnoticed() -> None:
 
 
 def test_the_demo_says_what_to_install(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys) -> None:
-    monkeypatch.setattr("real_api_server.ASSETS", str(tmp_path))
+    monkeypatch.setattr("support.api_servers.real_api_server.ASSETS", str(tmp_path))
     assert two_jobs.main() == 2
     assert "kubernetes-server=1.34" in capsys.readouterr().err
