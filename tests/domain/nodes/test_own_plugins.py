@@ -316,7 +316,8 @@ def test_the_tests_of_the_page_pass(package: Path, tmp_path: Path) -> None:
 def test_it_decides_explains_and_replays(project: Project) -> None:
     told = project.ganger("why podgroup/job", code=1).stdout
     assert "its team is not set, nodes are reserved for red" in told
-    assert "0/2 nodes are available: 2 node(s) were reserved for another team." in told
+    details = project.ganger("why podgroup/job --level 2", code=1).stdout
+    assert "0/2 nodes are available: 2 node(s) were reserved for another team." in details
     assert "- name: TeamNodes" in project.ganger("config").stdout
     assert "1 attempt decided again" in project.ganger("replay").stdout
 
