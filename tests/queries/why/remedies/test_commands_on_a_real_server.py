@@ -18,7 +18,6 @@ WITH_COMMANDS = [
     "fragmented",
     "autoscaler-at-max",
     "cpu-leftovers",
-    "limitrange",
     "no-service-account",
     "pod-security",
     "quota-half-created",
