@@ -15,7 +15,7 @@ from ganger.domain.devices.resource_claims import EXTENDED_RESOURCE_ANNOTATION
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
 from ganger.domain.kube.versions.alpha_groups import WorkloadRef
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE
-from ganger.live.foreign.topologies import REQUIRING
+from ganger.live.required_topologies import REQUIRING
 
 Quantity: TypeAlias = str | int | float
 Source: TypeAlias = msgspec.Raw | bytes | dict[str, Any]

@@ -6,7 +6,6 @@ from typing import Annotated, Final
 
 import msgspec
 
-from ganger.live.foreign.topologies import Required, required_of_job
 from ganger.live.jobs.readers.batch import BatchJobReader
 from ganger.live.journal import Journal
 from ganger.live.kept_objects import (
@@ -20,6 +19,7 @@ from ganger.live.kept_objects import (
 from ganger.live.memberships import namings_of
 from ganger.live.read_kinds.keeping import as_json
 from ganger.live.read_kinds.observing import MOST_OWNERS
+from ganger.live.required_topologies import Required, required_of_job
 
 _Count = Annotated[int, msgspec.Meta(ge=0)]
 _ENDED: Final = frozenset({"Complete", "Failed", "FailureTarget", "SuccessCriteriaMet"})

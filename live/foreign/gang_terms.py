@@ -14,11 +14,11 @@ from ganger.domain.state.stored_manifests import REFUSED_BECAUSE
 from ganger.live.foreign.gang_members import GangMembers, is_ours, member_of, owner_uid_of, required_by
 from ganger.live.foreign.gang_owners import GangOwners
 from ganger.live.foreign.minimums import minimum_of
-from ganger.live.foreign.topologies import Required, constraint_of
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.journal import Journal
 from ganger.live.kept_objects import KeptPod, KeptPodSpec, Source
 from ganger.live.read_kinds.keeping import owner_among
+from ganger.live.required_topologies import Required, constraint_of
 
 
 class GangTerms:

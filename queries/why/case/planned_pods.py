@@ -20,9 +20,9 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM
 from ganger.live.creation.as_created import as_created
 from ganger.live.foreign.gang_members import is_ours
-from ganger.live.foreign.topologies import Constraint, Required, constraint_of, required_of_pod
 from ganger.live.jobs.pods_of_jobs import owner_reference
 from ganger.live.jobs.reader import PodRole
+from ganger.live.required_topologies import Constraint, Required, constraint_of, required_of_pod
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.kueue.stored import needs_no_room
