@@ -14,7 +14,6 @@ from ganger.domain.state.state import State
 from ganger.live.jobs.owners import kind_word
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.kept_objects import Source
-from ganger.live.needed_kinds import is_read
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.keeping import as_json
 
@@ -54,9 +53,11 @@ _decode: Final = msgspec.json.Decoder(_Owned).decode
 def other_kind(group: str, kind: str) -> ReadKind | None:
     """The declaration for the general reader, if objects of this kind may be jobs and have no other one."""
     is_custom = "." in group and not group.endswith(".k8s.io") and _KIND.fullmatch(kind)
-    if not is_custom or is_read(group, kind) or any(word in kind for word in _CONFIDENTIAL):
+    if not is_custom or any(word in kind for word in _CONFIDENTIAL):
         return None
-    return READER_OF[f"{kind}.{group}"].declared
+    from ganger.live.needed_kinds import is_read  # a simulated cluster loads no adapter
+
+    return None if is_read(group, kind) else READER_OF[f"{kind}.{group}"].declared
 
 
 def other_kind_named(qualified: str) -> ReadKind | None:

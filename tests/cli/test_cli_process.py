@@ -294,7 +294,8 @@ def test_little_is_loaded_for_little(book: MemoryCluster, words: list[str], spar
         [sys.executable, "-c", loaded], capture_output=True, text=True, env=environment(), check=True
     )
 
-    assert not spared & set(done.stdout.splitlines()[-1].split())
+    loaded_in_vain = spared & set(done.stdout.splitlines()[-1].split())
+    assert not loaded_in_vain
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="counts the threads in /proc")

@@ -19,7 +19,6 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM
 from ganger.live.creation.as_created import as_created
-from ganger.live.foreign.gang_members import is_ours
 from ganger.live.jobs.pods_of_jobs import owner_reference
 from ganger.live.jobs.reader import PodRole
 from ganger.live.required_topologies import Constraint, Required, constraint_of, required_of_pod
@@ -157,6 +156,8 @@ class _Planner:
         """What the templates require of `ganger schedule`. A queue would turn that into selectors."""
         required: list[Required] = []
         for role in () if self._state.observed is None or self._placings else roles:
+            from ganger.live.foreign.gang_members import is_ours  # a simulated cluster loads no adapter
+
             metadata, spec = ((role.template or {}).get(part) or {} for part in ("metadata", "spec"))
             if is_ours(spec.get("schedulerName"), self._state.schedules):
                 annotations, labels = metadata.get("annotations") or {}, metadata.get("labels") or {}
