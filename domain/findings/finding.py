@@ -93,7 +93,31 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     pods: tuple[str, ...] = ()
 
 
-class Finding(msgspec.Struct, frozen=True, kw_only=True):
+class Coded:
+    """What the code and the status of a finding mean, before and after it is put into words."""
+
+    __slots__ = ()
+    code: str
+    status: Effect
+
+    @property
+    def is_about_unread(self) -> bool:
+        """Whether it only says which kinds the checks of its stage lack."""
+        return self.code.endswith(".notRead")
+
+    @property
+    def doubts_start(self) -> bool:
+        """Whether the Pods have nodes, and ganger cannot tell whether they run."""
+        is_doubt = self.status is Effect.UNKNOWN and not self.is_about_unread
+        return is_doubt and self.code.startswith(Stage.STARTUP)
+
+    @property
+    def holds(self) -> bool:
+        """Whether it keeps the job from starting now."""
+        return self.status in (Effect.BLOCKS, Effect.WAITS)
+
+
+class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     """One cause. `code` is stable, begins with the stage, and has an entry in docs/causes.md.
 
     `summary` says what happens, in a few words: `2 of its 4 Pods cannot be created`. `clauses` say why, one
@@ -134,16 +158,6 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
             words += (gap, *clause)
             gap = " " if clause and str(clause[-1]).endswith(":") else "; "
         return tuple(words)
-
-    @property
-    def is_about_unread(self) -> bool:
-        """Whether it only says which kinds the checks of its stage lack."""
-        return self.code.endswith(".notRead")
-
-    @property
-    def holds(self) -> bool:
-        """Whether it keeps the job from starting now."""
-        return self.status in (Effect.BLOCKS, Effect.WAITS)
 
     @property
     def needs_change(self) -> bool:

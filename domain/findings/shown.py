@@ -2,7 +2,7 @@
 
 import msgspec
 
-from ganger.domain.findings.finding import Effect, Finding, Quoted, Stage
+from ganger.domain.findings.finding import Coded, Effect, Finding, Quoted, Stage
 from ganger.domain.findings.phrase import Audience, refs_in
 from ganger.domain.kube.times import rfc3339
 
@@ -16,7 +16,7 @@ class ShownQuote(msgspec.Struct, frozen=True, kw_only=True):
     since: str
 
 
-class ShownFinding(msgspec.Struct, frozen=True, kw_only=True):
+class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     """A Finding in words. `text` is `summary` and `clauses` as one sentence; `objects` are subjects.
 
     It `repeats` what another finding says more exactly.
@@ -32,10 +32,6 @@ class ShownFinding(msgspec.Struct, frozen=True, kw_only=True):
     said: ShownQuote | None
     agrees: bool | None
     repeats: bool = False
-
-    @property
-    def is_about_unread(self) -> bool:
-        return self.code.endswith(".notRead")
 
     @property
     def details(self) -> str:

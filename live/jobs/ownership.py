@@ -3,7 +3,6 @@
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
-from weakref import WeakKeyDictionary
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
@@ -15,6 +14,7 @@ from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.owners import JOB_NAME, JOB_UID, VOLCANO_JOB, Maker, Owner, kind_word, named_above
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.other_kinds import job_kinds_in
+from ganger.live.per_state import once_per_state
 from ganger.live.read_kinds.events import KUBE_EVENT
 
 _DEEPEST: Final = 16
@@ -155,7 +155,6 @@ class _Namespaces:
     """The records and the objects of jobs in a State, by namespace, and the indexes that were asked for."""
 
     def __init__(self, state: State) -> None:
-        self.position = state.position
         self.records: dict[str, list[Pod | Group]] = defaultdict(list)
         self.read: dict[str, dict[tuple[str, str], ReadObject]] = defaultdict(dict)
         self.indexes: dict[str, Ownership] = {}
@@ -178,7 +177,7 @@ class _Namespaces:
                 self.refused[found.key.partition("/")[0]].append(owner)
 
 
-_OF_STATE: Final[WeakKeyDictionary[State, _Namespaces]] = WeakKeyDictionary()
+_namespaces: Final = once_per_state(_Namespaces)
 
 
 def ownership_in(state: State, makers: Makers, namespace: str) -> Ownership:
@@ -202,10 +201,3 @@ def namespaces_in(state: State) -> list[str]:
     """The namespaces that have a Pod, a group or the object of a job, sorted."""
     known = _namespaces(state)
     return sorted({*known.records, *known.read, *known.refused})
-
-
-def _namespaces(state: State) -> _Namespaces:
-    known = _OF_STATE.get(state)
-    if known is None or known.position != state.position:
-        known = _OF_STATE[state] = _Namespaces(state)
-    return known

@@ -3,7 +3,6 @@
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, ClassVar
-from weakref import WeakKeyDictionary
 
 from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, QueuedGang, summed
 from ganger.domain.state.group_forest import Tree
@@ -11,6 +10,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.live.jobs.makers import ManifestsAt
+from ganger.live.per_state import once_per_state
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.objects import objects_of_kind
 
@@ -25,14 +25,8 @@ class GangQueueReader(ABC):
     """The scheduling gates that its scheduler lifts itself."""
 
     def __init__(self) -> None:
-        self._known: WeakKeyDictionary[State, tuple[int, GangQueues]] = WeakKeyDictionary()
-
-    def read(self, state: State, manifests_at: ManifestsAt) -> GangQueues:
+        self.read = once_per_state(self._read)
         """All queues and gangs. They are read once for a State, however many jobs are asked about."""
-        known = self._known.get(state)
-        if known is None or known[0] != state.position:
-            known = self._known[state] = state.position, self._read(state, manifests_at)
-        return known[1]
 
     @abstractmethod
     def queue(self, manifest: Mapping[str, Any]) -> GangQueue:

@@ -7,7 +7,6 @@ for those that it has changed.
 from collections.abc import Callable, Iterator, Mapping
 from functools import lru_cache
 from typing import Any, Final, TypeVar
-from weakref import WeakKeyDictionary
 
 import msgspec
 from msgspec.structs import replace
@@ -19,6 +18,7 @@ from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, QuotaObjects
 from ganger.domain.state.state import State
 from ganger.live.creation.wrong_amounts import wrong_amount
 from ganger.live.jobs.manifests import Section
+from ganger.live.per_state import once_per_state
 from ganger.live.queues.kueue import queues
 from ganger.live.queues.kueue.workloads import StoredWorkload, claims_of, pod_requests, read_workload
 from ganger.live.read_kinds import kueue as kinds
@@ -43,7 +43,6 @@ class KueueReading:
     """
 
     def __init__(self, state: State) -> None:
-        self.position = state.position
         self.faults: list[QueueStop] = []
         self.stored = self._all(state, kinds.KUEUE_WORKLOAD, read_workload)
         self.levels = self._all(state, kinds.TOPOLOGY, queues.read_levels)
@@ -151,15 +150,7 @@ class KueueReading:
         return wrong is None
 
 
-_READINGS: Final[WeakKeyDictionary[State, KueueReading]] = WeakKeyDictionary()
-
-
-def kueue_reading(state: State) -> KueueReading:
-    """Computed once for a State at a position. It must not be changed."""
-    reading = _READINGS.get(state)
-    if reading is None or reading.position != state.position:
-        reading = _READINGS[state] = KueueReading(state)
-    return reading
+kueue_reading: Final = once_per_state(KueueReading)
 
 
 def quota_objects(state: State, now: int | None = None) -> QuotaObjects:

@@ -10,8 +10,6 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding, ShownQuote
 from ganger.queries.why.answer.explanation import Brief, Explanation, HelpfulChange
 
-_HOLDING: Final = (Effect.BLOCKS, Effect.WAITS)
-
 _LABELS: Final = {
     Effect.BLOCKS: "Also",
     Effect.WAITS: "Also",
@@ -79,7 +77,7 @@ def findings_to_tell(answer: Brief) -> tuple[ShownFinding, ...]:
     """The findings, the headline first; none if nothing is in the way of what was asked about."""
     if answer.job is not None:
         return () if answer.started else answer.findings
-    is_held = any(each.status in _HOLDING or each.code == "startup.noStatus" for each in answer.findings)
+    is_held = any(each.holds or each.doubts_start for each in answer.findings)
     return answer.findings if is_held or _waits(answer) else ()
 
 

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import named, number_of, of_its
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.live.jobs.view import JobView
@@ -62,6 +62,12 @@ def of_its_pods(case: Case, count: int) -> str:
 def advice(kind: str, text: str, *commands: str) -> tuple[Remedy, ...]:
     """A remedy that cannot be tested on a copy of the cluster."""
     return (Remedy(kind=kind, phrase=(text,), commands=commands),)
+
+
+def is_overdue(case: Case, pod: Pod) -> bool:
+    """Whether `pod` is past its grace period by a minute: a kubelet needs some seconds to end it."""
+    deletion = pod.deletion
+    return deletion is not None and case.now > deletion.at + (deletion.grace + 60) * SECOND
 
 
 def pods_needed(job: JobView) -> int | None:

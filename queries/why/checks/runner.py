@@ -36,7 +36,7 @@ def findings_of(case: Case) -> list[Finding]:
         ahead = (replace(each, status=Effect.WOULD_BLOCK) for each in found if _is_ahead(each))
         doubts = (each for each in found if (each.stage, each.status) == (Stage.CONTROLLER, Effect.UNKNOWN))
         return [*doubts, _PODS_NOT_READ, *headline_first([*ahead, *unread])]
-    is_told = any(each.holds or each.not_judged or each.code == "startup.noStatus" for each in found)
+    is_told = any(each.holds or each.not_judged or each.doubts_start for each in found)
     if not is_told and not has_started(case, found):
         found.insert(0, _nothing_found(case))
     return headline_first([*found, *unread])

@@ -46,7 +46,7 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
         return False
     if case.once(enough_run):
         return True
-    if any(each.code == "startup.noStatus" for each in findings):
+    if any(each.doubts_start for each in findings):
         return None
     is_known = job.needed is not None or job.pods or job.groups
     return False if is_known or any(each.status is Effect.WOULD_BLOCK for each in findings) else None

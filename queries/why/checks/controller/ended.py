@@ -5,12 +5,13 @@ from collections.abc import Iterator
 from ganger.domain.findings.commands import kubectl, kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
-from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import so_many
 from ganger.live.jobs.reader import JobFacts, JobPart
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.controller.parts import going_parts, top_facts
+from ganger.queries.why.checks.pod_faults import is_overdue
 
 
 class EndedCheck(Check):
@@ -63,16 +64,14 @@ def _restarts(case: Case, part: JobPart) -> Finding:
         clauses.append(("still terminating: ", *few_of((ref,) for ref in refs)))
         phrase = ("if ", refs[0], " does not end, check its node and its finalizers")
         remedies = (Remedy(kind="checkPod", phrase=phrase, commands=(kubectl_on("describe", refs[0]),)),)
-    is_overdue = any(
-        pod.deletion and pod.deletion.at + pod.deletion.grace * SECOND < case.now for pod in leaving
-    )
+    is_stuck = any(is_overdue(case, pod) for pod in leaving)
     return Finding(
         code="controller.restarts",
-        status=Effect.BLOCKS if is_overdue else Effect.WAITS,
+        status=Effect.BLOCKS if is_stuck else Effect.WAITS,
         summary=("it restarts",),
         clauses=tuple(clauses),
         remedies=remedies,
-        results_from=() if is_overdue else (Stage.STARTUP,),
+        results_from=() if is_stuck else (Stage.STARTUP,),
     )
 
 

@@ -7,7 +7,6 @@ job that could then get all its Pods. The jobs that are left can never complete.
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
-from weakref import WeakKeyDictionary
 
 from msgspec import structs
 
@@ -20,6 +19,7 @@ from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.view import JobView
+from ganger.live.per_state import once_per_state
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.job_edits import deleting
@@ -31,9 +31,6 @@ from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 _SERVICES: Final = ("DaemonSet", "Deployment", "ReplicaSet", "ReplicationController", "StatefulSet")
 """The Pods of these kinds do not wait for each other."""
 
-_HALF_STARTED: Final[WeakKeyDictionary[State, tuple[int, list[JobView]]]] = WeakKeyDictionary()
-"""The half-started jobs, and the position for which that holds. All of them ask for the same list."""
-
 
 class Deadlock(Check):
     codes = ("scheduling.deadlock",)
@@ -43,7 +40,8 @@ class Deadlock(Check):
         if not _is_half_started(job) or _can_complete(FreeRoom(case.state), job):
             return
         own = {pod.key for pod in job.pods}
-        others = [each for each in _half_started(case) if own.isdisjoint(pod.key for pod in each.pods)]
+        begun = _half_started(case.state, case)
+        others = [each for each in begun if own.isdisjoint(pod.key for pod in each.pods)]
         room = FreeRoom(case.state, is_empty=True)
         stuck = _never_complete(room, [job, *others]) if others else []
         if not stuck or stuck[0] is not job or any(answer.coming for _, answer in scale_up_answers(case)):
@@ -96,18 +94,13 @@ def _is_half_started(job: JobView) -> bool:
     )
 
 
-def _half_started(case: Case) -> list[JobView]:
-    state = case.state
-    position, jobs = _HALF_STARTED.get(state, (-1, []))
-    if position != state.position:
-        first = (next(iter(state.pending_of(entity)), None) for entity in state.queue.entities.values())
-        refs = {
-            job_of(case.cluster, state, pod) for pod in first if pod and pod.manifest not in (case.made or ())
-        }
-        views = (replace(case, ref=ref).job for ref in sorted(refs) if ref.kind not in ("Pod", *_SERVICES))
-        jobs = list(filter(_is_half_started, views))
-        _HALF_STARTED[state] = state.position, jobs
-    return jobs
+@once_per_state
+def _half_started(state: State, case: Case) -> list[JobView]:
+    first = (next(iter(state.pending_of(entity)), None) for entity in state.queue.entities.values())
+    real = (pod for pod in first if pod and pod.manifest not in (case.made or ()))
+    refs = {job_of(case.cluster, state, pod) for pod in real}
+    views = (replace(case, ref=ref).job for ref in sorted(refs) if ref.kind not in ("Pod", *_SERVICES))
+    return list(filter(_is_half_started, views))
 
 
 def _can_complete(room: FreeRoom, job: JobView) -> bool:

@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 from typing import Final
-from weakref import WeakKeyDictionary
 
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Effect, Finding
@@ -13,6 +12,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.live.per_state import once_per_state
 from ganger.live.verdicts import GATED
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
@@ -22,9 +22,6 @@ from ganger.queries.why.checks.scheduling.unplaced_pods import UnplacedPods, unp
 
 _PATIENCE_US: Final = 300 * SECOND
 """A scheduler that works has said something of some Pod by then."""
-
-_AT_WORK: Final[WeakKeyDictionary[State, tuple[int, dict[str, int]]]] = WeakKeyDictionary()
-"""When each scheduler was last seen at work, as of a position. It takes a look at every Pod."""
 
 
 class UnservedScheduler(Check):
@@ -104,18 +101,14 @@ def _is_served(case: Case, name: str, unplaced: UnplacedPods) -> bool:
     return last is not None and (unplaced.is_ahead or last >= since or case.now - since < _PATIENCE_US)
 
 
+@once_per_state
 def _at_work(state: State) -> Mapping[str, int]:
-    position, last = _AT_WORK.get(state, (-1, {}))
-    if position != state.position:
-        last = {}
-        for pod in filter(_was_tried, state.pods.values()):
-            at = max(
-                pod.created_us,
-                pod.started_us or 0,
-                pod.condition.since if pod.condition and not pod.node else 0,
-            )
-            last[pod.spec.scheduler] = max(at, last.get(pod.spec.scheduler, 0))
-        _AT_WORK[state] = state.position, last
+    """When each scheduler was last seen at work."""
+    last: dict[str, int] = {}
+    for pod in filter(_was_tried, state.pods.values()):
+        refused = pod.condition.since if pod.condition and not pod.node else 0
+        name = pod.spec.scheduler
+        last[name] = max(pod.created_us, pod.started_us or 0, refused, last.get(name, 0))
     return last
 
 

@@ -1,27 +1,19 @@
 """The room that the Pods need is held by Pods which were deleted, and do not end."""
 
 from collections.abc import Iterator
-from typing import Final
-from weakref import WeakKeyDictionary
 
 from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Listed, Ref
-from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import named, number_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.live.per_state import once_per_state
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import advice, pods_needed, unbound_pods
+from ganger.queries.why.checks.pod_faults import advice, is_overdue, pods_needed, unbound_pods
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
-
-_PATIENCE_S: Final = 60
-"""After the grace period. A kubelet needs a few seconds to kill the containers, and to say so."""
-
-_LEAVING: Final[WeakKeyDictionary[State, tuple[int, list[Pod]]]] = WeakKeyDictionary()
-"""The terminating Pods on nodes at a position of the log. All jobs ask for the same."""
 
 
 class StuckHolders(Check):
@@ -32,9 +24,8 @@ class StuckHolders(Check):
             return
         if (cause := case.placement.cause) is None or cause.kind is not CauseKind.RESOURCES:
             return
-        if not (
-            holders := _in_the_way(case, [pod for pod in _leaving(case.state) if _is_overdue(case, pod)])
-        ):
+        stuck = [pod for pod in _leaving(case.state) if is_overdue(case, pod)]
+        if not (holders := _in_the_way(case, stuck)):
             return
         nodes, count = sorted({str(pod.node) for pod in holders}), len(holders)
         where, who = named(nodes), number_of(count, "a Pod that is", "Pods that are")
@@ -58,19 +49,9 @@ class StuckHolders(Check):
         )
 
 
+@once_per_state
 def _leaving(state: State) -> list[Pod]:
-    position, pods = _LEAVING.get(state, (-1, []))
-    if position != state.position:
-        pods = [
-            pod for pod in state.pods.values() if pod.exceptions.deletion and pod.node and not pod.terminal
-        ]
-        _LEAVING[state] = state.position, pods
-    return pods
-
-
-def _is_overdue(case: Case, pod: Pod) -> bool:
-    deletion = pod.deletion
-    return deletion is not None and case.now > deletion.at + (deletion.grace + _PATIENCE_S) * SECOND
+    return [pod for pod in state.pods.values() if pod.exceptions.deletion and pod.node and not pod.terminal]
 
 
 def _in_the_way(case: Case, stuck: list[Pod]) -> list[Pod]:
