@@ -34,7 +34,7 @@ _WORDS: Final = (
     ("invalidTemplate", r'Pod "[^"]*" is invalid: \[?(?P<what>[^:\s]+)'),
 )
 
-_REASONS: Final = re.compile(r"Failed(?:To)?Create\w*|Create\w*Failed")
+_REASONS: Final = re.compile(r"Failed(?:To)?Create\w*|\w*Creat(?:e|ion)\w*Failed")
 
 
 class CreationRefusal(NamedTuple):

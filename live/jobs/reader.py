@@ -15,6 +15,23 @@ FieldPath = tuple[str | int, ...]
 """The way to a field of an object: `("spec", "template")`."""
 
 
+class OwnDomains(NamedTuple):
+    """Pods with the same value of `label` form a `unit`, which has one domain of `topology` to itself.
+
+    A unit has `size` Pods of the role. `begun` are the units that exist, each with how many it lacks.
+    The other units of one `family` get values that begin with that. With a `priority_label`, only units of
+    the same priority exclude each other, but in all namespaces.
+    """
+
+    topology: str
+    label: str
+    unit: str
+    size: int
+    family: str
+    priority_label: str = ""
+    begun: tuple[tuple[str, int], ...] = ()
+
+
 class PodRole(NamedTuple):
     """A `number` of Pods that are made from one `template`, a PodTemplateSpec.
 
@@ -27,6 +44,7 @@ class PodRole(NamedTuple):
     template: Mapping[str, Any] | None
     path: FieldPath = ()
     marks: tuple[tuple[str, str], ...] = ()
+    domains: OwnDomains | None = None
 
 
 class Order(NamedTuple):
@@ -71,7 +89,8 @@ class JobFacts(NamedTuple):
     `deadline` is when its controller ends it, in microseconds. `manager` is the controller that it names in
     place of the usual one. `minimum_at` leads to the field that sets `minimum`, if its user can lower that
     alone. `word` comes before what its Pods suggest. `resume` is a command that takes `failed` back. It
-    `restarts` if it makes a part that has failed again.
+    `restarts` if it makes a part that has failed again. `makes` is how many objects of each kind of job
+    it needs for its Pods, by `ReadKind.name`. If it `is_autoscaled`, its user does not choose its size.
     """
 
     roles: tuple[PodRole, ...]
@@ -87,6 +106,8 @@ class JobFacts(NamedTuple):
     word: OwnWord | None = None
     resume: str = ""
     restarts: bool = False
+    makes: Mapping[str, int] = {}
+    is_autoscaled: bool = False
 
     def says(self, *progress: Progress) -> bool:
         return self.word is not None and self.word.progress in progress and not self.has_ended

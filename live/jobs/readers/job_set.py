@@ -7,7 +7,7 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.manifests import Section, sections_of
 from ganger.live.jobs.owners import JOB_SET_NAME
-from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, Order, PodRole, is_active
+from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, Order, OwnDomains, PodRole, is_active
 from ganger.live.jobs.readers.batch import JOB_SPEC, pods_at_once, pods_lacking
 from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, fields
 
@@ -15,6 +15,8 @@ _REPLICATED_JOB: Final = "jobset.sigs.k8s.io/replicatedjob-name"
 EXCLUSIVE_JOBS: Final = "alpha.jobset.sigs.k8s.io/exclusive-topology"
 BY_NODE_SELECTOR: Final = "alpha.jobset.sigs.k8s.io/node-selector"
 FOLLOWERS: Final = "the other Pods of a Job are made when its first one has a node (exclusive-topology)"
+_JOB_KEY: Final = "jobset.sigs.k8s.io/job-key"
+_PRIORITY: Final = "jobset.sigs.k8s.io/priority"
 _PLACEMENT: Final = (EXCLUSIVE_JOBS, BY_NODE_SELECTOR)
 
 
@@ -54,14 +56,19 @@ class JobSetReader(JobReader):
             each.text("name"): each.number("replicas", 1) - succeeded.get(each.text("name"), 0)
             for each in replicated
         }
-        roles = []
+        roles, begun = [], 0
         for each in replicated:
             role, job = each.text("name"), each.at("template", "spec")
             awaited = (one.text("name") for one in each.each("dependsOn") if one.text("status") == "Complete")
             jobs = 0 if any(left.get(one, 0) > 0 for one in awaited) else max(0, left[role])
-            roles.append(
-                job.role(role, jobs * pods_at_once(job), {_REPLICATED_JOB: role}, {JOB_SET_NAME: name})
-            )
+            begun += jobs + succeeded.get(role, 0)
+            pods = job.role(role, jobs * pods_at_once(job), {_REPLICATED_JOB: role}, {JOB_SET_NAME: name})
+            if topology := _exclusive_topology(Section(manifest), each):
+                domains = OwnDomains(
+                    topology, _JOB_KEY, "Job", pods_at_once(job), f"{name}-{role}", _PRIORITY
+                )
+                pods = pods._replace(domains=domains)
+            roles.append(pods)
         return JobFacts(
             tuple(roles),
             suspended=spec.if_true("suspend"),
@@ -70,6 +77,7 @@ class JobSetReader(JobReader):
             manager=spec.manager("jobset.sigs.k8s.io/jobset-controller"),
             order=_order(Section(manifest), replicated),
             restarts=status.number("restarts", 0) < spec.at("failurePolicy").number("maxRestarts", 0),
+            makes={"Job.batch": begun},
         )
 
     def reserved(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
@@ -95,7 +103,9 @@ class JobSetReader(JobReader):
                     0, _succeeded(status).get(role.name, 0) - sum(_is_done(job, child) for child in made)
                 )
                 number += max(0, each.number("replicas", 1) - len(made) - unseen) * pods_at_once(job)
-            found.append(role._replace(number=number))
+            begun = tuple((_key_of(child), _lacking(job, child)) for child in made) if role.domains else ()
+            domains = role.domains and role.domains._replace(begun=begun)
+            found.append(role._replace(number=number, domains=domains))
         return found
 
 
@@ -111,15 +121,22 @@ def _order(whole: Section, replicated: Sequence[Section]) -> Order | None:
     if whole.at("spec", "startupPolicy").text("startupPolicyOrder") == "InOrder":
         later = tuple(each.text("name") for each in replicated[1:])
         return Order(rule, later, "with startupPolicyOrder: AnyOrder")
-    of_all = whole.at("metadata", "annotations").fields
-    later = tuple(
-        each.text("name")
-        for each in replicated
-        if {*of_all, *each.at("template", "metadata", "annotations").fields} & {*_PLACEMENT}
-        == {EXCLUSIVE_JOBS}
-    )
+    later = tuple(each.text("name") for each in replicated if _exclusive_topology(whole, each))
     way_out = f"without the annotation {EXCLUSIVE_JOBS}"
     return Order(FOLLOWERS, later, way_out, needs_only_node=True) if later else None
+
+
+def _exclusive_topology(whole: Section, replicated: Section) -> str:
+    """The label of nodes by which JobSet's webhook keeps these Jobs apart; empty if it does not."""
+    places = (replicated.at("template", "metadata", "annotations"), whole.at("metadata", "annotations"))
+    if any(BY_NODE_SELECTOR in each.fields for each in places):
+        return ""
+    return next(filter(None, (each.text(EXCLUSIVE_JOBS) for each in places)), "")
+
+
+def _key_of(job: JobChild) -> str:
+    keys = (value for pod in job.pods for label, value in pod.labels if label == _JOB_KEY)
+    return next(keys, job.part.ref.name)
 
 
 def _succeeded(status: Section) -> dict[str, int]:

@@ -1,5 +1,6 @@
 """LeaderWorkerSet. Source: leaderworkerset.x-k8s.io/v1."""
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -12,6 +13,7 @@ from ganger.live.jobs.reader import (
     JobFacts,
     JobReader,
     Order,
+    OwnDomains,
     OwnWord,
     PodRole,
     Progress,
@@ -20,6 +22,7 @@ from ganger.live.jobs.reader import (
 from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
 
 _LEADER: Final = "leaderworkerset.sigs.k8s.io/worker-index", "0"
+_GROUP_KEY: Final = "leaderworkerset.sigs.k8s.io/group-key"
 EXCLUSIVE_GROUPS: Final = "leaderworkerset.sigs.k8s.io/exclusive-topology"
 
 _LEADER_READY: Final = Order(
@@ -65,14 +68,17 @@ class LeaderWorkerSetReader(JobReader):
         of_leader = "leaderTemplate" if "leaderTemplate" in group.fields else "workerTemplate"
         unready = "by its status, some of its groups are not ready"
         said = status.condition(self.controller, "Progressing")
+        leader = group.role("leader", replicas, dict([_LEADER]), labels, of_leader)
+        worker = group.role("worker", replicas * workers, {}, labels, "workerTemplate")
+        if topology := Section(manifest).at("metadata", "annotations").text(EXCLUSIVE_GROUPS):
+            leader = leader._replace(domains=OwnDomains(topology, _GROUP_KEY, "group", 1, name))
+            worker = worker._replace(domains=OwnDomains(topology, _GROUP_KEY, "group", workers, name))
         return JobFacts(
-            (
-                group.role("leader", replicas, dict([_LEADER]), labels, of_leader),
-                group.role("worker", replicas * workers, {}, labels, "workerTemplate"),
-            ),
+            (leader, worker),
             zero=spec.if_zero("replicas"),
             order=_order(Section(manifest)),
             word=None if said is None else OwnWord(Progress.UNREADY, unready, said),
+            makes={"StatefulSet.apps": 1 + (replicas if workers else 0)},
         )
 
     def missing(
@@ -88,6 +94,10 @@ class LeaderWorkerSetReader(JobReader):
         of_leaders = (each.part.facts for each in children if each.part.ref.name == name)
         groups = max([leader.number, *(role.number for each in of_leaders if each for role in each.roles)])
         workers = groups * worker.number // leader.number if leader.number else 0
+        if (domains := worker.domains) is not None:
+            sizes = Counter(value for pod in active for label, value in pod.labels if label == _GROUP_KEY)
+            begun = tuple((key, domains.size + 1 - size) for key, size in sizes.items())
+            worker = worker._replace(domains=domains._replace(begun=begun))
         return [
             leader._replace(number=(groups if leader.number else 0) - leaders),
             worker._replace(number=workers - (len(active) - leaders)),

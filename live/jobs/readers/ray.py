@@ -12,6 +12,7 @@ from ganger.live.jobs.reader import (
     JobChild,
     JobFacts,
     JobReader,
+    Order,
     OwnWord,
     PodRole,
     Progress,
@@ -19,28 +20,88 @@ from ganger.live.jobs.reader import (
     unfilled,
 )
 from ganger.live.read_kinds.declaration import ReadKind, Value, fields
+from ganger.live.read_kinds.pod_templates import SECURITY_CONTEXT
 
 _OPERATOR: Final = "ray.io/kuberay-operator"
 _NODE_TYPE: Final = "ray.io/node-type"
 _CLUSTER_SPEC: Final = fields(
-    "suspend",
+    "suspend enableInTreeAutoscaling",
     "managedBy",
+    autoscalerOptions=fields(
+        resources=fields(requests=Value.AMOUNTS, limits=Value.AMOUNTS), securityContext=SECURITY_CONTEXT
+    ),
     headGroupSpec=fields(template=Value.POD_TEMPLATE),
     workerGroupSpecs=fields(
         "replicas minReplicas maxReplicas numOfHosts suspend", "groupName", template=Value.POD_TEMPLATE
     ),
 )
 
+_SUBMITTER: Final = "submitter"
+_AFTER_CLUSTER: Final = Order("the submitter is made when the RayCluster is ready", (_SUBMITTER,))
+
+# The containers that the operator adds. Source: KubeRay 1.7, common/pod.go and common/job.go.
+_AUTOSCALER: Final = {
+    "name": "autoscaler",
+    "resources": {side: {"cpu": "500m", "memory": "512Mi"} for side in ("requests", "limits")},
+}
+_WAIT_FOR_HEAD: Final = {
+    "name": "wait-gcs-ready",
+    "resources": {side: {"cpu": "200m", "memory": "256Mi"} for side in ("requests", "limits")},
+}
+_SUBMIT: Final = {
+    "name": "ray-job-submitter",
+    "resources": {"requests": {"cpu": "500m", "memory": "200Mi"}, "limits": {"cpu": "1", "memory": "1Gi"}},
+}
+
+
+def _of_ray(role: PodRole, *names: str) -> dict[str, Any]:
+    """These fields of the container that runs Ray, which is the first."""
+    first = Section(role.template or {}).at("spec").each("containers")[0].fields
+    return {name: first[name] for name in names if name in first}
+
+
+def _with_container(role: PodRole, container: Mapping[str, Any], field: str = "containers") -> PodRole:
+    spec = Section(role.template or {}, role.path).at("spec")
+    containers = [*(each.fields for each in spec.each(field)), {**_of_ray(role, "image"), **container}]
+    return role._replace(template={**(role.template or {}), "spec": {**spec.fields, field: containers}})
+
 
 def _roles(spec: Section, labels: Mapping[str, str]) -> tuple[PodRole, ...]:
     """The operator keeps the replicas of a group between its minimum and its maximum."""
-    roles = [spec.at("headGroupSpec").role("head", 1, {_NODE_TYPE: "head"}, labels)]
+    head = spec.at("headGroupSpec").role("head", 1, {_NODE_TYPE: "head"}, labels)
+    if spec.if_true("enableInTreeAutoscaling"):
+        options = spec.at("autoscalerOptions")
+        own = {
+            name: options.at(name).fields
+            for name in ("resources", "securityContext")
+            if options.fields.get(name) is not None
+        }
+        head = _with_container(head, {**_AUTOSCALER, **own})
+    roles = [head]
     for group in spec.each("workerGroupSpecs"):
         replicas = max(group.number("replicas", 0), group.number("minReplicas", 0))
         replicas = 0 if group.if_true("suspend") else min(replicas, group.number("maxReplicas", replicas))
         name, number = group.text("groupName"), replicas * group.number("numOfHosts", 1)
-        roles.append(group.role(name, number, {"ray.io/group": name}, {**labels, _NODE_TYPE: "worker"}))
+        role = group.role(name, number, {"ray.io/group": name}, {**labels, _NODE_TYPE: "worker"})
+        waiting = {**_WAIT_FOR_HEAD, **_of_ray(role, "securityContext")}
+        roles.append(_with_container(role, waiting, "initContainers"))
     return tuple(roles)
+
+
+def _roles_of_job(spec: Section, status: Section) -> tuple[PodRole, ...]:
+    """An API server sets the default mode. So an object with a status lacks it only if that was not kept."""
+    if "rayClusterSpec" not in spec.fields:
+        return ()
+    head, *workers = _roles(spec.at("rayClusterSpec"), {})
+    mode = spec.text("submissionMode") or ("" if status.fields else "K8sJobMode")
+    if mode == "SidecarMode":
+        return _with_container(head, _SUBMIT), *workers
+    if mode != "K8sJobMode":
+        return head, *workers
+    if spec.at("submitterPodTemplate").fields:
+        return head, *workers, spec.role(_SUBMITTER, 1, {}, {}, "submitterPodTemplate")
+    default = {"containers": [{**_of_ray(head, "image"), **_SUBMIT}], "restartPolicy": "Never"}
+    return head, *workers, PodRole(_SUBMITTER, 1, {"spec": default})
 
 
 def _least_pods(spec: Section) -> int:
@@ -77,16 +138,24 @@ class RayClusterReader(JobReader):
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, _ = sections_of(manifest)
         roles = _roles(spec, {RAY_CLUSTER_NAME: name})
-        return JobFacts(roles, suspended=spec.if_true("suspend"), manager=spec.manager(_OPERATOR))
+        return JobFacts(
+            roles,
+            suspended=spec.if_true("suspend"),
+            manager=spec.manager(_OPERATOR),
+            is_autoscaled=bool(spec.if_true("enableInTreeAutoscaling")),
+        )
 
 
 class RayJobReader(JobReader):
-    """The Pod that submits the job is wanted once its Job exists, which is when the cluster is ready."""
-
     declared = ReadKind(
         Kind(name="RayJob", group="ray.io", versions=("v1",), plural="rayjobs"),
         fields(
-            spec=fields("suspend activeDeadlineSeconds", "managedBy", rayClusterSpec=_CLUSTER_SPEC),
+            spec=fields(
+                "suspend activeDeadlineSeconds submissionMode",
+                "managedBy",
+                rayClusterSpec=_CLUSTER_SPEC,
+                submitterPodTemplate=Value.POD_TEMPLATE,
+            ),
             status=fields(
                 "jobStatus jobDeploymentStatus reason startTime endTime", "rayClusterName", message=Value.TEXT
             ),
@@ -107,10 +176,14 @@ class RayJobReader(JobReader):
         )
         word = _word(manifest)
         runs = word is not None and word.progress is Progress.RUNS
+        roles = _roles_of_job(spec, status)
+        is_to_submit = stage != "Running" and any(role.name == _SUBMITTER for role in roles)
         return JobFacts(
-            _roles(spec.at("rayClusterSpec"), {}) if "rayClusterSpec" in spec.fields else (),
+            roles,
+            order=_AFTER_CLUSTER if is_to_submit else None,
             minimum=_least_pods(spec.at("rayClusterSpec")) if runs else None,
             word=word,
+            makes={"RayCluster.ray.io": int(bool(roles)), "Job.batch": int(is_to_submit)},
             suspended=suspended,
             succeeded=said if stage == "Complete" and not has_failed else None,
             failed=said if has_failed else None,
@@ -125,15 +198,18 @@ class RayJobReader(JobReader):
         if not facts.roles:
             return None
         jobs = [child for child in children if child.part.ref.kind == "Job"]
-        submitters = [role._replace(name="submitter", path=()) for job in jobs for role in job.missing or ()]
+        of_cluster = [role for role in facts.roles if role.name != _SUBMITTER]
+        submitters = [role._replace(name=_SUBMITTER, path=()) for job in jobs for role in job.missing or ()]
+        if facts.order is not None and not jobs:
+            submitters = [role for role in facts.roles if role.name == _SUBMITTER]
         for child in children:
             if child.part.ref.kind == "RayCluster" and child.missing is not None:
-                own = {role.name: role for role in facts.roles}
+                own = {role.name: role for role in of_cluster}
                 roles = (
                     own.get(role.name, role._replace(path=()))._replace(number=role.number)
                     for role in child.missing
                 )
                 return [*roles, *submitters]
         submitting = {pod.key for job in jobs for pod in job.pods}
-        of_cluster = [pod for pod in pods if is_active(pod) and pod.key not in submitting]
-        return [*unfilled(facts.roles, of_cluster), *submitters]
+        members = [pod for pod in pods if is_active(pod) and pod.key not in submitting]
+        return [*unfilled(of_cluster, members), *submitters]

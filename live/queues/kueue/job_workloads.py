@@ -1,6 +1,8 @@
 """The Workload of a job: the one that exists, or the one that Kueue would make."""
 
 from collections.abc import Mapping, Sequence
+from functools import reduce
+from operator import getitem
 from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
@@ -102,7 +104,8 @@ def _pod_sets(
             continue
         whole = role.template
         if stored is not None and top.declared is not None and top.declared.kind.group == _RAY:
-            whole = _with_sidecars(whole, stored.specs[role.name.lower()])
+            own = reduce(getitem, role.path, top.manifest) if role.path else whole  # type: ignore[arg-type]
+            whole = _with_sidecars(own, stored.specs[role.name.lower()])
         template = Section(whole, role.path)
         pods, spec = _asked(top, role, template), template.at("spec").fields
         old = before.get(pods.name)
@@ -127,7 +130,7 @@ def _reserved_roles(top: JobPart) -> Sequence[PodRole]:
 
 
 def _with_sidecars(template: Mapping[str, Any], counted: Mapping[str, Any]) -> Mapping[str, Any]:
-    """With the containers that only the spec `counted` has: Kueue adds those that KubeRay will add."""
+    """With the containers that only the spec `counted` has: not each Kueue counts those of KubeRay."""
     spec = Section(template).at("spec")
     names = {each.text("name") for each in spec.each("containers")}
     added = (each for each in Section(counted).each("containers") if each.text("name") not in names)

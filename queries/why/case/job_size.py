@@ -34,7 +34,7 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
     """Fewer Pods in the largest role of a job; None if no field says their number, or none would be left."""
     if (top := _top_of(case)) is None:
         return None
-    roles = () if top.facts is None else top.facts.roles
+    roles = () if top.facts is None or top.facts.is_autoscaled else top.facts.roles
     role = max(roles, key=lambda each: each.number, default=None)
     if role is None or top.declared is None or top.manifest is None or not role.path:
         return None
@@ -49,20 +49,25 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
         if size < 1 or fields[name] < role.number:
             return None
         whose = f"{role.name} in " if len(roles) > 1 else ""
-        patch = kubectl_set(top.ref, (*holder, name), size, group=top.declared.kind.group)
+        names = ["minReplicas", name] if (fields.get("minReplicas") or 0) > size else [name]
+        group = top.declared.kind.group
+        patches = tuple(kubectl_set(top.ref, (*holder, each), size, group=group) for each in names)
         return Remedy(
             kind=LOWER_MINIMUM,
             phrase=(
-                f"lower {name} of {whose}",
+                f"lower {' and '.join(names)} of {whose}",
                 top.ref,
                 f" from {fields[name]} to {size}",
                 *further_step(case, is_template=False),
             ),
-            edits=(ChangeObject(top.declared.name, top.ref.key, partial(_set, holder, name, size)),),
+            edits=tuple(
+                ChangeObject(top.declared.name, top.ref.key, partial(_set, holder, each, size))
+                for each in names
+            ),
             subjects=(top.ref.subject,),
             before=str(fields[name]),
             after=str(size),
-            commands=() if READER_OF[top.declared.name].keeps_its_size else (patch,),
+            commands=() if READER_OF[top.declared.name].keeps_its_size else patches,
         )
     return None
 

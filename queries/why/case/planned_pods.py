@@ -5,7 +5,7 @@ Pods without a group are put into one gang. So one decision tells whether there 
 
 from collections.abc import Container, Iterator, Mapping, Sequence
 from copy import deepcopy
-from itertools import count
+from itertools import count, islice
 from typing import NamedTuple
 
 from msgspec import Raw
@@ -19,6 +19,7 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM
 from ganger.live.creation.as_created import as_created
+from ganger.live.jobs.own_domains import in_domains
 from ganger.live.jobs.pods_of_jobs import owner_reference
 from ganger.live.jobs.reader import PodRole
 from ganger.live.required_topologies import Constraint, Required, constraint_of, required_of_pod
@@ -293,11 +294,11 @@ class _Planner:
             claims = PlannedClaims(self._trial, self._namespace, pods["spec"])
             for volume, why in claims.left_out.items():
                 self._left_out[f"its volume {volume} {why}"] = None
-            for _ in range(role.number):
+            for labels, own in islice(in_domains(role.domains, pods["labels"], spec), role.number):
                 name, uid = next(names), self._trial.new_uid()
                 self._roles[f"{self._namespace}/{name}"] = role
-                metadata = {"labels": pods["labels"], "name": name, "namespace": self._namespace, "uid": uid}
-                yield from claims.with_pod(metadata | more, spec, group)
+                metadata = {"labels": labels, "name": name, "namespace": self._namespace, "uid": uid}
+                yield from claims.with_pod(metadata | more, own, group)
 
     def _free_names(self, taken: Container[str], mark: str = "planned-") -> Iterator[str]:
         names = (f"{self._job.ref.name[:200]}-{mark}{number}" for number in count())

@@ -40,7 +40,11 @@ def remedy_of(case: Case, plan: PlannedJob, found: Remedy) -> Remedy | None:
     parts = [objects.edited_by(each) for each in found.parts or (found,)]
     if None in parts:
         return None
-    return with_victims(case, replace(together(*filter(None, parts)), evicts=found.evicts))
+    distinct = {each.phrase: each for each in parts if each is not None}  # unlike Pods can have one template
+    whole = replace(together(*distinct.values()), evicts=found.evicts)
+    if any(each.kind == "resubmit" for each in distinct.values()):
+        whole = replace(whole, edits=())  # the other parts alone would seem to be not enough
+    return with_victims(case, whole)
 
 
 def with_victims(case: Case, remedy: Remedy, jobs: Sequence[Ref] = ()) -> Remedy:
@@ -117,8 +121,10 @@ class _UsersObjects:
             rewrite = partial(self._rewrite_template, of_pods[0].rewrite)
             if of_job := in_templates(top, [role.path for role in roles], rewrite):
                 if change.kind == "dropConstraint" and not self._changes(roles, of_pods[0].rewrite):
-                    stale = f" again, if its Pods have their {change.before} from an earlier template"
-                    return Remedy(kind="resubmit", phrase=("submit ", ref, stale), subjects=(ref.subject,))
+                    how = f" again, if its Pods have their {change.before} from an earlier template"
+                    if any(role.domains for role in roles):
+                        how = " again, without the annotation exclusive-topology"
+                    return Remedy(kind="resubmit", phrase=("submit ", ref, how), subjects=(ref.subject,))
                 edits = (*(edit for edit in edits if edit not in of_pods), *of_job)
         name = f" {roles[0].name}" if len(roles) == 1 < len(self._roles) else ""
         what = "Pods" if ref.kind == POD_GROUP else f"template{name}"

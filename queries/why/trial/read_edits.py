@@ -80,7 +80,11 @@ def read_edit(state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edi
     facts = None if reader is None else facts_in(reader, manifest)
     if reader is None or facts is None or known is None:
         return [seen]
-    return [seen, *map(_gone, _outdated(view_of(state, manifests_at, ref), reader, facts))]
+    job = view_of(state, manifests_at, ref)
+    before = job.parts[0].facts if job.parts else None
+    if reader.keeps_its_size and before is not None and facts.roles != before.roles:
+        return [seen, *deletion_of(job._replace(parts=job.parts[1:], groups=()))]  # it is submitted again
+    return [seen, *map(_gone, _outdated(job, reader, facts))]
 
 
 def _applied(kind: ReadKind, ref: Ref, wanted: Mapping[str, Any], known: Mapping[str, Any]) -> dict[str, Any]:

@@ -70,7 +70,8 @@ AFTER_DATA = [{"name": "data", "status": "Complete"}]
         ),
         (made("TrainJob", trainer={"numNodes": 2}), 2, {"node": 2}),
         (made("RayCluster", **RAY), 5, {"head": 1, "gpu": 4}),
-        (made("RayJob", rayClusterSpec=RAY), 5, {"head": 1, "gpu": 4}),
+        (made("RayJob", rayClusterSpec=RAY), 6, {"head": 1, "gpu": 4, "submitter": 1}),
+        (made("RayJob", rayClusterSpec=RAY, submissionMode="HTTPMode"), 5, {"head": 1, "gpu": 4}),
         (made("SparkApplication", executor={"instances": 3}), 4, {"driver": 1, "executor": 3}),
         (made("Job-volcano", minAvailable=2, tasks=[replicas(3, name="w")]), 2, {"w": 3}),
     ],
@@ -141,7 +142,7 @@ def test_a_ray_job_wants_what_its_autoscaler_has_added():
     cluster = made(
         "RayCluster", "train-abcde", by=top, **RAY | {"workerGroupSpecs": [replicas(7, groupName="gpu")]}
     )
-    assert counts(top, cluster, pod("train-abcde-head-x", cluster)) == (8, 8, {"gpu": 7})
+    assert counts(top, cluster, pod("train-abcde-head-x", cluster)) == (9, 9, {"gpu": 7, "submitter": 1})
 
 
 def test_spark_adds_overhead_to_the_memory():

@@ -5,12 +5,12 @@ from collections.abc import Iterator
 from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
-from ganger.live.jobs.reader import OwnWord, Progress
+from ganger.live.jobs.reader import Order, OwnWord, Progress, is_active
 from ganger.live.jobs.viewing import view_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.controller.parts import failed_probe, top_facts
-from ganger.queries.why.checks.started import enough_run
+from ganger.queries.why.checks.started import enough_run, runs
 
 
 class OwnWordCheck(Check):
@@ -27,15 +27,24 @@ class OwnWordCheck(Check):
         word = facts.word
         if word.progress is Progress.WAITS:
             yield _waits(case, word)
+        elif word.progress is Progress.WAITS_FOR_READY:
+            if case.once(enough_run) or _first_ones_run(case, facts.order):
+                yield _not_ready(case, word)
         elif not case.once(enough_run):
             return
-        elif word.progress is Progress.WAITS_FOR_READY:
-            yield _not_ready(case, word)
         elif word.progress is Progress.UNREADY:
             probe = failed_probe(case)
             yield _note((word.meaning,), *(probe[:1] if probe else ()))
         elif waiting := [(Ref.of(pod.subject),) for pod in case.job.pending]:
             yield _note((word.meaning,), ("it goes on without a node for ", *few_of(waiting)))
+
+
+def _first_ones_run(case: Case, order: Order | None) -> bool:
+    """Whether all Pods run, but for those that are made when these are ready."""
+    pods = list(filter(is_active, case.job.pods))
+    if order is None or not pods or any(role.name not in order.later for role in case.job.missing):
+        return False
+    return all(runs(case, pod) for pod in pods)
 
 
 def _waits(case: Case, word: OwnWord) -> Finding:

@@ -30,6 +30,7 @@ from ganger.live.creation.refusals import CreationRefusal
 from ganger.live.creation.wrong_amounts import wrong_amount
 from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.ownership import ownership_in
+from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.policies import RESOURCE_QUOTA
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.creation.quota_usage import QuotaUse, uses_of
@@ -88,6 +89,11 @@ class QuotaExceeded(CreationCheck):
             )
             for pods in to_create(case).pods
         ]
+        if of_parts := list(_gaps_of_parts(case, quotas)):
+            yield _finding(
+                case, None, demands, quotas, uses_of(case, list(quotas.values())), refusal, of_parts
+            )
+            return
         if refusal is None and all(
             _has_room(quota, needed_of(demands, name)) for name, quota in quotas.items()
         ):
@@ -105,7 +111,10 @@ class QuotaExceeded(CreationCheck):
                 )
                 for demand in demands
             )
-            demands = [Demand(sum(role.number for role in case.job.missing) or 1, each)]
+            is_of_pods = any(
+                name == POD_OBJECTS or not name.startswith("count/") for name in each[refusal.name]
+            )
+            demands = [Demand(max(sum(role.number for role in case.job.missing if is_of_pods), 1), each)]
             if (is_larger or to_create(case).unreadable) and _refused(demands, quotas, uses):
                 yield _finding(case, None, demands, quotas, uses, refusal)
             else:
@@ -118,6 +127,20 @@ class QuotaExceeded(CreationCheck):
             yield from retried(case, refusal)
         elif refusal is not None:
             yield _reported(case, refusal)
+
+
+def _gaps_of_parts(case: Case, quotas: Mapping[str, Json]) -> Iterator[_QuotaGap]:
+    """The quotas of objects, such as `count/jobs.batch`, that have no room for the parts of the job."""
+    facts = case.job.parts[0].facts if case.job.parts else None
+    for kind, number in () if facts is None else facts.makes.items():
+        declared = READER_OF[kind].declared
+        name = f"count/{declared.kind.plural}.{declared.kind.group}"
+        lacking = number - sum(part.declared is declared for part in case.job.parts[1:])
+        for quota, manifest in quotas.items() if lacking > 0 and case.has_read(declared) else ():
+            hard = hard_of(manifest).get(name)
+            used = quota_amounts((manifest.get("status") or {}).get("used")).get(name, 0)
+            if hard is not None and used + lacking > hard:
+                yield _QuotaGap(_ref(case, quota), name, hard, used, lacking)
 
 
 def _has_room(quota: Json, needed: Counter[str]) -> bool:
@@ -145,8 +168,9 @@ def _finding(
     quotas: Mapping[str, Json],
     uses: Mapping[str, QuotaUse],
     refusal: CreationRefusal | None,
+    of_parts: Sequence[_QuotaGap] = (),
 ) -> Finding:
-    gaps = []
+    gaps = list(of_parts)
     for quota, manifest in quotas.items():
         used, needed = uses[quota].total(), needed_of(demands, quota)
         gaps += [
@@ -158,7 +182,7 @@ def _finding(
     users = _users(case, uses)
     first, *others = gaps
     clauses = [first.clause, *(gap.clause for gap in others)]
-    if first.used:
+    if first.used and first not in of_parts:
         clauses[:1] = [(*first.clause, ":"), _used_by(case, first, uses[first.quota.name], users)]
     agrees = None
     if refusal is not None and count is not None:
@@ -169,7 +193,7 @@ def _finding(
     objection = Objection(tuple(clauses), (_raise(gaps), *waits))
     finding = refused(case, _CODE, count, [objection], refusal, agrees=agrees)
     finding = replace(finding, held_by_others=any(each.kind == "waitForJobs" for each in waits))
-    if _refused(demands, quotas, uses, staying=True) > spare_of(case.job):
+    if of_parts or _refused(demands, quotas, uses, staying=True) > spare_of(case.job):
         return finding
     leaving = ("Pods that are being deleted will free enough",)
     return replace(finding, status=Effect.WAITS, clauses=(*finding.clauses, leaving), remedies=())

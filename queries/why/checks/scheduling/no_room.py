@@ -12,6 +12,7 @@ from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.scheduling.exclusive_domains import with_domains
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 from ganger.queries.why.checks.scheduling.placement_words import about_cause, cause_clauses, its_pods
 
@@ -55,7 +56,7 @@ class NoRoom(Check):
             agrees=None if unit.is_logged else unit.dry_run.agrees,
             held_by_others=_is_held_by_others(case, unit),
         )
-        yield about_cause(found, told)
+        yield about_cause(with_domains(case, unit.pods[0], found) if unit.pods else found, told)
 
 
 def _to_flavors(case: Case) -> str:

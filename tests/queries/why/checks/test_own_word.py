@@ -22,7 +22,7 @@ TOLD = {
     "jobset-depends-on-unready": ("controller.podsNotMade", "probe of Pod tune-driver-0-0-hch2g"),
     "jobset-exclusive-too-large": ("scheduling.resources", "when its first one has a node"),
     "jobset-gang-depends-on": ("controller.circle", "without dependsOn"),
-    "jobset-quota-of-jobs": ("controller.warns", "count/jobs.batch"),
+    "jobset-quota-of-jobs": ("creation.quotaExceeded", "count/jobs.batch of ResourceQuota team to 3"),
     "jobset-restart-waits-for-terminating": ("startup.crashed", "terminating: Pod tune-node-0-1-gfn8q"),
     "lws-gang-exclusive": ("controller.circle", "without the annotation"),
     "lws-surge-quota": ("creation.quotaExceeded", "6 wanted"),
@@ -96,8 +96,13 @@ def test_there_is_no_circle_if_the_workers_are_made_at_once():
     assert "controller.circle" not in dict(codes(answer(objects, subject)))
 
 
-def test_a_warning_from_before_the_newest_pod_is_no_cause():
+def test_an_unknown_warning_is_the_cause_unless_a_pod_is_newer():
     objects, _, subject = changed("jobset-quota-of-jobs", "JobSet")
+    objects = [each for each in objects if each["kind"] != "ResourceQuota"]
+    for each in objects:
+        if each.get("reason") == "JobCreationFailed":
+            each["reason"] = "Stalled"
+    assert codes(answer(objects, subject))[0] == ("controller.warns", "blocks")
     next(each for each in objects if each["kind"] == "Pod")["metadata"]["creationTimestamp"] = (
         "2026-12-26T03:40:00Z"
     )

@@ -16,7 +16,7 @@ CASES = json.loads(gzip.decompress((TESTS / "saved_clusters" / "remedies" / "cas
     [
         ("jobset-exclusive-small-rack", "lowerMinimum", True, False, "submit it again"),
         ("jobset-suspended", "resume", True, True, "resume JobSet tune"),
-        ("lws-exclusive-small-rack", "resubmit", False, False, "from an earlier template"),
+        ("lws-exclusive-small-rack", "resubmit", False, False, "without the annotation"),
         ("ray-selector-typo", "dropConstraint", True, False, "submit it again"),
         ("no-room-busy", "raisePriority", False, False, "preempts Job holder"),
         ("no-room-busy", "delete", True, True, "delete Job holder"),
