@@ -8,7 +8,7 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import print_data, print_text
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.settings import ObservedCluster, Settings, pass_settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.source.kubectl_flags import RequestTimeout
 from ganger.cli.targets import AskedName, split_name
@@ -110,9 +110,10 @@ def command(
             print_text(render_why(explanation, level=level, searched=deadline != 0))
         sys.stdout.flush()
 
-    target = AskedName(words, namespace, options.is_given("namespace"))
     if settings.observed is not None:
+        words = _with_full_kind(words, settings.observed)
         settings = replace(settings, observed=replace(settings.observed, kind=split_name(words).kind or ""))
+    target = AskedName(words, namespace, options.is_given("namespace"))
     if wait is not None:
         from ganger.cli.waiting import RepeatedQuestion, wait_for_start
 
@@ -121,6 +122,19 @@ def command(
         explanation, is_job = questions.why(target, at=at, level=level, deadline=deadline if level else 0.0)
     show(explanation)
     return 0 if (explanation.started if is_job else explanation.placed) else 1
+
+
+def _with_full_kind(words: tuple[str, ...], observed: ObservedCluster) -> tuple[str, ...]:
+    """A running cluster knows the short names of all its kinds."""
+    kind = split_name(words).kind
+    if kind is None or observed.files:
+        return words
+    from ganger.live.api_server.opening import find_access, is_unknown_word, spelt_out
+
+    if not is_unknown_word(kind):
+        return words
+    access = find_access(observed.context, observed.kubeconfig, overrides=observed.overrides)
+    return (spelt_out(access, kind) + words[0].removeprefix(kind), *words[1:])
 
 
 def _check_wait(settings: Settings, server: str | None, *, has_name: bool, at: str | None) -> None:

@@ -32,7 +32,10 @@ from ganger.domain.findings.phrase import Audience, Phrase, joined
 
 
 class RootCause(msgspec.Struct, frozen=True, kw_only=True):
-    """What caused a tree to be gated or refused. Each of `clauses` is one fact; the rest is as in Cause."""
+    """What caused a tree to be gated or refused. Each of `clauses` is one fact.
+
+    `absent` are objects that its Pods need and that do not exist. The rest is as in Cause.
+    """
 
     kind: CauseKind
     path: tuple[str, ...]
@@ -42,6 +45,7 @@ class RootCause(msgspec.Struct, frozen=True, kw_only=True):
     resource: str | None = None
     domain: str | None = None
     topology_key: str | None = None
+    absent: tuple[str, ...] = ()
 
     @property
     def phrase(self) -> Phrase:

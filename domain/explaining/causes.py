@@ -150,6 +150,7 @@ def _cause(state: State, found: FindingsByGroup, path: list[GroupFinding]) -> Ro
         path=tuple(each.group for each in path),
         clauses=(first, *more),
         objects=misfit.objects,
+        absent=misfit.absent,
         pods=names(pods),
         resource=misfit.resource,
         domain=domain,
@@ -237,6 +238,7 @@ def cause_of_misfit(state: State, shape: ShapeFinding) -> RootCause | None:
         path=tuple(f"Pod/{key}" for key in shape.pods),
         clauses=misfit.clauses,
         objects=misfit.objects,
+        absent=misfit.absent,
         pods=names(shape.pods),
         resource=misfit.resource,
     )

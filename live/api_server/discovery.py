@@ -31,6 +31,7 @@ class _Resource(msgspec.Struct, frozen=True, rename="camel"):
     response_kind: _ResponseKind = _ResponseKind()
     scope: str = ""
     verbs: list[str] | None = None
+    short_names: list[str] | None = None
 
 
 class _Version(msgspec.Struct, frozen=True):
@@ -66,10 +67,11 @@ class _Root(msgspec.Struct, frozen=True):
     versions: list[str] | None = None
 
 
-class _OldResource(msgspec.Struct, frozen=True):
+class _OldResource(msgspec.Struct, frozen=True, rename="camel"):
     kind: str
     name: str
     namespaced: bool = False
+    short_names: list[str] | None = None
     verbs: list[str] | None = None
 
 
@@ -96,7 +98,7 @@ def served_kinds(client: ApiClient, groups: Collection[str] | None) -> list[Kind
                 group=group,
                 versions=(*(known.versions if known else ()), version),
                 plural=resource.resource,
-                short=(),
+                short=tuple(resource.short_names or ()),
                 namespaced=resource.scope == "Namespaced",
             )
     return list(found.values())
@@ -132,4 +134,4 @@ def _old_resources(client: ApiClient, path: str) -> Iterator[_Resource]:
     for each in listed:
         if "/" not in each.name:  # `pods/status` is no kind of its own
             scope = "Namespaced" if each.namespaced else "Cluster"
-            yield _Resource(each.name, _ResponseKind(each.kind), scope, each.verbs)
+            yield _Resource(each.name, _ResponseKind(each.kind), scope, each.verbs, each.short_names)

@@ -59,6 +59,25 @@ def kinds_to_read(access: Access) -> list[Kind]:
         return needed_kinds(served_kinds(client, GROUPS))
 
 
+def is_unknown_word(asked: str) -> bool:
+    """Whether only the server can tell which kind a user's word means."""
+    return bool(asked) and known_kind(asked) is None and kind_word(asked) not in _WITH_READERS
+
+
+def spelt_out(access: Access, asked: str) -> str:
+    """`sweep.example.com` for a short name or an irregular plural of that kind; else `asked`.
+
+    Of several kinds, it is the server's first, as in kubectl. Raises ClusterError.
+    """
+    word, _, group = asked.lower().partition(".")
+    with closing(ApiClient(access)) as client:
+        served = [kind for kind in served_kinds(client, None) if group in ("", kind.group)]
+    if any(is_meant(asked, kind.group, kind.name) for kind in served):
+        return asked
+    meant = (kind for kind in served if word in (kind.plural, *kind.short))
+    return next((kind.qualified.lower() for kind in meant), asked)
+
+
 @contextmanager
 def open_cluster(
     context: str | None = None,
@@ -83,11 +102,11 @@ def open_cluster(
     """
     access = find_access(context, kubeconfig, overrides=overrides)
     with closing(ApiClient(access)) as client:
-        is_other = bool(asked) and known_kind(asked) is None and kind_word(asked) not in _WITH_READERS
+        is_other = is_unknown_word(asked)
         served = served_kinds(client, None if is_other or with_owners else GROUPS)
         needed = needed_kinds(kind for kind in served if kind.group in GROUPS)
         others = [kind for kind in served if kind.namespaced and other_kind(kind.group, kind.name)]
-        meant = [kind for kind in others if is_meant(asked, kind.group, kind.name) or asked == kind.plural]
+        meant = [kind for kind in others if is_meant(asked, kind.group, kind.name)]
         namespace, tally = namespace or access.namespace, tally or Tally()
         begun, lacks = _begun(client, [*meant, *needed], namespace)
         moments = _moments(client, begun, tally)

@@ -30,7 +30,8 @@ class MissingPods(NamedTuple):
 class Creation(NamedTuple):
     """`pods` are those whose template is known. `unreadable` are the other roles, each with the reason.
 
-    `refusals` has the newest of each controller, unless a Pod of the job was created after it.
+    `refusals` has the newest of each controller, unless a Pod of the job was created after it,
+    and those that the status of a part has now.
     """
 
     pods: tuple[MissingPods, ...] = ()
@@ -84,4 +85,6 @@ def _refusals(state: State, job: JobView) -> tuple[CreationRefusal, ...]:
         next(filter(None, map(creation_refusal, events_about(state, job.ref.namespace, part.uid))), None)
         for part in job.parts
     )
-    return tuple(each for each in newest if each is not None and each.said.last >= created)
+    words = (part.facts.word for part in job.parts if part.facts and not part.facts.has_ended)
+    in_status = (creation_refusal(word.said) for word in words if word and word.said)
+    return (*(each for each in newest if each and each.said.last >= created), *filter(None, in_status))

@@ -1,4 +1,4 @@
-"""The words in which an API server refuses a Pod, as controllers repeat them in their Events.
+"""The words in which an API server refuses a Pod, as controllers repeat them in Events and statuses.
 
 Source: the admission plugins of Kubernetes 1.34.
 """
@@ -35,6 +35,7 @@ _WORDS: Final = (
 )
 
 _REASONS: Final = re.compile(r"Failed(?:To)?Create\w*|\w*Creat(?:e|ion)\w*Failed")
+_OF_A_POD: Final = re.compile(r'\b(?:pods "[^"]*" is forbidden|Pod "[^"]*" is invalid): ')
 
 
 class CreationRefusal(NamedTuple):
@@ -55,8 +56,8 @@ class CreationRefusal(NamedTuple):
 
 
 def creation_refusal(said: Quoted) -> CreationRefusal | None:
-    """None if the Event is not about something that could not be created."""
-    if not _REASONS.fullmatch(said.reason):
+    """None if an Event or a status is not about something that could not be created."""
+    if not (_REASONS.fullmatch(said.reason) or _OF_A_POD.search(said.message)):
         return None
     for cause, pattern in _WORDS:
         if found := re.search(pattern, said.message):

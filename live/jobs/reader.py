@@ -72,12 +72,16 @@ class Progress(enum.Enum):
 
 
 class OwnWord(NamedTuple):
-    """What the status of a job says. `meaning` is that as a clause. `awaited` is a job that it waits for."""
+    """What the status of a job says. `meaning` is that as a clause. `awaited` is a job that it waits for.
+
+    It `is_fault` if waiting does not end it.
+    """
 
     progress: Progress
     meaning: str
     said: Quoted | None = None
     awaited: Ref | None = None
+    is_fault: bool = False
 
 
 class JobFacts(NamedTuple):
@@ -160,6 +164,9 @@ class JobReader(ABC):
 
     makes_first: ClassVar[str] = ""
     """The kind of group without which its controller makes no Pod."""
+
+    routine_warnings: ClassVar[tuple[str, ...]] = ()
+    """The reasons of Warning Events that are harmless, or only repeat what a scheduler says."""
 
     in_the_way: ClassVar[str] = ""
     """What its user must delete before a change of its template starts it."""

@@ -2,10 +2,12 @@
 
 import gzip
 import json
-from itertools import product
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
 
 from support.api_servers.scripted_api_server import (
     ScriptedApiServer,
@@ -19,6 +21,7 @@ from support.objects import job_objects as jobs
 from support.objects.job_objects import NODE, TEMPLATE, owned, pod
 from support.paths import TESTS
 from support.questions.creating import CREATED, thing
+from support.suite.rounds import rounds
 
 API = "lab.example.com/v3"
 MESSAGE = "the licence server is out of seats"
@@ -47,21 +50,48 @@ def why(ganger: Ganger, folder: Path, asked: str, *objects):
     return ganger("why", asked, "-n", "team", "-f", save(folder / "cluster.json", NODE, *objects))
 
 
-@pytest.mark.parametrize(
-    ("faulty", "sign", "phase"),
-    list(product(range(3), ("event", "condition", "failed"), (None, "Pending", "Failed", "Succeeded"))),
+KINDS = st.builds(
+    "{}{}".format,
+    st.text("abcsy", min_size=1, max_size=6).map(str.capitalize),
+    st.sampled_from(["Run", "Set", "Policy", "Class", "Pod", "V2"]),
 )
-def test_a_fault_between_a_job_and_its_pods_is_shown(ganger, folder, faulty, sign, phase) -> None:
-    line = [custom(kind, status={"phase": "Running"}) for kind in ("Sweep", "Study", "Trial")]
-    owned(line[1], line[0]), owned(line[2], line[1])
-    pods = [pod("train-0", line[2], phase)] if phase else []
-    if sign == "condition":
-        line[faulty]["status"] = FAULT
-    elif sign == "failed":
-        line[faulty]["status"] = {"conditions": [{"type": "Failed", "status": "True", "message": MESSAGE}]}
-    events = [warning(line[faulty])] if sign == "event" else []
-    told = why(ganger, folder, "sweep/train", *line, *pods, *events)
-    assert (told.code, MESSAGE in told.out) == (1, True), told.out
+FAULTS = [
+    FAULT,
+    {"conditions": [{"type": "Failed", "status": "True", "message": MESSAGE}]},
+    {"conditions": [{"type": "ReconcileError", "status": "True", "message": MESSAGE}]},
+    {"phase": "Error", "message": MESSAGE},
+    {"state": "pending", "message": MESSAGE},
+]
+
+
+@settings(max_examples=rounds(8, ci=40), suppress_health_check=[HealthCheck.function_scoped_fixture])
+@given(
+    kinds=st.lists(KINDS, min_size=1, max_size=4, unique_by=str.lower),
+    fault=st.none() | st.sampled_from(FAULTS),
+    phases=st.lists(st.sampled_from(["Pending", "Failed", "Succeeded"]), max_size=2),
+    data=st.data(),
+)
+def test_a_fault_between_a_job_and_its_pods_is_shown(ganger, folder, kinds, fault, phases, data) -> None:
+    """Without a `fault` in a status, it is a Warning Event."""
+    line = [custom(kind, status={"phase": "Running"}) for kind in kinds]
+    for owner, child in pairwise(line):
+        owned(child, owner)
+    objects = [*line, *(pod(f"train-{number}", line[-1], phase) for number, phase in enumerate(phases))]
+    faulty = line[data.draw(st.integers(0, len(line) - 1))]
+    if fault is None:
+        objects.append(warning(faulty))
+    else:
+        faulty["status"] = fault
+    told = why(ganger, folder, f"{kinds[0].lower()}/train", *data.draw(st.permutations(objects)))
+    assert (told.code, MESSAGE in told.out) == (1, True), told
+
+
+@pytest.mark.parametrize(("phase", "code"), [("Pending", 1), ("Running", 0)])
+def test_a_warning_is_shown_beside_pods_that_do_not_run(ganger, folder, phase, code) -> None:
+    job = jobs.batch_job()
+    told = why(ganger, folder, "job/train", job, pod("a", job, phase), warning(job))
+    assert (told.code, MESSAGE in told.out) == (code, bool(code)), told.out
+    assert "warns" not in told.out.splitlines()[0]
 
 
 @pytest.mark.parametrize(
@@ -128,6 +158,7 @@ def test_a_step_of_a_workflow(ganger, folder, message, phase, code, text) -> Non
     flow = custom("Workflow", api="argoproj.io/v1alpha1", status=status)
     told = why(ganger, folder, "wf/train", flow, pod("first", flow, phase))
     assert (told.code, text in told.out) == (code, True), told.out
+    assert "time alone" not in told.out
 
 
 @pytest.mark.parametrize(
@@ -164,6 +195,7 @@ def lab() -> ScriptedApiServer:
             "resource": f"{kind.lower()}s",
             "responseKind": {"kind": kind},
             "scope": "Namespaced",
+            "shortNames": [kind[:2].lower()],
             "verbs": ["list"],
         }
         for kind in ("Sweep", "Trial", "SealedSecret", "Dashboard")
@@ -183,6 +215,8 @@ def test_the_server_tells_which_kind_is_meant(ganger: Ganger, folder: Path) -> N
         access = "--kubeconfig", str(write_kubeconfig(folder, server.url)), "-n", "team"
         told = ganger("why", "sweep/train", *access)
         assert (told.code, MESSAGE in told.out) == (1, True), told.out
+        assert ganger("why", "sw/train", *access).out == told.out
+        assert ganger("why", "se/train", *access).code == 2
         assert "similar: sweep/train" in ganger("why", "sweep/trains", *access).err
         assert 'resource type "swoop"' in ganger("why", "swoop/train", *access).err
         assert ganger("why", "sealedsecret/train", *access).code == 2
@@ -257,3 +291,4 @@ def test_a_device_class_that_does_not_exist_is_not_asked_for(ganger, folder, is_
     assert "kubectl get deviceclasses -A" not in " ".join(told.split())
     assert "gpu.nvidia.com" in told.partition("Said by")[0]
     assert "parallelism" not in told
+    assert "create DeviceClass gpu.nvidia.com" in told or not is_said

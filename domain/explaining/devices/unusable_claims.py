@@ -25,6 +25,7 @@ def cause_of_claim_gate(state: State, entity: Entity) -> RootCause | None:
                 path=tuple(each.subject for each in reversed(groups)) or (pod.subject,),
                 clauses=(phrase("" if entity.is_pod else f"{pod.name} cannot be tried: ", found.text),),
                 objects=found.objects,
+                absent=found.absent,
                 pods=(pod.name,),
             )
     return None
@@ -32,15 +33,19 @@ def cause_of_claim_gate(state: State, entity: Entity) -> RootCause | None:
 
 def _missing_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
     claimant = judged_claimant(state, pod)
-    names, missing = claimant.claim_names(), f"does not exist in namespace {pod.namespace}"
+    names = claimant.claim_names()
     for entry in claimant.entries:
         if name := names.get(entry.name):
             if (claim := state.devices.claims.get(f"{pod.namespace}/{name}")) is None:
-                yield ClaimObstacle(f"ResourceClaim {name} {missing}")
+                yield _absent(f"ResourceClaim {name}", pod)
             elif claim.deleting:
                 yield about_claim(state, claim.key, "is being deleted")
         elif entry.name not in names and f"{pod.namespace}/{entry.template}" not in state.devices.templates:
-            yield ClaimObstacle(f"ResourceClaimTemplate {entry.template} {missing}")
+            yield _absent(f"ResourceClaimTemplate {entry.template}", pod)
+
+
+def _absent(name: str, pod: Pod) -> ClaimObstacle:
+    return ClaimObstacle(f"{name} does not exist in namespace {pod.namespace}", absent=(name,))
 
 
 def unusable_device_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
@@ -51,8 +56,9 @@ def unusable_device_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
             continue
         for request in (one for alternatives in claim.spec.requests for one in alternatives):
             if request.device_class not in state.devices.classes:
-                text = f"(request {request.name}) needs DeviceClass {request.device_class}"
-                yield about_claim(state, claim.key, f"{text}, which does not exist")
+                absent = f"DeviceClass {request.device_class}"
+                text = f"(request {request.name}) needs {absent}, which does not exist"
+                yield about_claim(state, claim.key, text)._replace(absent=(absent,))
 
 
 def about_claim(state: State, key: str, text: str) -> ClaimObstacle:

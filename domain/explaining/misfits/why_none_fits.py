@@ -50,6 +50,7 @@ class WhyNoneFits(NamedTuple):
     on_nodes: tuple[Phrase, ...] = ()
     resource: str | None = None
     objects: tuple[str, ...] = ()
+    absent: tuple[str, ...] = ()
 
     @property
     def clauses(self) -> tuple[Phrase, ...]:
@@ -69,7 +70,9 @@ def misfit_of(state: State, shape: ShapeFinding, missing: int = 1) -> WhyNoneFit
         found, claims = _without_claims(state, shape, missing), devices
     objects = (*found.objects, *(subject for each in claims for subject in each.objects))
     return found._replace(
-        reasons=(*found.reasons, *(each.text for each in claims)), objects=tuple(dict.fromkeys(objects))
+        reasons=(*found.reasons, *(each.text for each in claims)),
+        objects=tuple(dict.fromkeys(objects)),
+        absent=tuple(dict.fromkeys(name for each in claims for name in each.absent)),
     )
 
 

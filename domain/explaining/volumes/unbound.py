@@ -36,9 +36,9 @@ def unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
                 if use.ephemeral
                 else f"does not exist in namespace {pod.namespace}"
             )
-            yield ClaimObstacle(
-                f"PersistentVolumeClaim {key.partition('/')[2]} {missing}", (f"PersistentVolumeClaim/{key}",)
-            )
+            name = f"PersistentVolumeClaim {key.partition('/')[2]}"
+            absent = () if use.ephemeral else (name,)
+            yield ClaimObstacle(f"{name} {missing}", (f"PersistentVolumeClaim/{key}",), absent=absent)
         elif claim.phase == "Lost" or (claim.is_bound and objects.volume_of(claim) is None):
             yield about(claim, f"has lost its volume {claim.volume}")
         elif claim.deleting:

@@ -65,7 +65,9 @@ class GeneralReader(JobReader):
             name, value, reason = each.text("type"), each.text("status"), each.text("reason")
             said = each.quoted(self.controller, reason or name, each.text("message"))
             if value == "True" if _FAULT.search(name) else value == "False" and _FAULT.search(reason):
-                return OwnWord(Progress.WAITS, "a condition in its status tells of a fault", said)
+                return OwnWord(
+                    Progress.WAITS, "a condition in its status tells of a fault", said, is_fault=True
+                )
             if value == "False" and name in _WELL and unready is None:
                 unready = OwnWord(Progress.WAITS_FOR_READY, f"its condition {name} is False", said)
         return unready

@@ -23,6 +23,11 @@ class _ReplicaSpecsReader(JobReader):
     """A kind with a template for each type of replica, in the field `replica_specs`."""
 
     replica_specs: str
+    routine_warnings = tuple(
+        f"{verb}PodTemplate{field}"
+        for verb in ("Set", "Setted")
+        for field in ("RestartPolicy", "SchedulerName")
+    )
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = sections_of(manifest)

@@ -32,6 +32,7 @@ class VolcanoJobReader(JobReader):
     )
     controller = "vc-controller-manager"
     makes_first = "PodGroup"
+    routine_warnings = ("PodGroupPending",)
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = sections_of(manifest)

@@ -19,6 +19,7 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         "circle",
         "own_word",
         "reports_fault",
+        "warns",
         "pods_not_made",
         "no_pods",
     ),

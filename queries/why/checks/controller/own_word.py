@@ -3,13 +3,14 @@
 from collections.abc import Iterator
 
 from ganger.domain.findings.commands import kubectl_on
-from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
+from ganger.live.creation.refusals import creation_refusal
 from ganger.live.jobs.reader import Order, OwnWord, Progress, is_active
 from ganger.live.jobs.viewing import view_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import failed_probe, top_facts
+from ganger.queries.why.checks.controller.parts import failed_probe, look_at, top_facts
 from ganger.queries.why.checks.started import enough_run, runs
 
 
@@ -55,10 +56,17 @@ def _waits(case: Case, word: OwnWord) -> Finding:
         if pending:
             clauses.append((other, " lacks a node for ", *few_of((Ref.of(pod.subject),) for pod in pending)))
         remedies = (Remedy(kind="askAbout", phrase=("ask why ", other, " has not started")),)
+    summary: Phrase = ("its controller waits",) if other is None else ("it waits for ", other)
+    refusal = word.said and creation_refusal(word.said)
+    if word.is_fault:
+        summary = ("its controller reports a fault",)
+        remedies = (look_at(case.job.parts[0], "remove the cause that the message names"),)
     return Finding(
-        code="controller.waits",
-        status=Effect.WAITS,
-        summary=("its controller waits",) if other is None else ("it waits for ", other),
+        code="controller.reportsFault" if word.is_fault else "controller.waits",
+        status=Effect.BLOCKS if word.is_fault else Effect.WAITS,
+        summary=summary,
+        results_from=(Stage.CREATION,),
+        repeats=(refusal.code,) if refusal else (),
         clauses=tuple(clauses),
         said=word.said,
         remedies=remedies,

@@ -1,6 +1,6 @@
 """What the checks of this stage share: the parts of a job, and the change of one of their fields."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import reduce
 from operator import getitem
 from typing import Any, Final
@@ -10,6 +10,7 @@ from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.state.stored_manifests import SYSTEM
+from ganger.live.creation.refusals import creation_refusal
 from ganger.live.jobs.reader import FieldPath, JobFacts, JobPart
 from ganger.live.jobs.readers.general import GeneralReader
 from ganger.live.jobs.registry import READER_OF
@@ -29,6 +30,23 @@ def going_parts(case: Case) -> Iterator[tuple[JobPart, JobFacts]]:
     for part in () if top is not None and top.has_ended else case.job.parts:
         if part.facts is not None and not part.facts.has_ended:
             yield part, part.facts
+
+
+def warnings_of(case: Case, part: JobPart) -> Iterator[Quoted]:
+    routine = () if part.declared is None else READER_OF[part.declared.name].routine_warnings
+    return (said for said in case.said(part.uid) if said.reason not in routine)
+
+
+def current_warning(case: Case, parts: Iterable[JobPart]) -> tuple[Quoted, JobPart] | None:
+    """The newest Event about `parts` since the last Pod was made. A refused Pod has its own stage."""
+    made = max((pod.created_us for pod in case.job.pods), default=0)
+    warnings = (
+        (said, part)
+        for part in parts
+        for said in warnings_of(case, part)
+        if said.last >= made and creation_refusal(said) is None
+    )
+    return max(warnings, key=lambda each: each[0].last, default=None)
 
 
 def failed_probe(case: Case) -> tuple[Phrase, Quoted] | None:

@@ -18,6 +18,7 @@ from ganger.queries.why.checks.controller.parts import (
     going_parts,
     is_suspended_by_queue,
     queue_named,
+    warnings_of,
 )
 
 
@@ -44,7 +45,7 @@ class PodsNotMadeCheck(Check):
             READER_OF[top.declared.name].controller,
         )
         delay = next(_delays(case), None)
-        warnings = [(each, part.ref) for part in job.parts for each in case.said(part.uid)]
+        warnings = [(each, part.ref) for part in job.parts for each in warnings_of(case, part)]
         said, warned = max(warnings, key=lambda each: each[0].last) if warnings else (None, None)
         roles = ", ".join(so_many(role.number, f"{role.name} Pod") for role in job.missing)
         lacks = roles if top.facts is not None and len(top.facts.roles) > 1 else so_many(missing, "Pod")

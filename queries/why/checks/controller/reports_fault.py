@@ -7,7 +7,7 @@ from ganger.domain.findings.phrase import Phrase
 from ganger.live.jobs.reader import JobPart, Progress
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import is_general, look_at, top_facts
+from ganger.queries.why.checks.controller.parts import current_warning, is_general, look_at, top_facts
 from ganger.queries.why.checks.started import enough_run
 
 
@@ -28,15 +28,8 @@ class ReportsFaultCheck(Check):
             if facts is not None and facts.word is not None and facts.says(Progress.WAITS):
                 yield _fault(part, (part.ref, f": {facts.word.meaning}"), facts.word.said)
                 return
-        newest = max((pod.created_us for pod in case.job.pods), default=0)
-        warnings = [
-            (said, part)
-            for part in parts
-            for said in case.said(part.uid)
-            if said.last >= newest and not said.reason.startswith("FailedCreate")
-        ]
-        if warnings and not case.once(enough_run):
-            said, part = max(warnings, key=lambda each: each[0].last)
+        if (warning := current_warning(case, parts)) is not None and not case.once(enough_run):
+            said, part = warning
             yield _fault(part, (part.ref, f" has the warning {said.reason}, and no Pod was made since"), said)
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.creation.template_check import (
     CreationCheck,
@@ -18,7 +18,8 @@ class UnknownRefusal(CreationCheck):
     def run(self, case: Case) -> Iterator[Finding]:
         if refusal := self.refusal(case):
             clause = ("its controller reports a failure, in words that ganger does not know",)
-            yield refused(case, refusal.code, None, [Objection((clause,))], refusal)
+            heed = Remedy(kind="readWarning", phrase=("remove the cause that the message names",))
+            yield refused(case, refusal.code, None, [Objection((clause,), (heed,))], refusal)
         if to_create(case).unreadable:
             yield Finding(
                 code="creation.notJudged",

@@ -54,14 +54,17 @@ class GangQueueCheck(Check):
         """The findings for a gang whose queue exists."""
 
     def gang_of(self, case: Case) -> tuple[GangQueues, QueuedGang] | None:
-        """All queues, and the gang of the job. None if either was not read."""
-        unit = case.unit
-        if unit is None or unit.group is None or not case.has_read(self.reader.queue_kind):
+        """All queues, and the gang of the job. None if the gang, its queue or one above that was not read."""
+        unit, kind = case.unit, self.reader.queue_kind
+        is_whole = case.has_read(kind)
+        if unit is None or unit.group is None or not (is_whole or any(case.objects(kind))):
             return None
         tree = self.reader.read(case.state, case.manifests_at)
         if (before := case.original) is not None:
             tree = tree.since(self.reader.read(before.state, before.manifests_at))
-        return (tree, tree.gangs[unit.group.uid]) if unit.group.uid in tree.gangs else None
+        if (gang := tree.gangs.get(unit.group.uid)) is None:
+            return None
+        return (tree, gang) if is_whole or not any(self._broken_chain(tree, gang)) else None
 
     def _findings(self, case: Case) -> list[Finding]:
         if (unit := case.unit) is None or (read := self.gang_of(case)) is None:

@@ -18,7 +18,7 @@ from ganger.queries.why.case.kueue.stored import is_admitted, needs_no_room
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.pod_faults import advice
-from ganger.queries.why.checks.scheduling.placement_words import its_pods
+from ganger.queries.why.checks.scheduling.placement_words import creating_absent, its_pods
 
 
 class NotTried(Check):
@@ -94,7 +94,8 @@ def _gated(case: Case, unit: SchedulingUnit) -> Finding:
     below = () if cause is None else ((f"{cause.path[-1].rpartition('/')[2]}: ", *cause.phrase),)
     if (cause is not None and cause.kind is CauseKind.RESOURCE_CLAIMS) or entity.is_pod:
         lacks = its_pods(case, waiting, "lacks a claim", "lack a claim")
-        return _finding(unit, "missingClaim", lacks, *(below or ((stands,),)))
+        found = _finding(unit, "missingClaim", lacks, *(below or ((stands,),)))
+        return replace(found, remedies=creating_absent(cause))
     found = _finding(unit, "minimum", ("it has too few Pods",), (stands,), *below)
     return replace(found, remedies=tuple(_matching_sizes(case, unit)))
 

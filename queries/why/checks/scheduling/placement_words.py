@@ -4,12 +4,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.analysis import Analysis
+from ganger.domain.explaining.analysis import Analysis, RootCause
 from ganger.domain.explaining.figures import CauseKind
-from ganger.domain.findings.finding import Finding
+from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.wording import number_of, of_its
+from ganger.domain.kube.wording import named, number_of, of_its
 from ganger.queries.why.case.case import Case
 
 _WHY_NONE_IS_FREE: Final = (
@@ -45,5 +45,14 @@ def about_cause(finding: Finding, told: Analysis) -> Finding:
         finding,
         objects=tuple(map(Ref.of, cause.objects)),
         resource=cause.resource,
+        remedies=(*finding.remedies, *creating_absent(cause)),
         repeats=_WHY_NONE_IS_FREE if is_bare_shortage else (),
     )
+
+
+def creating_absent(cause: RootCause | None) -> tuple[Remedy, ...]:
+    """It cannot be tested: only its user knows what such an object should say."""
+    if cause is None or not cause.absent:
+        return ()
+    names = number_of(len(cause.absent), "that name", "these names")
+    return (Remedy(kind="createObject", phrase=(f"create {named(cause.absent)}, or correct {names}",)),)

@@ -13,6 +13,7 @@ from support.commands.cli_world import Ganger
 from support.objects.job_objects import NODE, batch_job, pod, subject
 from support.paths import TESTS
 from support.questions.asking import answer, case_of, codes
+from support.questions.creating import thing
 from support.running.observed import added, observed
 
 CASES = json.loads(gzip.decompress((TESTS / "saved_clusters" / "kubelet" / "cases.json.gz").read_bytes()))
@@ -127,11 +128,10 @@ def test_a_pod_keeps_its_exit_code_and_says_that_it_does_not_run(ganger):
     assert (code, out.partition(": ")[0]) == (0, "Pod team-a/train-wcrv4 is Scheduled, but does not run")
 
 
-def test_an_audit_log_without_statuses_cannot_tell(ganger):
-    job = batch_job()
-    bound = pod("train-0", job) | {"status": {"phase": "Pending"}}
+def audited(*objects):
     lines = []
-    for version, (group, resource, made) in enumerate([("batch", "jobs", job), ("", "pods", bound)], 1):
+    for version, made in enumerate(objects, 1):
+        group, resource = made["apiVersion"].rpartition("/")[0], f"{made['kind'].lower()}s"
         made["metadata"]["resourceVersion"] = str(version)
         lines.append(
             {
@@ -151,7 +151,26 @@ def test_an_audit_log_without_statuses_cannot_tell(ganger):
             }
         )
     Path("audit.log").write_text("\n".join(map(json.dumps, lines)))
-    code, out, error = ganger("why", "job/train", "-n", "team", "-f", "audit.log")
+    return "audit.log"
+
+
+@pytest.mark.parametrize(("queue", "words"), [("lab", "Queue lab is not open"), ("other", "not all read")])
+def test_an_audit_log_shows_a_queue_but_not_that_one_is_missing(ganger, queue, words):
+    api = "scheduling.volcano.sh/v1beta1"
+    closed = {"apiVersion": api, "kind": "Queue", "metadata": {"name": "lab"}, "status": {"state": "Closed"}}
+    gang = thing(
+        "PodGroup", "train", api=api, spec={"minMember": 1, "queue": queue}, status={"phase": "Pending"}
+    )
+    gang["metadata"]["uid"] = "gang"
+    out = ganger("why", "podgroup/train", "-n", "team", "-f", audited(closed, gang)).out
+    assert words in out
+    assert "does not exist" not in out
+
+
+def test_an_audit_log_without_statuses_cannot_tell(ganger):
+    job = batch_job()
+    bound = pod("train-0", job) | {"status": {"phase": "Pending"}}
+    code, out, error = ganger("why", "job/train", "-n", "team", "-f", audited(job, bound))
     assert code == 1, error
     assert "may not have started" in out
     assert "bound; cannot tell whether it runs" in out
