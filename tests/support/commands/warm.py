@@ -1,5 +1,6 @@
 """`warm.py SOCKET`: imports ganger once, and forks for each `stand_in.py`. It ends with its input."""
 
+import atexit
 import gc
 import marshal
 import os
@@ -14,6 +15,16 @@ from importlib import import_module
 from pathlib import Path
 from pkgutil import walk_packages
 
+_IMPORTED_LATER = (
+    "alembic.command",
+    "anyio._backends._asyncio",
+    "psycopg",
+    "sqlalchemy.dialects.postgresql",
+    "sqlalchemy.dialects.sqlite",
+    "uvicorn",
+    "uvloop",
+)
+
 
 def import_ganger() -> None:
     gc.disable()
@@ -24,7 +35,7 @@ def import_ganger() -> None:
     for folder in ("api", "cli", "domain", "live", "queries", "replay", "store", "worker"):
         for module in walk_packages([f"{ganger.__path__[0]}/{folder}"], f"ganger.{folder}."):
             import_module(module.name)
-    for name in ("alembic.command", "psycopg", "uvicorn"):
+    for name in _IMPORTED_LATER:
         import_module(name)
     objects.routers()
     kube_events.routers()
@@ -91,7 +102,18 @@ def run(words: list[str]) -> None:
         runpy.run_path(words[0], run_name="__main__")
 
 
+def end_early(codes: list[object]) -> None:
+    """End without taking the modules apart, which costs more than most commands. Python reports all else."""
+    if codes and isinstance(code := codes[0], int):
+        with suppress(OSError, ValueError):
+            sys.stdout.flush()
+            sys.stderr.flush()
+            os._exit(code)
+
+
 if __name__ == "__main__":
+    codes: list[object] = []
+    atexit.register(end_early, codes)  # the first, so it runs when all threads and other handlers have ended
     with socket.create_server(sys.argv[1], family=socket.AF_UNIX) as listener:
         import_ganger()
         print("ready", flush=True)
@@ -99,4 +121,9 @@ if __name__ == "__main__":
     with connection:
         words = take_over(connection)
         fork_and_report(connection)
-    run(words)
+    try:
+        run(words)
+    except SystemExit as end:
+        codes.append(end.code or 0)
+        raise
+    codes.append(0)
