@@ -3,7 +3,7 @@
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help demo demo-cluster test test-quick lint format bench soak pictures lock clean force
+.PHONY: help demo demo-cluster test pytest test-quick lint format bench soak pictures lock clean force
 
 # No setting of one's own shell or pip sends packages, or Python's eyes, elsewhere than to .venv.
 unexport PYTHONHOME PYTHONPATH PYTHONSAFEPATH PIP_CONSTRAINT PIP_PREFIX PIP_ROOT PIP_TARGET
@@ -33,7 +33,9 @@ demo-cluster: .venv/dev ## run two Jobs on a real control plane, with kube-sched
 	@PYTHONPATH=tests $(VENV_PYTHON) -m real_cluster.two_jobs
 
 test: .venv/dev ## check everything: style, types, imports, tests; CI=true runs all rounds; ARGS=-x goes to pytest
-	@$(MAKE) --no-print-directory --jobs=2 lint .venv/collected
+	@$(MAKE) --no-print-directory --jobs=2 --keep-going lint pytest
+
+pytest: .venv/collected
 	$(PYTEST) $(ARGS)
 
 test-quick: .venv/dev ## run the tests that start no process, without lint; ARGS as above
@@ -96,7 +98,7 @@ endif
 	@$(INSTALL) --require-hashes --requirement requirements/dev.lock
 	@touch $@
 
-# While mypy has one core, the other compiles the tests. If that fails, the run of the tests says why.
+# Compiles the tests once, which else each worker would do. If that fails, the run of the tests says why.
 .venv/collected: .venv/dev
 	@$(VENV_PYTHON) -m pytest --collect-only >/dev/null 2>&1 || true
 	@touch $@
