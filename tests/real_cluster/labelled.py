@@ -90,7 +90,11 @@ class LabelledRun:
                 self._before_step = self._log.log.head().position
                 with stopped(self._scheduler):
                     (self._apply if step == "apply" else self._delete)(argument)
-            elif faults := self._settle(argument if step == "expect" else {}, kubelets=step != "advance"):
+            elif faults := self._settle(
+                argument if step == "expect" else {},
+                kubelets=step != "advance",
+                is_last=all(later not in ("apply", "delete") for later, _ in steps[number:]),
+            ):
                 return [f"step {number} ({step}): {fault}" for fault in faults]
         return []
 
@@ -144,14 +148,18 @@ class LabelledRun:
             if not self._applied[kind, name]["metadata"].get("finalizers"):
                 del self._applied[kind, name]
 
-    def _settle(self, expected: dict[str, Any], *, kubelets: bool) -> list[str]:
-        """Wait until the scheduler is at rest and all is as `expected`; else what is not."""
+    def _settle(self, expected: dict[str, Any], *, kubelets: bool, is_last: bool) -> list[str]:
+        """Wait until the scheduler is at rest and all is as `expected`; else what is not.
+
+        After the last change, a backoff that no attempt follows need not run out.
+        """
         until = time.monotonic() + PATIENCE_S
         while True:
             pods = self._cluster.objects("Pod")
             if kubelets:
                 self._cluster.act_as_kubelets(pods)
-            faults = [*self._unmet(expected, pods), *unrest(self._log, self._cluster, pods)]
+            busy = unrest(self._log, self._cluster, pods, every_backoff=not is_last)
+            faults = [*self._unmet(expected, pods), *busy]
             if not faults and pods == self._cluster.objects("Pod"):
                 return []
             if time.monotonic() > until or self._scheduler.poll() is not None:
