@@ -7,7 +7,12 @@ from tempfile import mkdtemp
 import pytest
 import yaml
 
-pytest_plugins = ("support.suite.golden", "support.suite.processes", "support.stores.store_fixtures")
+pytest_plugins = (
+    "support.suite.golden",
+    "support.suite.made_once",
+    "support.suite.processes",
+    "support.stores.store_fixtures",
+)
 
 # Tests write manifests for kubectl's YAML, in which a name such as `n` needs quotes.
 yaml.SafeDumper.add_implicit_resolver("tag:yaml.org,2002:bool", re.compile("^[yYnN]$"), list("yYnN"))

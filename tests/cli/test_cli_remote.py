@@ -11,19 +11,19 @@ import pytest
 import uvicorn
 import yaml
 
-from ganger.api.app import create_app
 from ganger.api.clusters import Clusters
 from support.commands.cli_world import Ganger, MemoryCluster, write_book
 from support.objects.build import group, node, pod
 from support.objects.claim_kinds import example
+from support.running.api_world import application
 
 
 @contextmanager
-def serving(book: MemoryCluster) -> Iterator[str]:
+def serving(book: MemoryCluster, name: str = "remote") -> Iterator[str]:
     """The URL of a server without a worker on the store of `book`, at the time of `book`."""
     with (
         closing(Clusters(book.store, "default", clock=lambda: book.clock, work=False)) as clusters,
-        listening(create_app(clusters)) as url,
+        listening(application(clusters, name)) as url,
     ):
         yield url
 
@@ -56,7 +56,7 @@ def library(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, st
     """A folder with a store that is only read, its newest position, and the URL of a server on it."""
     place = tmp_path_factory.mktemp("library")
     book = write_book(place)
-    with serving(book) as url:
+    with serving(book, "library") as url:
         yield place, book.position, url
     book.store.close()
 

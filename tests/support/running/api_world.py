@@ -31,10 +31,7 @@ class Api:
         self.clock = VirtualClock(START)
         self.clusters = Clusters(store, "default", clock=lambda: self.clock, work=False)
         self.clusters.metrics.fresh_s, self.clusters.metrics.patience_s = 0, 60
-        self.app = _app()
-        self.app.state.clusters = self.clusters
-        self.app.state.policy = AccessPolicy()
-        self.app.state.slots = AllSlots()
+        self.app = application(self.clusters)
         self.client = TestClient(self.app, base_url="http://localhost", raise_server_exceptions=False)
 
     @property
@@ -63,9 +60,17 @@ class Api:
         Worker(self.served.cluster).settle(self.clock)
 
 
+def application(clusters: Clusters, name: str = "") -> FastAPI:
+    """The application `name` with a new state. Its routes take a while to make, so all tests share them."""
+    app = _app(name)
+    app.state.clusters = clusters
+    app.state.policy = AccessPolicy()
+    app.state.slots = AllSlots()
+    return app
+
+
 @cache
-def _app() -> FastAPI:
-    """One application for all tests: its routes take a while to make, and only `state` is a test's own."""
+def _app(_name: str) -> FastAPI:
     return create_app(cast(Clusters, None))
 
 

@@ -57,7 +57,7 @@ class Postgres:
     def database(self, template: str = "template1") -> Iterator[str]:
         """A new database, dropped at the end: its URL as `--store` takes it."""
         name = f"ganger_{next(_names)}"
-        self.execute(f"CREATE DATABASE {name} TEMPLATE {template}")
+        self.execute(f"CREATE DATABASE {name} TEMPLATE {template} STRATEGY FILE_COPY")  # the quicker one
         try:
             yield self.location(name)
         finally:

@@ -7,6 +7,8 @@ Loaded by `-p support.suite.plugins` (pyproject.toml). The profile is `ci` where
 
 import gc
 import os
+import shutil
+import tempfile
 from collections import defaultdict
 from collections.abc import Iterator
 from itertools import count
@@ -30,6 +32,8 @@ settings.register_profile(
 )
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE") or ("ci" if IN_CI else "dev"))
 
+
+MEMORY = "/dev/shm"
 
 NEEDED = ("postgres", "browser", "kube-apiserver")
 """Words in the name of a test that CI must run, or in the reason why it was skipped."""
@@ -69,8 +73,23 @@ def pytest_collection_finish() -> None:
     gc.freeze()  # modules and tests stay to the end, so no collection of garbage needs to look through them
 
 
+def _keep_files_in_memory() -> None:
+    """No test then waits for a disk. TMPDIR names another place."""
+    has_room = os.access(MEMORY, os.W_OK) and shutil.disk_usage(MEMORY).free > 8 << 30
+    if has_room and not os.statvfs(MEMORY).f_flag & os.ST_NOEXEC and "TMPDIR" not in os.environ:
+        os.environ["TMPDIR"] = tempfile.tempdir = MEMORY
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_auto_num_workers() -> int:
+    """One more than there are cores, since many tests wait for a server."""
+    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    return cores + 1
+
+
 def pytest_configure(config: pytest.Config) -> None:
     gc.set_threshold(50_000)  # as the command and the server do
+    _keep_files_in_memory()
     config.addinivalue_line("markers", "sampled(every): outside CI, run the first case and one in `every`")
     if IN_CI:
         config.pluginmanager.register(NeededMustRun(), "needed-must-run")

@@ -1,0 +1,61 @@
+"""What a command makes once, and the tests would make thousands of times: each test process keeps it.
+
+Processes which a test starts are not affected.
+"""
+
+import sqlite3
+from contextlib import closing
+from functools import cache, partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import httpcore2
+import pytest
+from sqlalchemy import Connection, create_engine, inspect
+
+from ganger.store import schema_revision
+from ganger.store.databases import sqlite
+
+_migrate = schema_revision.upgrade
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    patch = pytest.MonkeyPatch()
+    config.add_cleanup(patch.undo)
+    sharing = partial(create_engine, execution_options={"compiled_cache": _CompiledStatements()})
+    patch.setattr(sqlite, "create_engine", sharing)
+    patch.setattr(schema_revision, "upgrade", _upgrade)
+    # Each client of the tests would read all certificate authorities of this machine, even for plain HTTP.
+    patch.setattr(httpcore2, "default_ssl_context", cache(httpcore2.default_ssl_context))
+
+
+class _CompiledStatements(dict):
+    """For all engines of SQLite. SQLAlchemy begins each key with the dialect, of which each has its own."""
+
+    def get(self, key: tuple) -> object:
+        return super().get(key[1:])
+
+    def __setitem__(self, key: tuple, compiled: object) -> None:
+        super().__setitem__(key[1:], compiled)
+
+
+def _upgrade(connection: Connection, where: str) -> None:
+    """A new SQLite file gets what the migrations have made of the first one."""
+    if connection.dialect.name != "sqlite" or inspect(connection).get_table_names():
+        _migrate(connection, where)
+        return
+    for statement in _migrated():
+        connection.exec_driver_sql(statement)
+
+
+@cache
+def _migrated() -> list[str]:
+    with TemporaryDirectory() as folder:
+        path = Path(folder, "ganger.db")
+        engine = create_engine(f"sqlite:///{path}")
+        with engine.begin() as connection:
+            _migrate(connection, path.name)
+        engine.dispose()
+        with closing(sqlite3.connect(path)) as migrated:
+            _begin, *statements, _commit = migrated.iterdump()
+    return statements
