@@ -1,6 +1,7 @@
 """What a reader tells of the object of a job. The rest of ganger knows no kind of job."""
 
 import enum
+import re
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -162,11 +163,14 @@ class JobReader(ABC):
     keeps_its_size: ClassVar[bool] = False
     """Whether a change of its number of Pods is refused or ignored, once it is submitted."""
 
+    retries_on_change: ClassVar[bool] = False
+    """Whether its controller waits up to 1000 s after a refusal, unless the job is changed in any way."""
+
     makes_first: ClassVar[str] = ""
     """The kind of group without which its controller makes no Pod."""
 
-    routine_warnings: ClassVar[tuple[str, ...]] = ()
-    """The reasons of Warning Events that are harmless, or only repeat what a scheduler says."""
+    routine_warning: ClassVar[re.Pattern[str] | None] = None
+    """Matches `REASON MESSAGE` of a Warning Event that is harmless, or only repeats a Pod or a scheduler."""
 
     in_the_way: ClassVar[str] = ""
     """What its user must delete before a change of its template starts it."""

@@ -1,5 +1,6 @@
 """The jobs of Kubeflow. Sources: its training-operator 1.9, mpi-operator and trainer 2."""
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -23,11 +24,9 @@ class _ReplicaSpecsReader(JobReader):
     """A kind with a template for each type of replica, in the field `replica_specs`."""
 
     replica_specs: str
-    routine_warnings = tuple(
-        f"{verb}PodTemplate{field}"
-        for verb in ("Set", "Setted")
-        for field in ("RestartPolicy", "SchedulerName")
-    )
+    keeps_its_size = True  # the Pods that exist keep the old size in WORLD_SIZE or TF_CONFIG
+    retries_on_change = True
+    routine_warning = re.compile(r"Set(?:ted)?PodTemplate|\w+ Error pod ")
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = sections_of(manifest)

@@ -1,5 +1,6 @@
 """Volcano's Job. Source: batch.volcano.sh/v1alpha1."""
 
+import re
 import shlex
 from collections.abc import Mapping
 from typing import Any
@@ -32,7 +33,7 @@ class VolcanoJobReader(JobReader):
     )
     controller = "vc-controller-manager"
     makes_first = "PodGroup"
-    routine_warnings = ("PodGroupPending",)
+    routine_warning = re.compile("PodGroupPending ")
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = sections_of(manifest)

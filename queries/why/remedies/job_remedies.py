@@ -30,6 +30,7 @@ from ganger.queries.why.case.job_size import (
     lower_own_minimum,
 )
 from ganger.queries.why.case.planned_pods import PlannedJob, is_about_job
+from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 from ganger.queries.why.remedies.edit_commands import commands_for
 from ganger.worker.object_views import record_of
 
@@ -63,6 +64,9 @@ def only_bound_pods(case: Case, plan: PlannedJob) -> Remedy | None:
     """Make a job of single Pods as small as it is now. The search cannot find that: no Pod starts by it."""
     job = case.job
     if not is_about_job(case) or not job.bound or job.groups:
+        return None
+    # A test makes the Pods anew from their templates, without what their operator has added to these.
+    if FreeRoom(case.state, is_empty=True).places(job.pending) == 0 < len(job.pending):
         return None
     return fewer_pods(case, by=len(plan.pods))
 

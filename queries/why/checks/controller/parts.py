@@ -33,8 +33,13 @@ def going_parts(case: Case) -> Iterator[tuple[JobPart, JobFacts]]:
 
 
 def warnings_of(case: Case, part: JobPart) -> Iterator[Quoted]:
-    routine = () if part.declared is None else READER_OF[part.declared.name].routine_warnings
-    return (said for said in case.said(part.uid) if said.reason not in routine)
+    """The Events about `part` that say something of their own, the newest first."""
+    routine = None if part.declared is None else READER_OF[part.declared.name].routine_warning
+    return (
+        said
+        for said in case.said(part.uid)
+        if not (routine and routine.match(f"{said.reason} {said.message}"))
+    )
 
 
 def current_warning(case: Case, parts: Iterable[JobPart]) -> tuple[Quoted, JobPart] | None:

@@ -4,12 +4,17 @@ from abc import abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
+from msgspec.structs import replace
+
+from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import of_its
 from ganger.live.creation.missing_pods import Creation, MissingPods, creation_of, spare_of
 from ganger.live.creation.refusals import CreationRefusal
+from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.job_edits import in_templates
 from ganger.queries.why.checks.check import Check
@@ -84,6 +89,7 @@ def refused(
     if len(clauses) > _MOST_CLAUSES:
         clauses[_MOST_CLAUSES - 1 :] = [(f"and {len(clauses) - _MOST_CLAUSES + 1} more reasons",)]
     remedies = {remedy.phrase: remedy for each in objections for remedy in each.remedies}
+    wake = _waking(case) if refusal else ()
     return Finding(
         code=code,
         status=Effect.WOULD_BLOCK if _is_held_before(case, refusal) else Effect.BLOCKS,
@@ -91,13 +97,17 @@ def refused(
         clauses=tuple(clauses),
         said=None if refusal is None else refusal.said,
         agrees=agrees,
-        remedies=tuple(remedies.values()),
+        remedies=tuple(
+            replace(each, commands=(*each.commands, *wake)) if each.commands else each
+            for each in remedies.values()
+        ),
     )
 
 
 def retried(case: Case, refusal: CreationRefusal) -> Iterator[Finding]:
     """The finding that the cause of `refusal` is gone, while the Pods are still missing."""
     if case.forked_at is None and case.job.missing and not _is_held_before(case, refusal):
+        wake = Remedy(kind="retry", phrase=("make its controller try at once",), commands=_waking(case))
         yield Finding(
             code=refusal.code,
             status=Effect.WAITS,
@@ -107,7 +117,17 @@ def retried(case: Case, refusal: CreationRefusal) -> Iterator[Finding]:
                 ("if it is refused again, look for a webhook that changes the Pods",),
             ),
             said=refusal.said,
+            remedies=(wake,) if wake.commands else (),
         )
+
+
+def _waking(case: Case) -> tuple[str, ...]:
+    """The command that ends the backoff of its controller, if there is one."""
+    top = case.job.parts[0]
+    if top.declared is None or not READER_OF[top.declared.name].retries_on_change:
+        return ()
+    note = f"retried-at={rfc3339(case.now)}"
+    return (kubectl_on("annotate", top.ref, note, "--overwrite", group=top.declared.kind.group),)
 
 
 def knows_templates(case: Case) -> bool:

@@ -1,0 +1,28 @@
+"""What `why` says of clusters that were saved beside real operators, where its commands were then applied."""
+
+import gzip
+import json
+
+import pytest
+
+from support.commands.cli_world import Ganger
+from support.paths import TESTS
+
+CASES = json.loads(gzip.decompress((TESTS / "saved_clusters" / "training" / "cases.json.gz").read_bytes()))
+TOLD = {
+    "mpi-launcher-too-large": (1, "5 GiB ephemeral-storage", "lower replicas"),
+    "pytorch-too-large": (1, "from 5 to 3, and submit it again (tested)", "kubectl patch"),
+    "tf-quota": (1, "kubectl annotate tfjob.kubeflow.org train retried-at=", "not tested"),
+    "tf-services-refused": (0, "had the warning FailedCreateService", "Would help"),
+}
+"""The exit code, words that the answer has, and words that it has not."""
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_the_answer_beside_an_operator(capsys, monkeypatch, tmp_path, name):
+    (file := tmp_path / "dump.json").write_text(json.dumps(CASES[name]["dump"]))
+    told = Ganger(capsys, monkeypatch)("why", *CASES[name]["ask"], "-f", str(file))
+    code, said, unsaid = TOLD[name]
+    text = " ".join(told.out.split())
+    assert (told.code, said in text, unsaid in text) == (code, True, False), told.out
+    assert "its controller warns" not in text
