@@ -1,0 +1,74 @@
+"""What an observer remembers of each object, and the events for one that comes, changes or goes."""
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
+
+import msgspec
+
+from ganger.domain.admission.check_stored import StoredManifests
+from ganger.domain.kube.kinds import (
+    Kind,
+)
+from ganger.domain.log.events import (
+    PAYLOADS,
+    Payload,
+)
+from ganger.live.journal import Journal
+from ganger.live.observed_manifests import (
+    check_name,
+    check_readable,
+    digest_of,
+)
+from ganger.live.verdicts import Verdict
+
+
+class Known(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """What an object last looked like: a digest of what is kept, and what schedulers say, once for each
+    condition. The other fields are a Pod's."""
+
+    uid: str
+    body: bytes
+    verdicts: tuple[Verdict, ...] = ()
+    group: str | None = None
+    node: str | None = None
+    priority: int = 0
+    phase: str = ""
+    start_time: str | None = None
+    nominated: str | None = None
+    owner: str | None = None
+
+
+class KnownObjects:
+    """`known` is by kind and key. `on_gone` gives the events that come before the deletion of an object."""
+
+    def __init__(self, journal: Journal, on_gone: Callable[[Kind, str], Iterable[Payload]]) -> None:
+        self.known = journal.open("known", tuple[str, str], Known)
+        self._on_gone = on_gone
+        self.manifests = StoredManifests()
+
+    def record(self, kind: Kind, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
+        """The event for an object that is new or has changed."""
+        known = self.known.get((kind.name, key))
+        if known is not None and known.uid != uid:
+            yield from self.forget(kind, key)
+            known = None
+        digest = digest_of(body)
+        if known is not None and known.body == digest:
+            return
+        self.check(kind, key, body)
+        word = "Added" if known is None else "Updated"
+        told = () if known is None else known.verdicts
+        self.known[kind.name, key] = Known(uid, digest, verdicts=told)
+        fields: dict[str, Any] = {"key": key, "object": body}
+        yield PAYLOADS[f"{kind.name}{word}"](**fields)
+
+    def check(self, kind: Kind, key: str, body: msgspec.Raw) -> None:
+        self.manifests.check(kind.name, check_name(key), body)
+        check_readable(kind, key, body)
+
+    def forget(self, kind: Kind, key: str) -> Iterator[Payload]:
+        """The events for an object that is gone, if it was there. It is not a Pod."""
+        if (known := self.known.pop((kind.name, key))) is not None:
+            yield from self._on_gone(kind, key)
+            fields: dict[str, Any] = {"key": key, "uid": known.uid}
+            yield PAYLOADS[f"{kind.name}Deleted"](**fields)

@@ -1,0 +1,338 @@
+"""The groups that an observer tells of, and which Pod is in which.
+
+A group is one of Kubernetes' own, is made of a Workload, or stands for a gang of another system. Some gangs
+have no object: only their Pods name them. Pods and jobs add terms, so one observation can change many groups.
+The names and types in the journal are in users' stores.
+"""
+
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from ganger.domain.kube.kinds import (
+    POD,
+    POD_GROUP,
+    WORKLOAD,
+    Kind,
+)
+from ganger.domain.log.envelope import canonical
+from ganger.domain.log.events import (
+    Payload,
+    PodUpdated,
+)
+from ganger.domain.log.unchecked_names import as_name
+from ganger.domain.state.gating import GANG_NAME
+from ganger.live.foreign.adapter import ForeignGang
+from ganger.live.foreign.gang_terms import GangTerms
+from ganger.live.foreign.groups import MadeGroup, groups_of
+from ganger.live.foreign.labelled import Labelled
+from ganger.live.foreign.registry import ADAPTERS
+from ganger.live.journal import Journal
+from ganger.live.kept_objects import (
+    KeptMetadata,
+    KeptPod,
+    Source,
+)
+from ganger.live.known_objects import KnownObjects
+from ganger.live.memberships import KUBERNETES, Memberships, Naming, also_called, namings_of
+from ganger.live.observed_manifests import (
+    GROUP_KINDS,
+    check_name,
+)
+from ganger.live.versions.workload_groups import GroupChange, WorkloadGroups
+
+
+class ObservedGang(NamedTuple):
+    """A gang of another system, and the groups that it is in the log.
+
+    `api_group` is that of its object; None if only Pods name it. `original` is the object, if all is kept.
+    """
+
+    metadata: KeptMetadata
+    gang: ForeignGang
+    api_group: str | None = None
+    original: str | None = None
+    groups: Sequence[MadeGroup] = ()
+
+
+class ObservedGangs:
+    """`schedules` gives the scheduler names for which ganger decides."""
+
+    def __init__(
+        self, journal: Journal, objects: KnownObjects, schedules: Callable[[], Sequence[str]]
+    ) -> None:
+        self._objects, self._known = objects, objects.known
+        self._members = Memberships(journal)
+        self._terms = GangTerms(journal)
+        self._own_groups = journal.open("ownGroups", str, bytes)
+        """The manifest of each PodGroup of Kubernetes' own, without the terms that its Pods add."""
+        self._schedules = schedules
+        self._of_workloads = WorkloadGroups(journal)
+        self._gangs = journal.open("gangs", tuple[str, str], ObservedGang)
+        """The gangs of other systems, by system and key."""
+        self._gang_with = journal.open("gangWith", str, tuple[str, str])
+        """System and key of the gang that a group is of, by the group's key in the log."""
+        self._priorities = journal.open("priorities", str, int)
+        """The priority of the first Pod of each gang, by the gang's key in the log."""
+
+    def is_made(self, kind: Kind, key: str) -> bool:
+        """Whether `key` is that of a group which the cluster does not have under this kind."""
+        is_foreign = kind in GROUP_KINDS and key in self._gang_with
+        return is_foreign or (kind is POD_GROUP and key in self._of_workloads)
+
+    def keys_of(self, api_group: str) -> Iterator[str]:
+        """The keys of the gangs whose objects are of `api_group`."""
+        return (key for (_, key), gang in self._gangs.items() if gang.api_group == api_group)
+
+    def key_for(self, system: str, key: str) -> str:
+        """The key in the log of a gang of another system."""
+        return self._members.key_for(system, key)
+
+    def root_of(self, system: str, key: str) -> MadeGroup:
+        """The top one of the groups that a gang of another system is."""
+        return self._gangs[system, key].groups[0]
+
+    # Pods and jobs
+
+    def put_pod(self, key: str, pod: KeptPod, group: str | None) -> Iterator[Payload]:
+        """Events for what a Pod that is in the log adds to its `group`."""
+        if group is not None and pod.spec.scheduling_group is None:
+            yield from self._set_priority(group, pod.spec.priority or 0)
+        yield from self._follow_terms(self._terms.put_pod(key, pod, group, self._schedules()))
+
+    def drop_pod(self, key: str) -> Iterator[Payload]:
+        yield from self._drop_unnamed(self._members.drop_pod(key))
+        yield from self._follow_terms(self._terms.drop_pod(key))
+        yield from self._change_groups(self._of_workloads.drop_pod(key))
+
+    def lacks_gang(self, pod: KeptPod, group: str | None) -> bool:
+        """Whether `pod` names a gang that is not there. Older records did not read the two labels."""
+        if group is None:
+            return GANG_NAME in (pod.metadata.labels or ())
+        return self._members.system_of(group) is None
+
+    def group_of(self, pod: KeptPod, key: str) -> Generator[Payload, None, str | None]:
+        """The key in the log of the group of `pod`. Tells of a gang that has no object."""
+        if self._terms.members.has_left(key):
+            return None
+        namespace, own = pod.metadata.namespace, pod.spec.scheduling_group
+        if own is not None and own.pod_group_name:
+            check_name(own.pod_group_name)
+            yield from self._drop_unnamed(self._members.drop_pod(key))
+            yield from self._change_groups(self._of_workloads.add_pod(pod))
+            return f"{namespace}/{own.pod_group_name}"
+        named_by = namings_of(pod)
+        is_alone = all(each.owner for each in named_by)
+        if made_up := is_alone and self._terms.gang_for_topology(pod, self._schedules()):
+            named_by += (Naming(Labelled.system, f"{namespace}/{made_up}"),)
+        unnamed = self._members.add_pod(key, named_by)
+        if unnamed:
+            yield from self._drop_unnamed(unnamed)
+        group = self._members.gang_of(key)
+        system = None if group is None else self._members.system_of(group)
+        if made_up and system is None:
+            return (yield from self._imply_gang(pod, Labelled.system, made_up, ForeignGang(1)))
+        if group is None:
+            return None
+        if system is not None and (system == named_by[0].system or named_by[0].system != Labelled.system):
+            return group  # but the two labels go before the Workload that Kueue has for the same Pods
+        adapter, name = next((each, name) for each in ADAPTERS if (name := each.gang_of(pod)))
+        gang = adapter.implied_by(pod)
+        return group if gang is None else (yield from self._imply_gang(pod, adapter.system, name, gang))
+
+    def _imply_gang(
+        self, pod: KeptPod, system: str, name: str, gang: ForeignGang
+    ) -> Generator[Payload, None, str | None]:
+        """Events for a gang that only Pods tell of; the group of `pod`."""
+        own = pod.metadata
+        metadata = KeptMetadata(
+            creation_timestamp=own.creation_timestamp,
+            name=as_name(name),
+            namespace=own.namespace,
+            uid=own.uid,
+        )
+        yield from self.put_gang(system, ObservedGang(metadata, gang))
+        return self._members.gang_of(own.key)
+
+    def _drop_unnamed(self, namings: Iterable[Naming]) -> Iterator[Payload]:
+        """No Pod names these gangs any more: those without an object are gone."""
+        for naming in namings:
+            gang = self._gangs.get((naming.system, naming.gang))
+            if gang is not None and gang.api_group is None:
+                yield from self.drop_gang(naming.system, naming.gang)
+            for key in (naming.gang, also_called(naming.gang, naming.system)):
+                if key not in self._gang_with:
+                    self._priorities.pop(key)
+
+    def _update_groups(self, pods: Iterable[str]) -> Iterator[Payload]:
+        """Events for those of `pods` that are now in another group."""
+        for key in pods:
+            known, group = self._known.get((POD.name, key)), self._members.gang_of(key)
+            if known is None or known.group == group:
+                continue
+            self._known[POD.name, key] = replace(known, group=group)
+            yield PodUpdated(key=key, group=group, node=known.node)
+            if group is not None:
+                yield from self._set_priority(group, known.priority)
+            yield from self._follow_terms(self._terms.members.move(key, group))
+
+    def put_job(self, kind: str, key: str, source: Source | None) -> Iterator[Payload]:
+        """Events for what a job changes for the gangs of its Pods."""
+        yield from self._follow_terms(self._terms.put_job(kind, key, source))
+        for pod in self._terms.loners_below(kind, key):
+            name = pod.metadata.key
+            group = yield from self.group_of(pod, name)
+            yield from self._update_groups([name])
+            yield from self._follow_terms(self._terms.put_pod(name, pod, group, self._schedules()))
+
+    def _follow_terms(self, groups: Iterable[str]) -> Iterator[Payload]:
+        """Events for the Pods that no longer count for `groups`, and for the terms of those."""
+        for group in groups:
+            for key in self._terms.members.take_leavers(group):
+                self._members.drop_pod(key)
+                yield from self._update_groups([key])
+            if (named := self._gang_with.get(group)) is not None:
+                yield from self._record_groups(self._gangs[named])
+            elif (body := self._own_groups.get(group)) is not None:
+                uid = self._known[POD_GROUP.name, group].uid
+                yield from self._record_own_group(group, uid, msgspec.Raw(body))
+
+    # Groups and Workloads of Kubernetes' own
+
+    def put_group(self, kind: Kind, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
+        if self._members.system_of(key) != KUBERNETES:
+            yield from self._make_way(key)
+        if kind is POD_GROUP:
+            yield from self._record_own_group(key, uid, body)
+        else:
+            yield from self._objects.record(kind, key, uid, body)
+
+    def drop_group(self, kind: Kind, key: str) -> Iterator[Payload]:
+        if key not in self._gang_with:
+            yield from self._objects.forget(kind, key)
+            self._members.drop_group(key)
+
+    def put_workload(self, key: str, body: msgspec.Raw | None) -> Iterator[Payload]:
+        """Events for the groups that are made of a Workload. `body` is None if it is gone."""
+        yield from self._change_groups(self._of_workloads.put_workload(key, body))
+
+    def on_gone(self, kind: Kind, key: str) -> Iterator[Payload]:
+        """What the end of an object other than a Pod means for the groups."""
+        if kind is POD_GROUP:
+            self._own_groups.pop(key)
+        if kind is WORKLOAD:
+            yield from self.put_workload(key, None)
+
+    def _change_groups(self, changes: Iterable[GroupChange]) -> Iterator[Payload]:
+        """The events for groups that are made of Workloads."""
+        for key, uid, body in changes:
+            if body is None:
+                yield from self.drop_group(POD_GROUP, key)
+            else:
+                yield from self.put_group(POD_GROUP, key, uid, body)
+
+    def _record_own_group(self, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
+        """The event for a PodGroup of Kubernetes' own, with the terms that the Pods of ganger add."""
+        logged = body
+        if self._terms.members.of(key):
+            if self._own_groups.get(key) != bytes(body):
+                self._objects.check(POD_GROUP, key, body)
+            manifest = msgspec.json.decode(body)
+            spec = self._terms.applied_to(key, manifest.get("spec", {}))
+            if spec != manifest.get("spec", {}):
+                logged = msgspec.Raw(canonical({**manifest, "spec": spec}))
+        yield from self._objects.record(POD_GROUP, key, uid, logged)
+        self._own_groups[key] = bytes(body)
+
+    # Gangs of other systems
+
+    def put_gang(self, system: str, found: ObservedGang) -> Iterator[Payload]:
+        """Events for the groups that a gang is, and for the Pods in them."""
+        metadata, gang = found.metadata, found.gang
+        before = self._gangs.get((system, metadata.key))
+        for made in groups_of(system, metadata, gang, lambda name: f"{metadata.namespace}/{name}", None):
+            if before is None or made not in before.groups:  # first, so that a bad gang changes nothing
+                self._objects.check(made.kind, made.key, msgspec.Raw(canonical(made.manifest)))
+        namespace, members = metadata.namespace, self._members
+        names = [f"{namespace}/{each.name}" for each in gang.subgroups]
+        members.add_gang(system, metadata.key, gang.owners, metadata.creation_timestamp)
+        for name in names:
+            members.add_gang(system, name)
+        groups = groups_of(
+            system,
+            metadata,
+            gang,
+            lambda name: members.key_for(system, f"{namespace}/{name}"),
+            found.original,
+        )
+        self._gangs[system, metadata.key] = found._replace(groups=groups)
+        for group in groups:
+            self._gang_with[group.key] = system, metadata.key
+        if before is not None:
+            yield from self._drop_groups(before.groups, but=groups)
+        yield from self._record_groups(self._gangs[system, metadata.key])
+        yield from self._update_groups(members.pods_naming((metadata.key, *gang.owners, *names)))
+
+    def _record_groups(self, gang: ObservedGang) -> Iterator[Payload]:
+        """Events for the groups of `gang`, with the priority of their first Pod, and the terms that count.
+
+        While a minimum is unreadable the log has no group, so that its Pods wait for one.
+        """
+        groups = gang.groups
+        found = (self._priorities[group.key] for group in groups if group.key in self._priorities)
+        priority = next(found, 0)
+        for group in groups:
+            manifest = group.manifest
+            spec = self._terms.applied_to(
+                group.key,
+                {**manifest["spec"], "priority": priority},
+                has_object=gang.api_group is not None,
+                unplaceable=gang.gang.unplaceable,
+            )
+            if spec is None:
+                yield from self._objects.forget(group.kind, group.key)
+                return
+            body = msgspec.Raw(canonical({**manifest, "spec": spec}))
+            yield from self._objects.record(group.kind, group.key, manifest["metadata"]["uid"], body)
+
+    def drop_gang(self, system: str, name: str) -> Iterator[Payload]:
+        """A gang is gone, if it was there."""
+        gang = self._gangs.pop((system, name))
+        if gang is not None:
+            yield from self._drop_groups(gang.groups)
+            yield from self._update_groups(self._members.pods_naming((name, *gang.gang.owners)))
+
+    def _drop_groups(self, groups: Sequence[MadeGroup], but: Sequence[MadeGroup] = ()) -> Iterator[Payload]:
+        """Groups are gone, except for those that are in `but`."""
+        stay = {(group.kind, group.key) for group in but}
+        keys = {group.key for group in but}
+        for group in groups:
+            if (group.kind, group.key) not in stay:
+                yield from self._objects.forget(group.kind, group.key)
+            if group.key not in keys:
+                self._members.drop_group(group.key)
+                self._priorities.pop(group.key)
+                self._gang_with.pop(group.key)
+
+    def _make_way(self, key: str) -> Iterator[Payload]:
+        """A group of Kubernetes' own comes that has `key`: no gang of another system keeps it."""
+        named = self._gang_with.get(key)
+        gang = None if named is None else self._gangs[named]
+        if named is not None:
+            yield from self.drop_gang(*named)
+        self._members.add_group(key)
+        self._priorities.pop(key)
+        yield from self._update_groups(self._members.pods_naming([key]))
+        if named is not None and gang is not None:
+            yield from self.put_gang(named[0], gang)
+
+    def _set_priority(self, group: str, priority: int) -> Iterator[Payload]:
+        """Give a gang of another system the priority of its first Pod."""
+        if group in self._priorities or self._members.system_of(group) == KUBERNETES:
+            return
+        self._priorities[group] = priority
+        named = self._gang_with.get(group)
+        if priority and named is not None:
+            yield from self._record_groups(self._gangs[named])
