@@ -19,6 +19,7 @@ from typing import Final
 
 from ganger.api.tenants.common_words import WORD, is_common, may_be_name
 from ganger.api.tenants.names import NameIndex, is_restricted, namespace_of
+from ganger.domain.findings.phrase import without_names
 from ganger.domain.kube.wording import HIDDEN
 
 HIDDEN_KEY: Final = f"{HIDDEN}/{HIDDEN}"
@@ -29,9 +30,12 @@ _KIND_IN_TEXT = (
     r"(?i:\b[a-z]*(?:pod|group|gang|job|task|workload|namespace|serviceaccount|resourceclaim|volumeclaim)s?)"
 )
 
-_SUBJECT = re.compile(rf"{_KIND}/{_NAMESPACE}(?:/.+)?", re.DOTALL)
+_ANY_NAMESPACE = rf"(?:{_NAMESPACE}|{re.escape(HIDDEN)})"
+"""An answer of `why` comes with its subjects hidden. Nobody sees that namespace."""
+
+_SUBJECT = re.compile(rf"{_KIND}/{_ANY_NAMESPACE}(?:/.+)?", re.DOTALL)
 """Only the namespace has a fixed form. Kubernetes allows almost any name for some kinds."""
-_KEY = re.compile(rf"(?P<namespace>{_NAMESPACE})/[^\s/]+")
+_KEY = re.compile(rf"(?P<namespace>{_ANY_NAMESPACE})/[^\s/]+")
 _KEY_IN_TEXT = re.compile(
     rf"(?<![\w./-])(?P<kind>{_KIND}/|{_KIND_IN_TEXT}(?:/|:? [<\"']?(?=[a-z])(?!affinity/)))?"
     rf"(?P<namespace>{_NAMESPACE})/{WORD.pattern}"
@@ -143,6 +147,4 @@ class RefusalFilter(TextFilter):
 
 
 def _without_names(reference: str) -> str:
-    if not _SUBJECT.fullmatch(reference):
-        return HIDDEN_KEY
-    return reference.partition("/")[0] + f"/{HIDDEN}" * min(reference.count("/"), 2)
+    return without_names(reference) if _SUBJECT.fullmatch(reference) else HIDDEN_KEY

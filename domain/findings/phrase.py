@@ -9,7 +9,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 import msgspec
 
-from ganger.domain.kube.wording import named, number_of, plural, so_many
+from ganger.domain.kube.wording import HIDDEN, named, number_of, plural, so_many
 
 _SHOWN: Final = 3
 
@@ -89,6 +89,10 @@ class Audience(NamedTuple):
         """`phrase` in words: `Job eval`, `Job other/eval` or `a Job in another namespace`."""
         return "".join(map(self._words, phrase))
 
+    def subject(self, subject: str) -> str:
+        """`subject` for a field of JSON. One that is hidden keeps its kind and its form."""
+        return subject if self.sees(subject) else without_names(subject)
+
     def _words(self, part: str | Ref | Private | Listed) -> str:
         if isinstance(part, str):
             return part
@@ -106,6 +110,10 @@ class Audience(NamedTuple):
                 yield f"{number_of(len(keys), kind, plural(kind))} {named(keys)}"
             if count > len(keys):
                 yield _hidden(kind, count - len(keys))
+
+
+def without_names(subject: str) -> str:
+    return subject.partition("/")[0] + f"/{HIDDEN}" * min(subject.count("/"), 2)
 
 
 def _hidden(kind: str, count: int) -> str:

@@ -13,6 +13,7 @@ from ganger.domain.findings.shown import JobCounts, ShownAdmission, shown_findin
 from ganger.domain.quota.answers import Admission
 from ganger.queries.waiting.wait import Wait
 from ganger.queries.why.answer.explanation import AppliedRules, Explanation, SchedulerVerdict
+from ganger.queries.why.answer.other_namespaces import as_seen
 from ganger.queries.why.answer.shown_remedies import helpful_changes
 
 
@@ -101,7 +102,7 @@ def explanation_of(
     """`concluded` in words for `audience`, with the gaps of a record, and the rules that it was judged by."""
     found, status, wait, compared = concluded.analysis, concluded.status, concluded.wait, concluded.comparison
     notes = (each for each in ((wait.siblings,), *status.notes) if any(each))
-    return Explanation(
+    told = Explanation(
         object=found.object,
         at=status.at,
         not_watched=not_watched or UNSET,
@@ -161,6 +162,7 @@ def explanation_of(
         phase=found.phase,
         capacity=found.capacity,
     )
+    return as_seen(told, audience)
 
 
 def _shown_admission(found: Admission | None, audience: Audience) -> ShownAdmission | None:

@@ -18,6 +18,7 @@ from ganger.api.pages import frame
 from ganger.api.pages.routes import ROWS
 from ganger.api.pages.words import short_time, with_gpus, with_times
 from ganger.domain.explaining.figures import title
+from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
@@ -174,7 +175,6 @@ LEFT_OUT = frozenset(
     {
         *("apiVersion", "uid", "namespace", "name", "kind"),  # said by the title
         *("lane", "phase", "hold", "wokenBy", "time", "nextTry"),  # said by the note, or in another form
-        "loses",  # named by the remedy, without the namespace of the question
         "outlook",  # the headline, as one word for scripts
         *("outcome", "proof", "plugin", "preemptionMayHelp", "subjects", "from", "to", "evicts"),
         *("pods", "resource", "domain", "topologyKey", "objects"),  # of a cause, whose text says them
@@ -211,6 +211,8 @@ def _is_on(shown: str, text: str) -> bool:
     """
     forms = [text, title(text), short_time(text), with_times(text).striptags(), with_gpus(text)]
     forms += [text.rpartition("/")[2]] if re.fullmatch(r"\w*PodGroup/[^ /]+/[^ /]+", text) else []
+    if re.fullmatch(r"\w+/[^ /]+/[^ /]+", text):  # in the namespace of the question: `Pod dear`
+        forms.append(Audience("default").text((Ref.of(text),)))
     with suppress(ValueError):
         forms += [readable_quantity(resource, text) for resource in ("cpu", "memory")]
     return any(" ".join(form.replace("; ", " ").split()) in shown for form in forms)

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.kube.kinds import POD, POD_GROUP
+from ganger.domain.kube.kinds import NODE, POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
 from ganger.queries.why.question import why, why_job
 from ganger.testing.manifests import budget, group, node, pod, priority_class
@@ -111,16 +111,18 @@ def foreign_in(ask, namespace="default", pattern=FOREIGN):
     """What the answers at all levels have of the other tenant."""
     sees = Audience.tenant(namespace).sees
     answers = [ask(level=1, budget=SearchBudget(20), sees=sees), *(ask(level=n, sees=sees) for n in (2, 3))]
-    return [found for told in answers for each in sentences(told) for found in pattern.findall(each)]
+    return [found for told in answers for each in texts(told) for found in pattern.findall(each)]
 
 
-def sentences(told):
+def texts(told):
+    """All strings of an answer: sentences, subjects, keys and names."""
+
     def walk(value, field=""):
         if isinstance(value, dict):
             yield from (each for name, below in value.items() for each in walk(below, name))
         elif isinstance(value, list | tuple):
             yield from (each for below in value for each in walk(below, field))
-        elif isinstance(value, str) and " " in value:
+        elif isinstance(value, str):
             yield f"{field}: {value}"
 
     return walk(msgspec.to_builtins(told))
@@ -149,7 +151,7 @@ def test_in_a_simulated_cluster(steps, seconds):
             cluster.apply(step)
             Worker(cluster).advance(clock, clock.now() + seconds * SECOND)
             ours += ours_in(step)
-            assert foreign_in_answers(cluster, ours) == []
+            assert foreign_in_answers(cluster, [*ours, (NODE, "n1")]) == []
 
 
 @given(contests())
@@ -162,7 +164,7 @@ def test_in_an_observed_cluster(steps):
     waiting[0]["status"]["nominatedNodeName"] = "n1"
     listed = [*(each for each in objects if each["kind"] != "Pod"), bound, *waiting]
     with TemporaryDirectory() as folder, observed(Path(folder), added(*listed), listed=True) as cluster:
-        assert foreign_in_answers(cluster, ours_in(objects)) == []
+        assert foreign_in_answers(cluster, [*ours_in(objects), (NODE, "n1")]) == []
 
 
 @pytest.mark.parametrize(
@@ -182,5 +184,5 @@ def test_beside_jobs_that_hold_quota(name, tmp_path):
     changes = added(*listed, *map(theirs, queues))
     with observed(tmp_path, changes, listed=True) as cluster:
         ref, foreign = Ref("Job", home, "train"), re.compile(rf".*(?:{THEIRS}|{rivals.pattern}).*")
-        assert any(map(foreign.search, sentences(why_job(cluster, ref))))
+        assert any(map(foreign.search, texts(why_job(cluster, ref))))
         assert foreign_in(lambda **how: why_job(cluster, ref, **how), home, foreign) == []
