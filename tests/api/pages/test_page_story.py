@@ -188,5 +188,6 @@ def test_the_map_says_that_it_is_later_than_the_attempt(api: Api) -> None:
     text = _text(api)
     told = api.get(f"{BOOK}/namespaces/default/podgroups/g/why")
     assert with_gpus(told["findings"][0]["clauses"][0]) in text
+    assert told["findings"][0]["clauses"][0].startswith("2 of the 4 Pods it needs fit, m2 does not")
     assert f"as of position {api.served.cluster.position}; the answer above is that of the attempt" in text
     assert "There is room for 3." in text

@@ -96,7 +96,7 @@ def test_it_says_what_is_known_of_help(fields, expected):
 
 def test_how_to_save_what_was_not_read_is_on_level_2():
     unread = finding(Effect.UNKNOWN, "LimitRanges were not read", "save them", code="creation.notRead")
-    assert "  Not checked  LimitRanges were not read" in ours(QUOTA, unread)
+    assert ours(QUOTA, unread)[4] == "  Not checked  LimitRanges were not read"  # below the cause
     assert "  Not checked  LimitRanges were not read: save them" in ours(QUOTA, unread, level=2)
 
 
@@ -158,6 +158,9 @@ def test_an_answer_has_24_lines_at_most_and_level_2_cuts_nothing(causes, doubts,
     assert max(map(len, short)) <= 100
     wanted = [SAID.message, *(f"cause-{number}" for number in range(min(len(causes), 5)))]
     assert all(each in " ".join(short[:12]) for each in wanted)
+    left_out = len({each.change for each in remedies}) - " ".join(" ".join(short).split()).count("(tested)")
+    assert ("nothing was found" in " ".join(short)) == (not remedies)
+    assert (f"--level 2 shows {left_out} more change" in short[-1]) == bool(left_out)
     whole = "".join(ours(*findings, level=2, **fields)).replace(" ", "")
     texts = (*(each.change for each in remedies), *(clause for each in findings for clause in each.clauses))
     assert all(text.replace(" ", "") in whole for text in texts)

@@ -191,10 +191,15 @@ def test_why_answers_for_past_times_as_for_the_watch(sqlite_store: Store, second
     ]
     assert told[0].verdict == told[1].verdict
     assert told[0].summary == told[1].summary
-    if told[0].placed:  # the kubelets answer within that second, which the two sources date differently
-        assert all(why(each, POD_GROUP, "default/llm").started for each in (by_log, by_watch))
-    else:
-        assert told[0].finding == told[1].finding
+    if not told[0].placed:
+        assert (told[0].finding, told[0].started) == (told[1].finding, told[1].started)
+        return
+    # The watch has the kubelets' answers some milliseconds later. The log dates them with the full second.
+    assert (told[0].started, told[0].finding) == (True, "")
+    assert (told[1].started, told[1].findings[0].code) == (False, "startup.noWord")
+    for each in (by_log, by_watch):
+        before, after = (why(each, POD_GROUP, "default/llm", position=each.position - n) for n in (1, 0))
+        assert (bool(before.started), after.started, after.finding) == (False, True, "")
 
 
 def _created(cluster: Cluster) -> Iterator[tuple[Kind, str]]:
