@@ -12,10 +12,11 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice, pairwise
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from benchmarks.harness import Row
 from benchmarks.sample_logs import BORN, sample_log
+from benchmarks.workbench import gang
 from ganger.domain.explaining.queue_listing import list_queue
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind
 from ganger.domain.kube.times import SECOND, parse_rfc3339
@@ -42,7 +43,7 @@ _STREAM: Final = "bench"
 _BATCH: Final = 500
 _TIME_A_BATCH: Final = 180 * SECOND
 _LARGE: Final = 8
-"""Pods of a gang that is refused."""
+"""Pods of a gang that is refused: each requests more than any node has free."""
 
 Question = Callable[[], object]
 
@@ -149,7 +150,7 @@ def _make(path: str) -> None:
         before = cluster.state.position
         if before > (refused + 1) * REFUSED_EVERY:
             refused += 1
-            cluster.apply(_large_gang(refused))
+            cluster.apply(gang(_refused(refused).partition("/")[2], _LARGE, cpu="63", memory="2Gi"))
         taken = _try_those_refused(cluster, log, drafts)
         others += cluster.state.position - before - taken
     store.close()
@@ -176,28 +177,3 @@ def _try_those_refused(cluster: Cluster, log: EventLog, drafts: Iterator[Draft])
 
 def _refused(number: int) -> str:
     return f"default/large-{number:04}"
-
-
-def _large_gang(number: int) -> list[dict[str, Any]]:
-    """A PodGroup that needs all of its Pods, each of which requests more than any node has free."""
-    name = _refused(number).partition("/")[2]
-    resources = {"requests": {"cpu": "63", "memory": "2Gi"}}
-    pods = [
-        {
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": {"name": f"{name}-{index}", "namespace": "default"},
-            "spec": {
-                "schedulingGroup": {"podGroupName": name},
-                "containers": [{"name": "main", "image": "app", "resources": resources}],
-            },
-        }
-        for index in range(_LARGE)
-    ]
-    group = {
-        "apiVersion": "scheduling.k8s.io/v1beta1",
-        "kind": "PodGroup",
-        "metadata": {"name": name, "namespace": "default"},
-        "spec": {"schedulingPolicy": {"gang": {"minCount": _LARGE}}},
-    }
-    return [group, *pods]

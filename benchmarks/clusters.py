@@ -5,9 +5,6 @@ Needs /proc, so it runs on Linux only.
 
 import json
 import os
-import signal
-import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -21,14 +18,13 @@ import psycopg
 
 from benchmarks.databases import postgres
 from benchmarks.harness import Row
+from benchmarks.workbench import serving
 from ganger.store.engine import upgrade_store
 from ganger.worker.pool import LINGER_S, LOOK_S
 
 CLUSTERS: Final = 1_000
 WATCHED_S: Final = 20.0
 """Seconds for which a server without work is measured."""
-
-_TICKS = os.sysconf("SC_CLK_TCK")
 
 
 @dataclass(frozen=True)
@@ -77,20 +73,10 @@ def _rows(database: str, location: str, connections: Callable[[], int]) -> Itera
 @contextmanager
 def _server(location: str) -> Iterator[tuple[int, int, float]]:
     """A running `ganger serve`: its process and port, and the seconds until it was ready."""
-    ganger = Path(sys.executable).with_name("ganger")
     began = time.perf_counter()
-    process = subprocess.Popen(
-        [ganger, "--store", location, "serve", "--port", "0"], stderr=subprocess.PIPE, text=True
-    )
-    try:
-        assert process.stderr is not None
-        line = next(line for line in process.stderr if "serving" in line)
-        port = int(line.rpartition(":")[2])
+    with serving(location) as (process, port):
         _answer(port, "GET", "/readyz")
-        yield process.pid, port, time.perf_counter() - began
-    finally:
-        process.send_signal(signal.SIGTERM)
-        process.communicate()
+        yield process, port, time.perf_counter() - began
 
 
 def _create_node(port: int, cluster: str) -> None:
@@ -123,7 +109,7 @@ def _at_rest(process: int, connections: Callable[[], int]) -> Cost:
 def _cpu_s(process: int) -> float:
     """The cpu time of a process in seconds."""
     fields = Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / _TICKS
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def _connections(url: str) -> int:

@@ -1,17 +1,16 @@
 """A whole scheduling cycle, from the State to a durable batch."""
 
-import tempfile
 from collections.abc import Callable
 from itertools import count
-from pathlib import Path
-from typing import Any
 
 from benchmarks.harness import THE_COST, Row, median_ratio
+from benchmarks.workbench import gang, scratch_store
 from ganger.domain.log.upcasters import draft
 from ganger.domain.scheduling.cycle import decide
-from ganger.store.engine import Store, open_store
+from ganger.store.engine import Store
 from ganger.store.log import EventLog
-from ganger.worker.clocks import VirtualClock
+from ganger.testing.manifests import Manifest, node
+from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
 
@@ -19,18 +18,12 @@ NODES = 5_000
 PODS = 1_000
 WAITING = 20
 CYCLES = 20
-START = 1_767_225_600_000_000
-
-Manifest = dict[str, Any]
 
 
 def measure() -> list[Row]:
     """The rows of this module."""
-    with tempfile.TemporaryDirectory() as folder:
-        store = open_store(str(Path(folder) / "log.db"), create=True)
-        rows = [_large_gang(store), _beside_many(store)]
-        store.close()
-    return rows
+    with scratch_store() as store:
+        return [_large_gang(store), _beside_many(store)]
 
 
 def _large_gang(store: Store) -> Row:
@@ -66,7 +59,7 @@ def _beside_many(store: Store) -> Row:
 
         def cycles() -> None:
             for _ in range(CYCLES):
-                cluster.apply(_gang(f"next-{next(names):05}", 2, cpu="100m"))
+                cluster.apply(gang(f"next-{next(names):05}", 2))
                 assert worker.step()
 
         return cycles
@@ -80,7 +73,7 @@ def _with_refused_gangs(store: Store, waiting: int) -> Cluster:
     """A cluster with so many refused gangs, which request more than any node has."""
     cluster = Cluster.open(store, f"beside-{waiting}", clock=VirtualClock(START))
     cluster.apply(_nodes())
-    cluster.apply([each for number in range(waiting) for each in _gang(f"idle-{number:05}", 1, cpu="9")])
+    cluster.apply([each for number in range(waiting) for each in gang(f"idle-{number:05}", 1, cpu="9")])
     worker = Worker(cluster)
     while worker.step():
         pass
@@ -91,41 +84,9 @@ def _with_refused_gangs(store: Store, waiting: int) -> Cluster:
 def _waiting_gang(store: Store) -> Cluster:
     cluster = Cluster.open(store, "gang", clock=VirtualClock(START))
     cluster.apply(_nodes())
-    cluster.apply(_gang("gang", PODS, cpu="100m"))
+    cluster.apply(gang("gang", PODS))
     return cluster
 
 
 def _nodes() -> list[Manifest]:
-    allocatable = {"cpu": "8", "memory": "32Gi", "pods": "110"}
-    return [
-        {
-            "apiVersion": "v1",
-            "kind": "Node",
-            "metadata": {"name": f"node-{number:04}"},
-            "status": {"allocatable": allocatable},
-        }
-        for number in range(NODES)
-    ]
-
-
-def _gang(name: str, size: int, *, cpu: str) -> list[Manifest]:
-    resources = {"requests": {"cpu": cpu, "memory": "500Mi"}}
-    group: Manifest = {
-        "apiVersion": "scheduling.k8s.io/v1beta1",
-        "kind": "PodGroup",
-        "metadata": {"name": name},
-        "spec": {"schedulingPolicy": {"gang": {"minCount": size}}},
-    }
-    pods = [
-        {
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": {"name": f"{name}-{number:04}"},
-            "spec": {
-                "schedulingGroup": {"podGroupName": name},
-                "containers": [{"name": "main", "image": "app", "resources": resources}],
-            },
-        }
-        for number in range(size)
-    ]
-    return [group, *pods]
+    return [node(f"node-{number:04}") for number in range(NODES)]

@@ -2,18 +2,16 @@
 
 import gc
 import statistics
-import tempfile
 import time
 import uuid
-from pathlib import Path
 
-from benchmarks.cycle import START, Manifest
 from benchmarks.harness import Row
+from benchmarks.workbench import scratch_store
 from ganger.domain.log.events import DevicesAllocated
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.state import State
-from ganger.store.engine import open_store
-from ganger.worker.clocks import VirtualClock
+from ganger.testing.manifests import Manifest, group, node
+from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
 
 NODES = 1_000
@@ -48,18 +46,15 @@ def _decide_ms(state: State) -> float:
 
 def _waiting_gang() -> State:
     whole = f'device.driver == "{DRIVER}" && device.attributes["{DRIVER}"].type == "gpu"'
-    policy = {"gang": {"minCount": PODS}}
     manifests = [
         _object(RESOURCE_API, "DeviceClass", "gpu", selectors=[{"cel": {"expression": whole}}]),
-        _object("scheduling.k8s.io/v1beta1", "PodGroup", "train", schedulingPolicy=policy),
+        group("train", PODS),
         *(each for number in range(NODES) for each in _node(f"node-{number:04}")),
         *(each for number in range(PODS) for each in _member(f"train-{number:02}")),
     ]
-    with tempfile.TemporaryDirectory() as folder:
-        store = open_store(str(Path(folder) / "log.db"), create=True)
+    with scratch_store() as store:
         cluster = Cluster.open(store, "gpus", clock=VirtualClock(START))
         cluster.apply(manifests)
-        store.close()
     return cluster.state
 
 
@@ -71,18 +66,17 @@ def _node(name: str) -> list[Manifest]:
     pool = {"name": name, "generation": 1, "resourceSliceCount": 1}
     devices = [_gpu(name, number) for number in range(GPUS)]
     return [
-        _object("v1", "Node", name)
-        | {"status": {"allocatable": {"cpu": "96", "memory": "1Ti", "pods": "110"}}},
+        node(name, cpu="96", memory="1Ti"),
         _object(
             RESOURCE_API, "ResourceSlice", name, driver=DRIVER, pool=pool, nodeName=name, devices=devices
         ),
     ]
 
 
-def _gpu(node: str, number: int) -> Manifest:
+def _gpu(host: str, number: int) -> Manifest:
     attributes = {
         "type": {"string": "gpu"},
-        "uuid": {"string": f"GPU-{uuid.uuid5(uuid.NAMESPACE_OID, f'{node}/{number}')}"},
+        "uuid": {"string": f"GPU-{uuid.uuid5(uuid.NAMESPACE_OID, f'{host}/{number}')}"},
         "productName": {"string": "NVIDIA H100 80GB HBM3"},
         "brand": {"string": "Nvidia"},
         "architecture": {"string": "Hopper"},

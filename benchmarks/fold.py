@@ -2,6 +2,7 @@
 
 import sqlite3
 import tempfile
+from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -13,11 +14,8 @@ from eventsourcing.persistence import DatetimeAsISO, JSONTranscoder, Mapper, UUI
 from eventsourcing.sqlite import SQLiteApplicationRecorder, SQLiteDatastore
 
 from benchmarks.harness import AS_FAST, Row, median_ratio
-from benchmarks.sample_logs import sample_log
+from benchmarks.sample_logs import filled, folded, sample_log
 from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.upcasters import CURRENT
-from ganger.domain.state.reducer import fold
-from ganger.domain.state.state import State
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 
@@ -30,13 +28,8 @@ def measure() -> list[Row]:
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "log.db"
         store = open_store(str(path), create=True, durable=False)
-        log = EventLog(store, "bench")
-        drafts = sample_log(EVENTS)
-        while batch := list(islice(drafts, _BATCH)):
-            log.append(batch, at=0)
-
-        def ours() -> State:
-            return fold(State(), (CURRENT.event(event.type, event.line) for event in log.read()))
+        log = filled(EventLog(store, "bench"), sample_log(EVENTS))
+        ours = partial(folded, log)
 
         def raw_select() -> int:
             connection = sqlite3.connect(path)

@@ -1,10 +1,7 @@
 """The history of an object over HTTP, and in a growing log."""
 
 import asyncio
-import tempfile
-from collections.abc import Iterator
 from itertools import islice
-from pathlib import Path
 from typing import Any, Final
 
 import msgspec
@@ -13,13 +10,13 @@ from pydantic import BaseModel
 from starlette.types import ASGIApp, Message
 
 from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio
-from benchmarks.sample_logs import running, sample_log
+from benchmarks.sample_logs import filled, running, sample_log
+from benchmarks.workbench import scratch_store
 from ganger.api.app import create_app
 from ganger.api.clusters import Clusters, Existing
 from ganger.domain.kube.kinds import NODE
-from ganger.domain.log.envelope import Draft
 from ganger.queries.past.history import events_of
-from ganger.store.engine import Store, open_store
+from ganger.store.engine import Store
 from ganger.store.log import EventLog
 from ganger.worker.clocks import SystemClock
 
@@ -30,28 +27,14 @@ SUBJECT: Final = "node-0000"
 OLD: Final = "Pod/default/job-000000-0"
 """A Pod from the beginning of the log, so that its history is the same in the short log."""
 
-_BATCH: Final = 10_000
-
 
 def measure() -> list[Row]:
     """The rows of this module."""
-    with tempfile.TemporaryDirectory() as folder:
-        store = open_store(str(Path(folder) / "log.db"), create=True, durable=False)
-        long, short = (
-            _log(store, "long", sample_log(EVENTS)),
-            _log(store, "short", sample_log(EVENTS // TIMES)),
-        )
-        _log(store, "one-node", running(nodes=1, gangs=PAGE // 4))
-        rows = [_page(store), _one_object(long, short)]
-        store.close()
-    return rows
-
-
-def _log(store: Store, stream: str, drafts: Iterator[Draft]) -> EventLog:
-    log = EventLog(store, stream)
-    while batch := list(islice(drafts, _BATCH)):
-        log.append(batch, at=0)
-    return log
+    with scratch_store(durable=False) as store:
+        long = filled(EventLog(store, "long"), sample_log(EVENTS))
+        short = filled(EventLog(store, "short"), sample_log(EVENTS // TIMES))
+        filled(EventLog(store, "one-node"), running(nodes=1, gangs=PAGE // 4))
+        return [_page(store), _one_object(long, short)]
 
 
 def _page(store: Store) -> Row:

@@ -7,22 +7,20 @@ are times on machines like the one that kube-scheduler ran on: 2 cores.
 import asyncio
 import gc
 import json
-import signal
 import statistics
-import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
 from itertools import count
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from benchmarks.harness import Row
+from benchmarks.workbench import gang, scratch_store, serving
 from ganger.domain.scheduling.cycle import decide
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
+from ganger.testing.manifests import Manifest, node
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
@@ -37,7 +35,6 @@ RUNS: Final = 5
 CLIENTS: Final = 16
 """Over how many connections objects are created at the same time, as by kubectl and controllers."""
 
-Manifest = dict[str, Any]
 
 _streams = count()
 
@@ -45,53 +42,22 @@ _streams = count()
 def nodes() -> list[Manifest]:
     """The empty cluster: half of the nodes have 4 cpu, half have 8."""
     return [
-        {
-            "apiVersion": "v1",
-            "kind": "Node",
-            "metadata": {
-                "name": f"node-{number:05}",
-                "labels": {
-                    "kubernetes.io/hostname": f"node-{number:05}",
-                    "topology.kubernetes.io/zone": f"zone-{number % ZONES}",
-                    "topology.kubernetes.io/rack": f"rack-{number // RACK:03}",
-                },
+        node(
+            f"node-{number:05}",
+            cpu=str(4 + number % 2 * 4),
+            labels={
+                "topology.kubernetes.io/zone": f"zone-{number % ZONES}",
+                "topology.kubernetes.io/rack": f"rack-{number // RACK:03}",
             },
-            "status": {"allocatable": {"cpu": str(4 + number % 2 * 4), "memory": "32Gi", "pods": "110"}},
-        }
+        )
         for number in range(NODES)
     ]
 
 
-def gang(name: str, size: int) -> list[Manifest]:
-    """A PodGroup that needs all of its `size` Pods, and these Pods."""
-    group: Manifest = {
-        "apiVersion": "scheduling.k8s.io/v1beta1",
-        "kind": "PodGroup",
-        "metadata": {"name": name},
-        "spec": {"schedulingPolicy": {"gang": {"minCount": size}}},
-    }
-    return [group, *(_member(name, number) for number in range(size))]
-
-
-def _member(group: str, number: int) -> Manifest:
-    requests = {"cpu": "100m", "memory": "500Mi"}
-    return {
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {"name": f"{group}-{number:04}"},
-        "spec": {
-            "schedulingGroup": {"podGroupName": group},
-            "containers": [{"name": "main", "image": "app", "resources": {"requests": requests}}],
-        },
-    }
-
-
 def measure() -> list[Row]:
     """The rows of this module."""
-    with tempfile.TemporaryDirectory() as folder:
-        store = open_store(str(Path(folder) / "log.db"), create=True)
+    with scratch_store() as store:
         rows = [*_small_gangs(store), _large_gang(store)]
-        store.close()
     return [*rows, _over_http()]
 
 
@@ -113,7 +79,7 @@ def _small_gangs(store: Store) -> list[Row]:
 
 def _large_gang(store: Store) -> Row:
     """One gang of a thousand."""
-    attempts = [1_000 * _seconds_to_attempt(_cluster(store, 1, LARGE)) for _ in range(RUNS)]
+    attempts = [1_000 * seconds_to_bind_all(_cluster(store, 1, LARGE)) for _ in range(RUNS)]
     attempt = statistics.median(attempts)
     what = f"one gang of {LARGE:,} on {NODES:,} empty nodes: attempt"
     return Row("P21", what, "3.8 s", attempt, " ms")
@@ -148,17 +114,6 @@ def seconds_to_bind_all(cluster: Cluster) -> float:
     return time.perf_counter() - start
 
 
-def _seconds_to_attempt(cluster: Cluster) -> float:
-    """The time from the decision to its commit, for Pods of a new shape."""
-    worker = Worker(cluster)
-    gc.collect()
-    start = time.perf_counter()
-    worker.step()
-    seconds = time.perf_counter() - start
-    assert not cluster.state.queue.entities
-    return seconds
-
-
 def _over_http() -> Row:
     """Created over HTTP and bound, by a normal server."""
     seconds = statistics.median(_seconds_over_http() for _ in range(RUNS))
@@ -171,7 +126,7 @@ def _seconds_over_http() -> float:
         path = str(Path(folder) / "log.db")
         store = open_store(path, create=True)
         Cluster.open(store, "default", clock=SystemClock()).apply(nodes())
-        with _server(path) as port:
+        with serving(path) as (_, port):
             start = time.perf_counter()
             asyncio.run(_create_all(port))
             while sum(1 for _ in EventLog(store, "default").of_type("GroupAttempted")) < GANGS:
@@ -181,24 +136,6 @@ def _seconds_over_http() -> float:
         assert all(pod.node is not None for pod in cluster.state.pods.values())
         store.close()
         return seconds
-
-
-@contextmanager
-def _server(path: str) -> Iterator[int]:
-    """A running `ganger serve` on the store at `path`; its port."""
-    ganger = Path(sys.executable).with_name("ganger")
-    process = subprocess.Popen(
-        [ganger, "--store", path, "serve", "--port", "0"], stderr=subprocess.PIPE, text=True
-    )
-    try:
-        assert process.stderr is not None
-        for line in process.stderr:
-            if "serving" in line:
-                break
-        yield int(line.rpartition(":")[2])
-    finally:
-        process.send_signal(signal.SIGTERM)
-        process.communicate()
 
 
 async def _create_all(port: int) -> None:

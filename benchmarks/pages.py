@@ -1,7 +1,5 @@
 """The web pages on the log of the demo, from a real server: time to the first byte, and size."""
 
-import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import chdir, contextmanager
@@ -10,7 +8,7 @@ from tempfile import TemporaryDirectory
 from urllib.request import Request, urlopen
 
 from benchmarks.harness import THE_COST, Row
-from benchmarks.startup import GANGER
+from benchmarks.workbench import serving
 from examples import demo
 
 RUNS = 7
@@ -35,12 +33,8 @@ def measure() -> list[Row]:
 def _demo_server() -> Iterator[str]:
     with TemporaryDirectory() as folder, chdir(folder):
         demo.simulate_trace()
-        command = [sys.executable, "-c", GANGER, "--store", demo.STORE, "serve", "--no-worker", "--port", "0"]
-        with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as server:
-            try:
-                yield next(line for line in server.stderr if "http://" in line).split()[-1]
-            finally:
-                server.terminate()
+        with serving(demo.STORE, "--no-worker") as (_, port):
+            yield f"http://127.0.0.1:{port}"
 
 
 def _ratio(ours: str, reference: str) -> float:

@@ -1,11 +1,13 @@
 """Place a thousand Pods on five thousand or a hundred thousand used nodes."""
 
 import random
+from collections.abc import Sequence
 
 import numpy as np
 
 from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio
 from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape, shape_of
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.filter import feasible
@@ -22,6 +24,8 @@ BLOCK = 8_192
 """How many nodes are computed at once, so that the data stays in the cache."""
 PODS = 1_000
 SHAPES = 50
+HOST = "kubernetes.io/hostname"
+ZONE = "topology.kubernetes.io/zone"
 
 
 def shape(cpu: int, memory: int) -> PodShape:
@@ -30,23 +34,19 @@ def shape(cpu: int, memory: int) -> PodShape:
     return shape_of({"containers": [{"name": "main", "image": "app", "resources": {"requests": requests}}]})
 
 
-def used_nodes(seed: int = 1, count: int = NODES) -> NodeTable:
-    """Nodes of nine sizes with ten Pods each on average."""
-    draw = random.Random(seed)
+def used_nodes(count: int = NODES, *, zones: int = 0, peers: Sequence[Peer] = ()) -> NodeTable:
+    """Nodes of nine sizes with ten Pods each on average. If there are `peers`, each Pod is one of them."""
+    draw = random.Random(1)
     table = NodeTable()
     names = [f"node-{number:05}" for number in range(count)]
-    for name in names:
+    for number, name in enumerate(names):
         cpu, memory = draw.choice((16, 32, 64)), draw.choice((64, 128, 256))
-        table.put(
-            NodeFacts(
-                name=name,
-                labels={"kubernetes.io/hostname": name},
-                allocatable={"cpu": cpu * 1000, "memory": memory * 2**30, "pods": 110},
-            )
-        )
+        labels = {HOST: name, ZONE: f"zone-{number % zones}"} if zones else {HOST: name}
+        allocatable = {"cpu": cpu * 1000, "memory": memory * 2**30, "pods": 110}
+        table.put(NodeFacts(name=name, labels=labels, allocatable=allocatable))
     shapes = [shape(cpu, memory) for cpu in (100, 500, 1000) for memory in (200, 1000, 3000)]
     for _ in range(BOUND * count):
-        table.take(draw.choice(names), draw.choice(shapes))
+        table.take(draw.choice(names), draw.choice(shapes), *([draw.choice(peers)] if peers else []))
     return table
 
 

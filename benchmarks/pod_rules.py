@@ -1,43 +1,17 @@
 """Place a thousand Pods with rules about each other, so that each placement affects other nodes."""
 
-import random
 from typing import Any
 
 from benchmarks.harness import AS_FAST, Row, median_ratio
-from benchmarks.placement import BOUND, NODES, PODS, shape
-from ganger.domain.kube.node_facts import NodeFacts
+from benchmarks.placement import HOST, NODES, PODS, ZONE, used_nodes
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape, shape_of
-from ganger.domain.nodes.node_table import NodeTable
 from ganger.domain.nodes.place import place
 
-HOST = "kubernetes.io/hostname"
-ZONE = "topology.kubernetes.io/zone"
 ZONES = 10
 LABELS = {"app": "train"}
 PLAIN_PODS = 100
 """How many Pods are placed one by one for comparison. The time of all is computed from theirs."""
-
-
-def nodes_with_pods(seed: int = 1) -> NodeTable:
-    """Nodes of nine sizes in ten zones, with ten Pods of three kinds each on average."""
-    draw = random.Random(seed)
-    table = NodeTable()
-    names = [f"node-{number:05}" for number in range(NODES)]
-    for number, name in enumerate(names):
-        cpu, memory = draw.choice((16, 32, 64)), draw.choice((64, 128, 256))
-        table.put(
-            NodeFacts(
-                name=name,
-                labels={HOST: name, ZONE: f"zone-{number % ZONES}"},
-                allocatable={"cpu": cpu * 1000, "memory": memory * 2**30, "pods": 110},
-            )
-        )
-    shapes = [shape(cpu, memory) for cpu in (100, 500, 1000) for memory in (200, 1000, 3000)]
-    peers = [Peer(namespace="default", labels=(("app", app),)) for app in ("web", "db", "cache")]
-    for _ in range(BOUND * NODES):
-        table.take(draw.choice(names), draw.choice(shapes), draw.choice(peers))
-    return table
 
 
 def wanted_pod() -> PodShape:
@@ -55,7 +29,8 @@ def wanted_pod() -> PodShape:
 
 def measure() -> list[Row]:
     """The rows of this module."""
-    table = nodes_with_pods()
+    peers = [Peer(namespace="default", labels=(("app", app),)) for app in ("web", "db", "cache")]
+    table = used_nodes(zones=ZONES, peers=peers)
     wanted = wanted_pod()
 
     def ours() -> list[int]:

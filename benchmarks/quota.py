@@ -8,13 +8,12 @@ from typing import Any
 
 from benchmarks.harness import THE_COST, Row
 from benchmarks.startup import GANGER, usage_of
-from ganger.testing.manifests import node
+from ganger.testing.manifests import GPU, node
 
 QUEUES = 200
 WORKLOADS = 10_000
 HOLDERS = 8
 """Of each queue. They fill it, and the other Workloads wait."""
-GPU = "nvidia.com/gpu"
 
 
 def measure() -> list[Row]:

@@ -21,7 +21,10 @@ from ganger.domain.log.events import (
     PodUpdated,
 )
 from ganger.domain.log.scheduler_version import SCHEDULER
-from ganger.domain.log.upcasters import draft
+from ganger.domain.log.upcasters import CURRENT, draft
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.state import State
+from ganger.store.log import EventLog
 
 GANG = 4
 EVENTS_A_GANG = 2 + 3 * GANG
@@ -51,6 +54,17 @@ def running(nodes: int, gangs: int) -> Iterator[Draft]:
         for payload in _one_gang(gang, position, nodes, born=rfc3339(parse_rfc3339(BORN) + gang * SECOND)):
             position += 1
             yield draft(payload, actor="bench")
+
+
+def filled(log: EventLog, drafts: Iterator[Draft]) -> EventLog:
+    """`log`, with `drafts` appended in large batches."""
+    while batch := list(islice(drafts, 10_000)):
+        log.append(batch, at=0)
+    return log
+
+
+def folded(log: EventLog) -> State:
+    return fold(State(), (CURRENT.event(event.type, event.line) for event in log.read()))
 
 
 def _payloads(others: Callable[[], int]) -> Iterator[Any]:

@@ -1,22 +1,17 @@
 """The memory of a State with 5,000 nodes and 150,000 Pods, and the time to load its snapshot."""
 
 import gc
-import tempfile
 import tracemalloc
-from collections.abc import Callable
 from itertools import count, islice
-from pathlib import Path
 from typing import Final
 
 from benchmarks.harness import AS_FAST, Row, median_ratio
-from benchmarks.sample_logs import BORN, EVENTS_A_GANG, GANG, running
+from benchmarks.sample_logs import BORN, EVENTS_A_GANG, GANG, folded, running
+from benchmarks.workbench import scratch_store
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.log.upcasters import CURRENT
-from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.store.append import EventBatch
-from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
 
@@ -27,15 +22,10 @@ _AT_ONCE: Final = 500
 
 def measure() -> list[Row]:
     """The rows of this module."""
-    with tempfile.TemporaryDirectory() as folder:
-        store = open_store(str(Path(folder) / "log.db"), create=True, durable=False)
+    with scratch_store(durable=False) as store:
         log, snapshots = EventLog(store, "bench"), Snapshots(store, "bench", format=FORMAT)
         _fill(log)
-
-        def folded() -> State:
-            return fold(State(), (CURRENT.event(event.type, event.line) for event in log.read()))
-
-        state, weight = _weighed(folded)
+        state, weight = _weighed(log)
         head = log.head()
         snapshots.save(head.position, head.hash, encode_state(state))
 
@@ -45,8 +35,7 @@ def measure() -> list[Row]:
             return decode_state(found.body)
 
         assert encode_state(loaded()) == encode_state(state)
-        sooner = median_ratio(loaded, folded)
-        store.close()
+        sooner = median_ratio(loaded, lambda: folded(log))
     what = f"State of {NODES:,} nodes and {PODS:,} live Pods"
     each = weight / PODS
     return [
@@ -65,11 +54,11 @@ def _fill(log: EventLog) -> None:
         log.append_all(batches)
 
 
-def _weighed(folded: Callable[[], State]) -> tuple[State, int]:
+def _weighed(log: EventLog) -> tuple[State, int]:
     """A State, and its size in memory in bytes."""
     gc.collect()
     tracemalloc.start()
-    state = folded()
+    state = folded(log)
     gc.collect()
     weight, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()

@@ -3,21 +3,20 @@
 import heapq
 import random
 import statistics
-import tempfile
 import time
 from itertools import count
-from pathlib import Path
 from typing import Final
 
 from benchmarks.harness import AS_FAST, Row, median_ratio
-from benchmarks.kube import NODES, Manifest, gang, nodes, seconds_to_bind_all
+from benchmarks.kube import NODES, nodes, seconds_to_bind_all
 from benchmarks.placement import shape
+from benchmarks.workbench import gang, scratch_store
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.nodes.node_table import NodeTable
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import run_tree
-from ganger.store.engine import Store, open_store
-from ganger.testing.manifests import group, pod
+from ganger.store.engine import Store
+from ganger.testing.manifests import Manifest, composite, group, pod, within
 from ganger.testing.memory_log import MemoryLog
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
@@ -45,11 +44,8 @@ _Host = tuple[str, int, int, int, int]
 
 def measure() -> list[Row]:
     """The rows of this module."""
-    with tempfile.TemporaryDirectory() as folder:
-        store = open_store(str(Path(folder) / "log.db"), create=True)
-        rows = [_one_gang(), _many_gangs(store), *_many_trees(store)]
-        store.close()
-    return rows
+    with scratch_store() as store:
+        return [_one_gang(), _many_gangs(store), *_many_trees(store)]
 
 
 def _one_gang() -> Row:
@@ -76,17 +72,16 @@ def _one_gang() -> Row:
 
 def _wanted() -> GroupToTry:
     """The gang with its members, all of the same shape."""
-    one_rack = {"topology": [{"key": RACK}]}
     amounts = {"cpu": CPU, "memory": f"{MEMORY // 2**20}Mi"}
     pods = [pod(f"gang-{number:02}", group="gang", **amounts) for number in range(PODS)]
-    state = MemoryLog(group("gang", PODS, schedulingConstraints=one_rack), *pods).state
+    state = MemoryLog(group("gang", PODS, **within(RACK)), *pods).state
     members = tuple((each, each.spec.shape) for each in state.pods.values())
     return GroupToTry(state.groups["default/gang"], members=members)
 
 
-def _used_racks(seed: int = 1) -> tuple[NodeTable, dict[str, list[_Host]]]:
+def _used_racks() -> tuple[NodeTable, dict[str, list[_Host]]]:
     """Racks that are used to different degrees, and the same as plain numbers."""
-    draw = random.Random(seed)
+    draw = random.Random(1)
     table, racks = NodeTable(), dict[str, list[_Host]]()
     small = shape(1000, 2048)
     for number in range(RACKS):
@@ -171,12 +166,9 @@ def _waiting_gangs(store: Store) -> Cluster:
         host["metadata"]["labels"][RACK] = f"rack-{number // IN_LARGE_RACK:03}"
     cluster.apply(hosts)
     Worker(cluster).step()  # as a server's worker does when nodes have come
-    made: list[Manifest] = []
-    for number in range(GANGS):
-        group, *pods = gang(f"gang-{number:03}", SMALL)
-        group["spec"]["schedulingConstraints"] = {"topology": [{"key": RACK}]}
-        made += [group, *pods]
-    cluster.apply(made)
+    cluster.apply(
+        [each for number in range(GANGS) for each in gang(f"gang-{number:03}", SMALL, **within(RACK))]
+    )
     return cluster
 
 
@@ -219,19 +211,8 @@ def _waiting_trees(store: Store) -> Cluster:
 
 def _tree(name: str) -> list[Manifest]:
     """A composite that needs all of its gangs, as manifests."""
-    root: Manifest = {
-        "apiVersion": "scheduling.k8s.io/v1alpha3",
-        "kind": "CompositePodGroup",
-        "metadata": {"name": name},
-        "spec": {
-            "workloadRef": {"workloadName": "job", "templateName": "root"},
-            "schedulingPolicy": {"gang": {"minGroupCount": len(CHILDREN)}},
-        },
-    }
-    made = [root]
+    leaf = {"workloadName": "job", "templateName": "leaf"}
+    made = [composite(name, len(CHILDREN))]
     for child in CHILDREN:
-        group, *pods = gang(f"{name}-{child}", IN_CHILD)
-        above = {"workloadName": "job", "templateName": "leaf"}
-        group["spec"].update(parentCompositePodGroupName=name, workloadRef=above)
-        made += [group, *pods]
+        made += gang(f"{name}-{child}", IN_CHILD, parentCompositePodGroupName=name, workloadRef=leaf)
     return made

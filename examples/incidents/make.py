@@ -5,7 +5,7 @@ virtual and uids are counted, so that the bytes are the same each time.
 """
 
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from itertools import count
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -17,18 +17,17 @@ from ganger.domain.state.stored_manifests import RUN_SECONDS
 from ganger.store.engine import open_store
 from ganger.store.files.archive import export_log
 from ganger.store.files.compression import open_archive
+from ganger.testing import manifests
+from ganger.testing.manifests import Manifest, priority_class
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
-
-Manifest = dict[str, Any]
 
 FOLDER = Path(__file__).resolve().parent
 MIDNIGHT = 1_772_409_600 * SECOND
 """2026-03-02T00:00:00Z, a Monday."""
 
 RACK = "topology.kubernetes.io/rack"
-GPU = "nvidia.com/gpu"
 HOUR = 3600
 
 
@@ -154,13 +153,9 @@ def node(
     name: str, *, cpu: int, memory: str, gpu: int | None = None, labels: Mapping[str, str] | None = None
 ) -> Manifest:
     """A Node with what it has for Pods."""
-    gpus = {} if gpu is None else {GPU: str(gpu)}
-    return {
-        "apiVersion": "v1",
-        "kind": "Node",
-        "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name, **(labels or {})}},
-        "status": {"allocatable": {"cpu": str(cpu), "memory": memory, "pods": "110", **gpus}},
-    }
+    made = manifests.node(name, cpu=str(cpu), memory=memory, gpu=gpu, labels=labels)
+    del made["spec"]
+    return made
 
 
 def pod(
@@ -174,35 +169,28 @@ def pod(
     seconds: int | None = None,
     grace: int | None = None,
     selector: Mapping[str, str] | None = None,
-    gates: Iterable[str] = (),
+    gates: Sequence[str] = (),
     spread: str | None = None,
     **spec: Any,
 ) -> Manifest:
     """A Pod that ends `seconds` after it started, if that is said, and keeps off nodes with its like."""
-    gpus = {} if gpu is None else {GPU: str(gpu)}
-    resources: Manifest = {"requests": {"cpu": str(cpu), "memory": memory, **gpus}}
-    if gpus:
-        resources["limits"] = gpus
-    spec["containers"] = [{"name": "main", "image": "registry.example/job:1", "resources": resources}]
-    metadata: Manifest = {"name": name, "namespace": namespace}
-    if group is not None:
-        spec["schedulingGroup"] = {"podGroupName": group}
-    if seconds is not None:
-        metadata["annotations"] = {RUN_SECONDS: str(seconds)}
     if grace is not None:
         spec["terminationGracePeriodSeconds"] = grace
     if selector is not None:
         spec["nodeSelector"] = dict(selector)
-    if gates:
-        spec["schedulingGates"] = [{"name": gate} for gate in gates]
     if spread is not None:
-        metadata["labels"] = {"app": spread}
         term = {
             "labelSelector": {"matchLabels": {"app": spread}},
             "topologyKey": "kubernetes.io/hostname",
         }
         spec["affinity"] = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+    spec["labels"] = spread and {"app": spread}
+    spec["annotations"] = None if seconds is None else {RUN_SECONDS: str(seconds)}
+    made = manifests.pod(
+        name, namespace=namespace, cpu=str(cpu), memory=memory, gpu=gpu, group=group, gates=gates, **spec
+    )
+    made["spec"]["containers"][0]["image"] = "registry.example/job:1"
+    return made
 
 
 def gang(
@@ -214,7 +202,7 @@ def gang(
     cpu: int,
     gpu: int | None = None,
     seconds: int | None = None,
-    gates: Iterable[str] = (),
+    gates: Sequence[str] = (),
     template: str | None = None,
     priority: str | None = None,
     **spec: Any,
@@ -223,12 +211,6 @@ def gang(
     shared: Manifest = {} if priority is None else {"priorityClassName": priority}
     if template is not None:
         spec["workloadRef"] = {"workloadName": "ray-ppo", "templateName": template}
-    group = {
-        "apiVersion": "scheduling.k8s.io/v1beta1",
-        "kind": "PodGroup",
-        "metadata": {"name": name, "namespace": namespace},
-        "spec": {"schedulingPolicy": {"gang": {"minCount": min_count}}, **shared, **spec},
-    }
     members = (
         pod(
             f"{name}-{index}",
@@ -242,30 +224,13 @@ def gang(
         )
         for index in range(of)
     )
-    return [group, *members]
+    return [manifests.group(name, min_count, namespace=namespace, **shared, **spec), *members]
 
 
 def composite(name: str, min_groups: int, *, namespace: str) -> Manifest:
     """A CompositePodGroup that starts with `min_groups` of the groups below it."""
-    return {
-        "apiVersion": "scheduling.k8s.io/v1alpha3",
-        "kind": "CompositePodGroup",
-        "metadata": {"name": name, "namespace": namespace},
-        "spec": {
-            "schedulingPolicy": {"gang": {"minGroupCount": min_groups}},
-            "workloadRef": {"workloadName": name, "templateName": "job"},
-        },
-    }
-
-
-def priority_class(name: str, value: int) -> Manifest:
-    """A PriorityClass."""
-    return {
-        "apiVersion": "scheduling.k8s.io/v1",
-        "kind": "PriorityClass",
-        "metadata": {"name": name},
-        "value": value,
-    }
+    workload = {"workloadName": name, "templateName": "job"}
+    return manifests.composite(name, min_groups, namespace=namespace, workloadRef=workload)
 
 
 def counted_uids() -> Callable[[], str]:

@@ -1,0 +1,44 @@
+"""What several benchmarks set up: a store, a server, and gangs of equal Pods."""
+
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from tempfile import TemporaryDirectory
+from typing import Any
+
+from benchmarks.startup import GANGER
+from ganger.store.engine import Store, open_store
+from ganger.testing.manifests import Manifest, group, pod
+
+
+@contextmanager
+def scratch_store(*, durable: bool = True) -> Iterator[Store]:
+    """A new SQLite store, which is deleted afterwards."""
+    with (
+        TemporaryDirectory() as folder,
+        closing(open_store(f"{folder}/log.db", create=True, durable=durable)) as store,
+    ):
+        yield store
+
+
+@contextmanager
+def serving(store: str, *options: str) -> Iterator[tuple[int, int]]:
+    """A running `ganger serve`: its process and its port."""
+    command = [sys.executable, "-c", GANGER, "--store", store, "serve", "--port", "0", *options]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as server:
+        try:
+            assert server.stderr is not None
+            yield (
+                server.pid,
+                int(next(line for line in server.stderr if "serving" in line).rpartition(":")[2]),
+            )
+        finally:
+            server.terminate()
+            server.communicate()
+
+
+def gang(name: str, size: int, *, cpu: str = "100m", memory: str = "500Mi", **spec: Any) -> list[Manifest]:
+    """A PodGroup with `spec` that needs all of its `size` Pods, and these Pods."""
+    members = (pod(f"{name}-{number:04}", cpu=cpu, memory=memory, group=name) for number in range(size))
+    return [group(name, size, **spec), *members]
