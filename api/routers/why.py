@@ -136,22 +136,12 @@ def _why(
     request: Request, served: Served, question: HelpQuestion, level: int, deadline: float | None
 ) -> Response:
     _check_level(level)
-    unwanted = partial(has_left, request)
+    cluster, unwanted, sees = served.cluster, partial(has_left, request), sight_of(request)
     if deadline is None and question.at is not None:
-        return json_reply(
-            at_level(served.help.why(question, unwanted, level, sight_of(request)).explanation, level)
-        )
-    kind, key, at = question
-    position, now = at or (None, None)
-    budget = served_budget(deadline, unwanted)
-    explanation = why(
-        served.cluster,
-        kind,
-        key,
-        position=position,
-        now=now,
-        level=level,
-        budget=budget,
-        sees=sight_of(request),
-    )
-    return json_reply(at_level(explanation, level))
+        told = served.help.why(question, unwanted, level, sees).explanation
+    else:
+        kind, key, at = question
+        position, now = at or (None, None)
+        budget = served_budget(deadline, unwanted)
+        told = why(cluster, kind, key, position=position, now=now, level=level, budget=budget, sees=sees)
+    return json_reply(at_level(told, level))

@@ -14,7 +14,7 @@ from ganger.domain.admission.api_types.core import (
     PodAntiAffinity,
     TopologySpreadConstraint,
 )
-from ganger.domain.admission.api_types.meta import LabelSelector, selector_faults
+from ganger.domain.admission.api_types.meta import LabelSelector, operator_faults, selector_faults
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.pod_affinity import PREFERRED, REQUIRED
 
@@ -123,20 +123,11 @@ def _term_faults(path: str, term: NodeSelectorTerm, *, required: bool) -> list[F
 def _expression_faults(path: str, requirement: NodeSelectorRequirement) -> list[FieldError]:
     operator, values = requirement.operator or "", requirement.values or []
     found: list[FieldError] = []
-    if operator in ("In", "NotIn"):
-        if not values:
-            text = "must be specified when `operator` is 'In' or 'NotIn'"
-            found.append(faults.required(f"{path}.values", text))
-    elif operator in ("Exists", "DoesNotExist"):
-        if values:
-            text = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"
-            found.append(faults.forbidden(f"{path}.values", text))
-    elif operator in ("Gt", "Lt"):
-        if len(values) != 1:
-            text = "must be specified single value when `operator` is 'Lt' or 'Gt'"
-            found.append(faults.required(f"{path}.values", text))
-    else:
-        found.append(faults.invalid(f"{path}.operator", operator, "not a valid selector operator"))
+    if operator not in ("Gt", "Lt"):
+        found += operator_faults(path, operator, values)
+    elif len(values) != 1:
+        text = "must be specified single value when `operator` is 'Lt' or 'Gt'"
+        found.append(faults.required(f"{path}.values", text))
     key = requirement.key or ""
     return found + [faults.invalid(f"{path}.key", key, text) for text in names.qualified(key)]
 

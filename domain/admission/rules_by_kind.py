@@ -30,6 +30,7 @@ from ganger.domain.kube import kinds
 from ganger.domain.kube.versions.alpha_groups import alpha_version_of
 
 M = TypeVar("M", bound=Object)
+_Group = PodGroup | CompositePodGroup
 
 
 def _nothing_to_admit(known: Classes, made: Object) -> None:
@@ -86,16 +87,12 @@ def _admit_group(known: Classes, group: PodGroup) -> None:
     groups.protect(group)
 
 
-def _keep_group(known: Classes, group: PodGroup, old: PodGroup) -> None:
+def _keep_group(known: Classes, group: _Group, old: _Group) -> None:
     priority.keep(group.asked, old.asked, known)
 
 
 def _admit_composite(known: Classes, group: CompositePodGroup) -> None:
     priority.resolve(kinds.COMPOSITE_POD_GROUP, group.meta.name or "", group.asked, known)
-
-
-def _keep_composite(known: Classes, group: CompositePodGroup, old: CompositePodGroup) -> None:
-    priority.keep(group.asked, old.asked, known)
 
 
 def _admit_class(known: Classes, priority_class: PriorityClass) -> None:
@@ -162,7 +159,7 @@ RULES: Mapping[str, Rules[Any]] = {
         update_faults=groups.composite_update_faults,
         set_defaults=groups.set_defaults,
         admit=_admit_composite,
-        keep=_keep_composite,
+        keep=_keep_group,
     ),
     kinds.WORKLOAD.name: Rules(
         model=Workload, faults=workloads.workload_faults, update_faults=workloads.workload_update_faults

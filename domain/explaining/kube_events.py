@@ -5,6 +5,7 @@ kube-scheduler 1.37, failure handler, binding and preemption; client-go, tools/e
 """
 
 from collections.abc import Callable, Iterator
+from functools import lru_cache
 from typing import Final, NamedTuple, Protocol
 
 import msgspec
@@ -15,20 +16,12 @@ from ganger.domain.kube.messages import GATED_MESSAGE, preempted_by, skipped, su
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import (
     Added,
-    Advised,
     BindingFailed,
-    ClaimReserved,
-    ClusterObserved,
+    ClaimChange,
     Deleted,
-    DevicesAllocated,
-    DevicesDeallocated,
     Event,
     GroupAttempted,
-    KindListed,
-    NotUnderstood,
-    NotWatched,
-    ObjectGone,
-    ObjectObserved,
+    ObservedPayload,
     PodAdded,
     PodAssumed,
     PodBound,
@@ -40,12 +33,10 @@ from ganger.domain.log.events import (
     SchedulerConfigured,
     Updated,
     VerdictObserved,
-    VolumeChosen,
 )
 from ganger.domain.state.conditions import SCHEDULER_ERROR, pod_messages
-from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import PodManifest, Specs, read_pod
+from ganger.domain.state.stored_manifests import Specs, read_pod
 
 HOUR: Final = 3600 * SECOND
 """Repeats within one hour of the clock count as one Event."""
@@ -144,7 +135,7 @@ def occurrences(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
             for key, note in notes(world.findings(attempt)):
                 if (pod := world.pod(key)) is not None:
                     yield Occurrence(position, at, pod, FAILED, cut(note))
-        case PodBound(pod=key, node=node):
+        case PodBound(pod=key, node=node) | PodPlaced(pod=key, node=node):
             if (pod := world.pod(key)) is not None:
                 yield Occurrence(position, at, pod, SCHEDULED, successfully_assigned(key, node))
         case BindingFailed(pod=key, message=message):
@@ -158,26 +149,12 @@ def occurrences(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
                 yield Occurrence(position, at, pod, PREEMPTED, note, by if by.node is None else None)
         case PodAdded() | PodUpdated() | PodDeleted() | PodNominated() | PodAssumed():
             return
-        case VolumeChosen() | DevicesAllocated() | ClaimReserved() | DevicesDeallocated():
-            return
         case Added() | Updated() | Deleted() | SchedulerConfigured():
             return
-        case PodPlaced(pod=key, node=node):
-            if (pod := world.pod(key)) is not None:
-                yield Occurrence(position, at, pod, SCHEDULED, successfully_assigned(key, node))
         case VerdictObserved(subject=subject, message=message, status="False"):
             if (pod := world.pod(subject.removeprefix("Pod/"))) is not None:
                 yield Occurrence(position, at, pod, FAILED, cut(message))
-        case (
-            VerdictObserved()
-            | ClusterObserved()
-            | Advised()
-            | NotUnderstood()
-            | NotWatched()
-            | KindListed()
-            | ObjectObserved()
-            | ObjectGone()
-        ):
+        case other if isinstance(other, ClaimChange | ObservedPayload):
             return
 
 
@@ -269,8 +246,7 @@ class OnePod:
         preemptor_at: Callable[[PodEvicted, int], Preemptor],
     ) -> None:
         self._key = key
-        self._attempt_at = attempt_at
-        self._found: dict[int, GroupAttempted] = {}
+        self._attempt_at = lru_cache(1)(attempt_at)
         self._preemptor_at = preemptor_at
         self._specs = Specs()
         self._pod: Regarding | None = None
@@ -287,11 +263,7 @@ class OnePod:
 
     def findings(self, attempt: GroupAttempted) -> GroupAttempted:
         """The attempt that has the findings of `attempt`."""
-        if attempt.same_as is None:
-            return attempt
-        if attempt.same_as not in self._found:
-            self._found = {attempt.same_as: self._attempt_at(attempt.same_as)}
-        return self._found[attempt.same_as]
+        return attempt if attempt.same_as is None else self._attempt_at(attempt.same_as)
 
     def move_on(self, event: Event) -> None:
         """Update the Pod with `event`."""
@@ -299,12 +271,12 @@ class OnePod:
         match event.payload:
             case PodAdded() as added:
                 manifest = read_pod(added.object)
-                spec = self._spec(manifest)
+                spec = self._specs.read(manifest)
                 self._pod = Regarding(self._key, manifest.metadata.uid, spec.scheduler, position)
                 gated = bool(spec.gates) and added.node is None
                 self._refused = ["SchedulingGated", GATED_MESSAGE] if gated else None
             case PodUpdated(object=changed) if changed is not UNSET and self._pod is not None:
-                spec = self._spec(read_pod(changed))
+                spec = self._specs.read(read_pod(changed))
                 self._pod = self._pod._replace(scheduler=spec.scheduler, revision=position)
             case PodDeleted():
                 self._pod = None
@@ -322,23 +294,13 @@ class OnePod:
             case VerdictObserved(subject=subject):
                 if subject == f"Pod/{self._key}":
                     self._changed(position)
-            case VolumeChosen() | DevicesAllocated() | ClaimReserved() | DevicesDeallocated():
-                return
             case PodPlaced(pod=key) | PodAssumed(pod=key):
                 if key == self._key:
                     self._changed(position)
                     self._refused = None
             case Added() | Updated() | Deleted() | SchedulerConfigured():
                 return
-            case (
-                ClusterObserved()
-                | Advised()
-                | NotUnderstood()
-                | NotWatched()
-                | KindListed()
-                | ObjectObserved()
-                | ObjectGone()
-            ):
+            case other if isinstance(other, ClaimChange | ObservedPayload):
                 return
 
     def _tried(self, findings: GroupAttempted, position: int) -> None:
@@ -350,6 +312,3 @@ class OnePod:
     def _changed(self, position: int) -> None:
         if self._pod is not None:
             self._pod = self._pod._replace(revision=position)
-
-    def _spec(self, manifest: PodManifest) -> SchedulingSpec:
-        return self._specs.read(manifest)

@@ -133,16 +133,7 @@ def concerns(state: State, event: ev.Event) -> list[tuple[str, str]]:
             found = list(map(_split, ev.subjects(event.payload)))
         case ev.VerdictObserved(subject=subject):
             found = [_split(subject)]
-        case (
-            ev.SchedulerConfigured()
-            | ev.ClusterObserved()
-            | ev.Advised()
-            | ev.NotUnderstood()
-            | ev.NotWatched()
-            | ev.KindListed()
-            | ev.ObjectObserved()
-            | ev.ObjectGone()
-        ):
+        case other if isinstance(other, ev.SchedulerConfigured | ev.ObservedPayload):
             found = []
         case fact:
             kind = ev.kind_of(fact)

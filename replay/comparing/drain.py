@@ -23,6 +23,7 @@ from ganger.domain.state.budgets import DisruptionBudget, counted_among
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.owners import owner_of
+from ganger.live.jobs.reader import is_active
 from ganger.replay.comparing.gangs_below_minimum import BelowMinimum
 from ganger.replay.forking.forks import Fork
 from ganger.replay.forking.outcomes import WhatIfPart
@@ -113,7 +114,7 @@ class Drain:
     def _remaining(self) -> Iterator[Pod]:
         for key, (uid, _) in self._left.items():
             pod = self._fork.state.pods.get(key)
-            if pod is not None and pod.uid == uid and _is_active(pod):
+            if pod is not None and pod.uid == uid and is_active(pod):
                 yield pod
 
     def _budgets_of(self, pod: Pod) -> list[str]:
@@ -164,7 +165,7 @@ class Drain:
 
 def pods_on(cluster: Cluster, nodes: Collection[str]) -> list[tuple[Pod, Mapping[str, Any]]]:
     """The Pods on `nodes` that neither have ended nor are being deleted, by key, with their manifests."""
-    pods = [pod for pod in cluster.state.pods.values() if pod.bound_to in nodes and _is_active(pod)]
+    pods = [pod for pod in cluster.state.pods.values() if pod.bound_to in nodes and is_active(pod)]
     manifests = cluster.manifests_at({pod.manifest for pod in pods})
     return [(pod, manifests[pod.manifest]) for pod in sorted(pods, key=lambda pod: pod.key)]
 
@@ -199,10 +200,6 @@ def made_again(
 
 def _controller(metadata: Mapping[str, Any]) -> Mapping[str, Any] | None:
     return next((each for each in metadata.get("ownerReferences") or () if each.get("controller")), None)
-
-
-def _is_active(pod: Pod) -> bool:
-    return not pod.terminal and pod.deletion is None
 
 
 def _covers(budget: DisruptionBudget, pod: Pod) -> bool:

@@ -20,33 +20,23 @@ from ganger.domain.kube.times import LATEST
 from ganger.domain.log.envelope import Envelope, decode_line
 from ganger.domain.log.events import (
     Added,
-    Advised,
     BindingCompleted,
     BindingFailed,
-    ClaimReserved,
-    ClusterObserved,
+    ClaimChange,
     Deleted,
-    DevicesAllocated,
-    DevicesDeallocated,
     Event,
     GroupAttempted,
-    KindListed,
-    NotUnderstood,
-    NotWatched,
-    ObjectGone,
     ObjectObserved,
+    ObservedPayload,
     PodAdded,
     PodAssumed,
     PodBound,
     PodDeleted,
     PodEvicted,
     PodNominated,
-    PodPlaced,
     PodUpdated,
     SchedulerConfigured,
     Updated,
-    VerdictObserved,
-    VolumeChosen,
     kind_of,
     subjects,
 )
@@ -180,28 +170,11 @@ class _Validation:
                     )
                 if not all(shape.pods for shape in attempt.shapes):
                     raise CorruptLog("shapes: each must have Pods")
-            case (
-                Deleted()
-                | PodDeleted()
-                | PodBound()
-                | PodAssumed()
-                | VolumeChosen()
-                | DevicesAllocated()
-                | ClaimReserved()
-                | DevicesDeallocated()
-                | PodNominated()
-                | PodEvicted()
-                | BindingFailed()
-                | SchedulerConfigured()
-                | ClusterObserved()
-                | PodPlaced()
-                | VerdictObserved()
-                | Advised()
-                | NotUnderstood()
-                | NotWatched()
-                | KindListed()
-                | ObjectGone()
-            ):
+            case Deleted() | PodDeleted() | SchedulerConfigured():
+                pass
+            case PodBound() | PodAssumed() | PodNominated() | PodEvicted() | BindingFailed():
+                pass
+            case other if isinstance(other, ClaimChange | ObservedPayload):
                 pass
             case unknown:
                 assert_never(unknown)
@@ -244,35 +217,15 @@ def _naming(stored: StoredEvent) -> Iterator[None]:
 def _attempt_before(event: Event, envelope: Envelope) -> int | None:
     """The position of the attempt that explains `event`; None for most events."""
     match event.payload:
-        case (
-            BindingCompleted() | VolumeChosen() | DevicesAllocated() | ClaimReserved() | DevicesDeallocated()
-        ):
+        case BindingCompleted() | PodNominated() | PodEvicted() | BindingFailed() | SchedulerConfigured():
             return None
         case PodBound() | PodAssumed():
             return envelope.batch
         case GroupAttempted(same_as=earlier):
             return earlier
-        case (
-            Added()
-            | Updated()
-            | Deleted()
-            | PodAdded()
-            | PodUpdated()
-            | PodDeleted()
-            | PodNominated()
-            | PodEvicted()
-            | BindingFailed()
-            | SchedulerConfigured()
-            | ClusterObserved()
-            | PodPlaced()
-            | VerdictObserved()
-            | Advised()
-            | NotUnderstood()
-            | NotWatched()
-            | KindListed()
-            | ObjectObserved()
-            | ObjectGone()
-        ):
+        case Added() | Updated() | Deleted() | PodAdded() | PodUpdated() | PodDeleted():
+            return None
+        case other if isinstance(other, ClaimChange | ObservedPayload):
             return None
         case unknown:
             assert_never(unknown)

@@ -11,22 +11,14 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import (
     AGREES,
     Added,
-    Advised,
     BindingFailed,
-    ClaimReserved,
-    ClusterObserved,
+    ClaimChange,
     Deleted,
-    DevicesAllocated,
-    DevicesDeallocated,
     Event,
     GroupAttempted,
-    KindListed,
     NodeAdded,
     NodeDeleted,
-    NotUnderstood,
-    NotWatched,
-    ObjectGone,
-    ObjectObserved,
+    ObservedPayload,
     PodAdded,
     PodAssumed,
     PodBound,
@@ -36,12 +28,9 @@ from ganger.domain.log.events import (
     PodGroupDeleted,
     PodGroupUpdated,
     PodNominated,
-    PodPlaced,
     PodUpdated,
     SchedulerConfigured,
     Updated,
-    VerdictObserved,
-    VolumeChosen,
 )
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
@@ -186,28 +175,11 @@ class OutcomeTracker:
                     self._evicted.setdefault(entity, []).append(
                         Victim(pod=evicted.pod, preemptor=evicted.preemptor, time=rfc3339_micro(event.at))
                     )
-                case (
-                    Added()
-                    | Updated()
-                    | PodAssumed()
-                    | VolumeChosen()
-                    | DevicesAllocated()
-                    | ClaimReserved()
-                    | DevicesDeallocated()
-                    | Deleted()
-                    | SchedulerConfigured()
-                    | GroupAttempted()
-                    | PodNominated()
-                    | ClusterObserved()
-                    | PodPlaced()
-                    | VerdictObserved()
-                    | Advised()
-                    | NotUnderstood()
-                    | NotWatched()
-                    | KindListed()
-                    | ObjectObserved()
-                    | ObjectGone()
-                ):
+                case Added() | Updated() | Deleted() | SchedulerConfigured():
+                    pass
+                case GroupAttempted() | PodAssumed() | PodNominated():
+                    pass
+                case other if isinstance(other, ClaimChange | ObservedPayload):
                     pass
 
     def _follow_orphan(self, pod: Pod | None, key: str, entity: str, at: int) -> None:

@@ -110,30 +110,10 @@ def _ask(batch: Batch, state: State, payload: Payload) -> bool:
                 return False
             batch.payloads.append(payload)
             return True
-        case (
-            ev.GroupAttempted()
-            | ev.PodBound()
-            | ev.PodNominated()
-            | ev.PodEvicted()
-            | ev.PodAssumed()
-            | ev.VolumeChosen()
-            | ev.DevicesAllocated()
-            | ev.ClaimReserved()
-            | ev.DevicesDeallocated()
-        ):
+        case ev.GroupAttempted() | ev.PodBound() | ev.PodNominated() | ev.PodEvicted() | ev.PodAssumed():
             return False  # a decision of another scheduler
-        case (
-            ev.PodPlaced()
-            | ev.VerdictObserved()
-            | ev.ClusterObserved()
-            | ev.Advised()
-            | ev.NotUnderstood()
-            | ev.NotWatched()
-            | ev.KindListed()
-            | ev.ObjectObserved()
-            | ev.ObjectGone()
-        ):
-            return False  # observed in another cluster, not requested
+        case other if isinstance(other, ev.ClaimChange | ev.ObservedPayload):
+            return False  # decided or observed in another cluster, not requested
         case unknown:
             assert_never(unknown)
 

@@ -137,21 +137,20 @@ def selector_faults(path: str, selector: LabelSelector | None) -> list[FieldErro
     return found
 
 
-def _requirement_faults(path: str, requirement: LabelSelectorRequirement) -> list[FieldError]:
-    operator, values = requirement.operator or "", requirement.values or []
-    found: list[FieldError] = []
+def operator_faults(path: str, operator: str, values: list[str]) -> list[FieldError]:
+    """The errors in the operator of a requirement, for those that label and node selectors both have."""
     if operator in ("In", "NotIn"):
-        if not values:
-            found.append(
-                faults.required(f"{path}.values", "must be specified when `operator` is 'In' or 'NotIn'")
-            )
-    elif operator in ("Exists", "DoesNotExist"):
-        if values:
-            text = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"
-            found.append(faults.forbidden(f"{path}.values", text))
-    else:
-        found.append(faults.invalid(f"{path}.operator", operator, "not a valid selector operator"))
-    key = requirement.key or ""
+        text = "must be specified when `operator` is 'In' or 'NotIn'"
+        return [] if values else [faults.required(f"{path}.values", text)]
+    if operator in ("Exists", "DoesNotExist"):
+        text = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"
+        return [faults.forbidden(f"{path}.values", text)] if values else []
+    return [faults.invalid(f"{path}.operator", operator, "not a valid selector operator")]
+
+
+def _requirement_faults(path: str, requirement: LabelSelectorRequirement) -> list[FieldError]:
+    key, values = requirement.key or "", requirement.values or []
+    found = operator_faults(path, requirement.operator or "", values)
     found += [faults.invalid(f"{path}.key", key, text) for text in names.qualified(key)]
     for index, value in enumerate(values):
         found += [faults.invalid(f"{path}.values[{index}]", value, text) for text in names.label_value(value)]

@@ -108,7 +108,7 @@ def int64(number: int) -> int:
     return number
 
 
-def uint64(number: int) -> UInt:
+def uint64(number: float) -> UInt:
     if not 0 <= number < 2**64:
         raise SelectorRuntimeError("unsigned integer overflow")
     return UInt(number)

@@ -14,6 +14,7 @@ from ganger.domain.devices.cel.values import (
     UInt,
     Value,
     type_name,
+    uint64,
 )
 
 _BOOLS = dict.fromkeys("1 t T true TRUE True".split(), True) | dict.fromkeys(
@@ -86,12 +87,6 @@ def _truncate(number: float) -> int:
     return int(number)
 
 
-def _unsigned(number: float) -> UInt:
-    if not 0 <= number < 2**64:
-        raise SelectorRuntimeError("unsigned integer overflow")
-    return UInt(number)
-
-
 SIGNATURES: Signatures = {
     "dyn A -> dyn": lambda value: value,
     "type A -> type:A": lambda value: TypeValue(type_name(value)),
@@ -100,7 +95,7 @@ SIGNATURES: Signatures = {
     "int int -> int": int,
     "int uint|double -> int": _truncate,
     "int string -> int": _parse_int,
-    "uint int|uint|double -> uint": _unsigned,
+    "uint int|uint|double -> uint": uint64,
     "uint string -> uint": _parse_uint,
     "double int|uint|double -> double": float,
     "double string -> double": _parse_double,
