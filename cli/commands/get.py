@@ -8,8 +8,8 @@ import click
 from ganger.cli import options
 from ganger.cli.console import note, one_line, print_table
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.choose import open_objects
-from ganger.cli.source.objects import Objects, Shown, labels_of
+from ganger.cli.source.choose import Objects, open_objects
+from ganger.cli.source.objects import Shown, labels_of
 from ganger.cli.targets import NamedObject, parse_targets
 from ganger.domain.admission.label_selectors import LabelSelector, selects
 from ganger.domain.kube.kinds import Kind, readable_kind_named

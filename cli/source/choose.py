@@ -8,15 +8,17 @@ from ganger.cli.moments import moment_of
 from ganger.cli.settings import Settings
 
 if TYPE_CHECKING:
+    from ganger.cli.source.local import LocalObjects
     from ganger.cli.source.local_questions import LocalQuestions
-    from ganger.cli.source.objects import Objects
+    from ganger.cli.source.remote import RemoteObjects
     from ganger.cli.source.remote_questions import RemoteQuestions
 
+Objects: TypeAlias = "LocalObjects | RemoteObjects"
 Questions: TypeAlias = "LocalQuestions | RemoteQuestions"
 
 
 @contextmanager
-def open_objects(settings: Settings, *, server: str | None, at: str | None = None) -> "Iterator[Objects]":
+def open_objects(settings: Settings, *, server: str | None, at: str | None = None) -> Iterator[Objects]:
     """The objects of a cluster, now or as of `at`.
 
     Raises StoreMissing if there is no store, and a usage error if `at` is not a moment.

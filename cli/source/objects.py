@@ -1,22 +1,14 @@
 """What commands get of objects, from the store or from a server."""
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import Any
 
 import msgspec
 
 from ganger.domain.kube.kinds import Kind
 
-if TYPE_CHECKING:
-    from ganger.cli.source.local import LocalObjects
-    from ganger.cli.source.remote import RemoteObjects
-
 Shown = dict[str, Any]
 """An object as Kubernetes shows it."""
-
-
-Objects: TypeAlias = "LocalObjects | RemoteObjects"
-"""Reads objects, now or as of a moment."""
 
 
 class RequestResult(msgspec.Struct, frozen=True):
