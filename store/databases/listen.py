@@ -38,13 +38,14 @@ class Listener:
 
     def wait(self, woken: socket.socket) -> Positions:
         readable([self._connection.fileno(), woken], self._due - time.monotonic())
-        grown = [_read(notice.payload) for notice in self._connection.notifies(timeout=0)]
+        heads: list[tuple[str, int]] = []
         if time.monotonic() >= self._due:
             self._due = time.monotonic() + CHECK_S
-            grown += self._connection.execute(HEADS).fetchall()
+            heads = self._connection.execute(HEADS).fetchall()
             self._connection.execute(_END_STALLED, [STALLED_S])
             self._connection.execute(_LISTEN)  # as `pg_stat_activity` is to show it
-        return grown
+        # Last: psycopg keeps a notice that comes during a statement, and the socket then shows nothing of it.
+        return [_read(notice.payload) for notice in self._connection.notifies(timeout=0)] + heads
 
     def close(self) -> None:
         self._connection.close()

@@ -1,13 +1,16 @@
 """Subscribers are told of every stream that grows, whichever process appends, also after lost connections."""
 
+import socket
 import threading
 import time
 from collections.abc import Callable, Iterator
+from contextlib import closing
 
 import psycopg
 import pytest
 from sqlalchemy import make_url
 
+from ganger.store.databases import listen
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
 from support.commands.forking import Forked
@@ -165,3 +168,12 @@ def test_listening_costs_little(heard: Heard) -> None:
     before = time.process_time()
     assert not heard.wait(1, 0.5)
     assert time.process_time() - before < 0.25
+
+
+def test_a_notice_that_comes_during_a_check_is_not_left_until_the_next(
+    postgres_store: Store, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    notify = f"SELECT pg_notify('{listen.CHANNEL}', '{listen.notice('late', 7)}'), %s"
+    monkeypatch.setattr(listen, "_END_STALLED", notify)
+    with closing(postgres_store.backend.listen()) as listener, socket.socket() as never_woken:
+        assert listener.wait(never_woken) == [("late", 7)]
