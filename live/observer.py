@@ -78,7 +78,7 @@ from ganger.live.other_kinds import other_kind
 from ganger.live.read_kinds.event_slots import is_kept
 from ganger.live.read_kinds.keeping import owner_among
 from ganger.live.read_kinds.observing import ReadObserver
-from ganger.live.reporters.kubelet import PULLING
+from ganger.live.reporters.kubelet import PULLING, STARTED
 from ganger.live.resized_pods import with_counted_requests
 from ganger.live.verdicts import Verdict, is_news, verdicts_of_group, verdicts_of_pod
 from ganger.live.versions.extra_resources import with_extra_resources
@@ -367,10 +367,13 @@ class Observer:
         return key
 
     def _holds_pod(self, event: KeptEvent) -> bool:
-        """Whether `event` tells of a pull that a Pod may still wait for."""
-        if event.reason != PULLING or event.metadata.namespace not in (None, event.about.namespace):
+        """Whether `event` tells of a pull or a postStart hook that a Pod may still wait for."""
+        about = event.about
+        is_hook = event.reason == STARTED and self._only_read.hooked.get(about.key) is not None
+        is_own = event.metadata.namespace in (None, about.namespace)
+        if not (is_own and (is_hook or event.reason == PULLING)):
             return False
-        pod = self._known.get((event.about.kind, event.about.key))
+        pod = self._known.get((about.kind, about.key))
         return pod is not None and pod.phase == "Pending"
 
     def _said_of(self, about: Reference, verdict: Verdict, at: int) -> Iterator[Payload]:

@@ -19,7 +19,7 @@ PAGE: Final = 500
 BEGINNINGS: Final = 3
 """How often a list is begun before it is given up."""
 
-_ROUTINE: Final = "Created Killing Scheduled Started SuccessfulCreate SuccessfulDelete".split()
+_ROUTINE: Final = "Created Killing Scheduled SuccessfulCreate SuccessfulDelete".split()
 """The reasons of most Events. None of them is kept, so the server need not send them."""
 
 
@@ -56,11 +56,14 @@ class Collection(NamedTuple):
         inside = "" if self.namespace is None else f"/namespaces/{self.namespace}"
         return f"{root}{inside}/{self.kind.plural}"
 
-    @property
-    def selector(self) -> dict[str, str]:
-        """The part of a query that leaves out objects of no use."""
+    def selector(self, *, watch: bool = False) -> dict[str, str]:
+        """The part of a query that leaves out objects of no use.
+
+        The Event `Started` tells of a postStart hook. That is not worth a watch of every start.
+        """
+        unwanted = (*_ROUTINE, "Started") if watch else _ROUTINE
         is_event = self.kind.resource == EVENT.resource
-        return {"fieldSelector": ",".join(f"reason!={each}" for each in _ROUTINE)} if is_event else {}
+        return {"fieldSelector": ",".join(f"reason!={each}" for each in unwanted)} if is_event else {}
 
 
 class Page(NamedTuple):
@@ -86,7 +89,7 @@ class Listed(NamedTuple):
 def page_of(client: ApiClient, collection: Collection, rest: str = "") -> Page:
     """The first page, or the one that `rest` gets. Raises as `ApiClient.get`."""
     path = collection.path
-    query: dict[str, str | int] = {"limit": PAGE, **collection.selector}
+    query: dict[str, str | int] = {"limit": PAGE, **collection.selector()}
     answer = client.get(path, {**query, "continue": rest} if rest else query)
     page = client.decoded(answer.body, _List, path)
     return Page(page.items or [], answer.at, page.metadata.continue_, page.metadata.resource_version)

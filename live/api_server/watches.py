@@ -110,5 +110,5 @@ def _events(
         seen = Observation(line.type, kind.group, kind.name, line.object, version=kind.version)
         return WatchEvent(version, seen, len(text))
 
-    query = {"watch": 1, "allowWatchBookmarks": "true", **collection.selector, **query}
+    query = {"watch": 1, "allowWatchBookmarks": "true", **collection.selector(watch=True), **query}
     return map(event_in, client.stream(path, query, in_bursts=in_bursts, patience_s=patience_s))

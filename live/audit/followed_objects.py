@@ -29,6 +29,7 @@ from ganger.live.observed_manifests import read_as
 from ganger.live.observer import UNREADABLE, Observation
 from ganger.live.read_kinds.event_slots import SUCCESSES, is_kept
 from ganger.live.read_kinds.registry import READ_KINDS
+from ganger.live.reporters.kubelet import STARTED
 
 FOREIGN_GANGS: Final = {
     (api_group, f"{kind.lower()}s"): kind for adapter in ADAPTERS for api_group, kind in adapter.kinds
@@ -170,7 +171,7 @@ class FollowedObjects:
                 event = read_as(seen.object, KeptEvent) if seen.kind == EVENT.name else None
                 if event is not None and not is_kept(event):
                     self._known.pop(where, None)  # no request shows when an Event expires
-                    if event.reason not in SUCCESSES:
+                    if event.reason not in SUCCESSES and event.reason != STARTED:
                         continue
                 yield where, seen
         except UNREADABLE:

@@ -15,6 +15,7 @@ from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.event_slots import EventSlots
 from ganger.live.read_kinds.keeping import bounded, picked
 from ganger.live.read_kinds.pod_status import POD_STATUS, trouble_in
+from ganger.live.reporters.kubelet import HOOK
 
 MOST_OWNERS: Final = 8
 """Owners can be in a cycle."""
@@ -36,6 +37,8 @@ class ReadObserver:
         """By the name of a declaration, and key."""
         self._owners = journal.open("owners", str, str)
         """`Job/train`, by the subject of an object that it owns."""
+        self.hooked = journal.open("hooked", str, str)
+        """The uids of the Pods that wait for a container with a postStart hook, by key."""
         self.events = EventSlots(journal, self._subjects_of)
 
     def keys_of(self, api_group: str, kind: str) -> Iterator[str]:
@@ -75,11 +78,15 @@ class ReadObserver:
         if not self._is_told(POD_STATUS, key, metadata.uid, body):
             check_read_object(POD_STATUS.name, key, body)
             yield from self._tell(POD_STATUS, key, metadata.uid, body, self._of_pod(key))
+            if HOOK.encode() in body:
+                self.hooked[key] = metadata.uid
 
     def drop(self, declared: ReadKind, key: str) -> Iterator[ObjectGone]:
         """An object is gone, if it was there."""
         if (told := self._told.pop((declared.name, key))) is not None:
             self._owners.pop(f"{declared.kind.name}/{key}")
+            if declared is POD_STATUS:
+                self.hooked.pop(key)
             yield ObjectGone(key=key, kind=declared.name, uid=told.uid)
 
     def drop_pod(self, key: str) -> Iterator[ObjectGone]:

@@ -10,14 +10,14 @@ from ganger.domain.state.state import State
 from ganger.live.kept_objects import KeptPod, Source
 from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
 from ganger.live.read_kinds.keeping import as_json, only
-from ganger.live.reporters.kubelet import START_ERROR
+from ganger.live.reporters.kubelet import HOOK, START_ERROR
 
 _STATE: Final = fields(
     running=fields("startedAt"),
     terminated=fields("exitCode finishedAt reason signal startedAt", message=Value.TEXT),
     waiting=fields("reason", message=Value.TEXT),
 )
-_CONTAINER: Final = fields("restartCount started", "image name", lastState=_STATE, state=_STATE)
+_CONTAINER: Final = fields(f"{HOOK} restartCount started", "image name", lastState=_STATE, state=_STATE)
 _STATUS: Final = fields(
     "phase reason",
     conditions=CONDITIONS,
@@ -36,14 +36,19 @@ class _WithStatus(msgspec.Struct, gc=False):
     status: dict[str, Any]
 
 
+class _WithSpec(msgspec.Struct, gc=False):
+    spec: dict[str, Any]
+
+
 _decode: Final = msgspec.json.Decoder(_WithStatus).decode
+_decode_spec: Final = msgspec.json.Decoder(_WithSpec).decode
 
 
 def trouble_of(state: State, pod: Pod) -> dict[str, Any] | None:
     """The `status` of a bound Pod that has failed, or that something keeps from running; else None.
 
     Plain pulling and creating is no trouble. An init container that runs is, and so is a restart: whether a
-    container has recovered depends on the time of the question.
+    container has recovered depends on the time of the question. So is a postStart hook that is still to end.
     """
     found = state.read_objects.get(POD_STATUS.name, {}).get(pod.key)
     return None if found is None or found.uid != pod.uid else found.manifest["status"]
@@ -60,6 +65,8 @@ def trouble_in(pod: KeptPod, source: Source) -> dict[str, Any] | None:
     if phase != "Failed" and b'ontainerStatuses"' not in text:
         return None
     status = _decode(text).status
+    if phase == "Pending" and b'"postStart"' in text:
+        _mark_hooks(status, _decode_spec(text).spec)
     if phase != "Failed" and not _is_held(pod, status):
         return None
     if phase == "Running":
@@ -67,6 +74,15 @@ def trouble_in(pod: KeptPod, source: Source) -> dict[str, Any] | None:
     kept: dict[str, Any] = only(status, _STATUS)
     _drop_output(kept)
     return kept
+
+
+def _mark_hooks(status: dict[str, Any], spec: dict[str, Any]) -> None:
+    """A log keeps no hook of a spec, so the status of a waiting container says that it has one."""
+    containers = (*(spec.get("initContainers") or ()), *(spec.get("containers") or ()))
+    hooked = [each.get("name") for each in containers if "postStart" in (each.get("lifecycle") or ())]
+    for each in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
+        if each.get("name") in hooked and "waiting" in (each.get("state") or ()):
+            each[HOOK] = True
 
 
 def _drop_output(part: Any, field: str = "") -> None:
@@ -88,12 +104,13 @@ def _is_held(pod: KeptPod, status: dict[str, Any]) -> bool:
         state = container.get("state") or {}
         if ((state.get("waiting") or {}).get("reason") or "") not in _UNDER_WAY:
             return True
-        if (state.get("terminated") or {}).get("exitCode"):
+        if (state.get("terminated") or {}).get("exitCode") or HOOK in container:
             return True
     if pod.status.phase == "Running":
         return any(
             "waiting" in (each.get("state") or {}) or (each.get("lastState") or {}).get("terminated")
-            for each in status.get("containerStatuses") or ()
+            for each in (*(status.get("containerStatuses") or ()), *first)
+            if each not in first or each.get("name") in sidecars
         )
     return any(
         (each.get("state") or {}).get("running") is not None

@@ -37,6 +37,9 @@ SANDBOX_FAILURES: Final = frozenset(
 
 PULLING: Final = "Pulling"
 PULLED: Final = "Pulled"
+STARTED: Final = "Started"
+HOOK: Final = "hasPostStart"
+"""Not the kubelet's: a log adds this field to the status of a container."""
 
 _LONG_RUN_US: Final = 600 * SECOND
 """After a run of this length, the kubelet also forgets the earlier crashes of a container."""
@@ -46,6 +49,7 @@ _ON_ITS_WAY: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 _BACK_OFF: Final = "CrashLoopBackOff"
 _NOT_STARTED: Final = frozenset({START_ERROR, "ContainerCannotRun"})
 _PAST_SETUP: Final = frozenset({PULLING, PULLED})
+_FAILED_STEPS: Final = frozenset({"Failed", "InspectFailed", NEVER_PULL})
 _REJECTIONS: Final = re.compile(
     r"OutOf.+|.*Affinity(Error)?|UnexpectedAdmissionError|SMTAlignmentError|NodePorts"
 )
@@ -119,6 +123,7 @@ class ContainerReport(NamedTuple):
     began: int
     has_passed_probe: bool
     has_ended: bool
+    has_hook: bool
 
     def works(self, now: int) -> bool:
         """Whether it runs or has succeeded.
@@ -175,6 +180,7 @@ def containers_in(status: Mapping[str, Any]) -> Iterator[ContainerReport]:
                 began=_time((state.get("running") or {}).get("startedAt")),
                 has_passed_probe=bool(each.get("started")),
                 has_ended=ended is not None,
+                has_hook=HOOK in each,
             )
 
 
@@ -255,6 +261,13 @@ def setup_failure(events: Sequence[Quoted]) -> Quoted | None:
         if event.reason in MOUNT_FAILURES and not (event.last <= attached and _is_before_mount(event)):
             current.append(event)
     return min(current, key=_is_timeout, default=None)
+
+
+def open_warning(events: Sequence[Quoted]) -> Quoted | None:
+    """The last warning before the start, unless the kubelet got past it. `events` are newest first."""
+    passed = max((each.last for each in events if each.reason in (PULLED, STARTED)), default=0)
+    failed = (each for each in events if each.reason in _FAILED_STEPS and each.last >= passed)
+    return setup_failure(events) or next(failed, None)
 
 
 def _is_timeout(event: Quoted) -> bool:
@@ -338,6 +351,15 @@ def pull_under_way(events: Sequence[Quoted]) -> Quoted | None:
     """The Event of a pull that has not ended. `events` are newest first."""
     steps = [each for each in events if each.reason in _PAST_SETUP]
     return steps[0] if steps and steps[0].reason == PULLING else None
+
+
+def last_start(events: Sequence[Quoted]) -> Quoted | None:
+    """The Event of the start of a container, unless the kubelet has gone on to the next one.
+
+    The kubelet writes it before it runs a postStart hook, and no status until the hook has ended.
+    """
+    pulled = max((each.last for each in events if each.reason in _PAST_SETUP), default=0)
+    return next((each for each in events if each.reason == STARTED and each.last >= pulled), None)
 
 
 def failed_startup_probe(events: Sequence[Quoted]) -> Quoted | None:

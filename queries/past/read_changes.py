@@ -18,6 +18,7 @@ from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.events import KUBE_EVENT
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.live.read_kinds.pod_status import POD_STATUS
+from ganger.live.reporters.kubelet import HOOK
 from ganger.queries.past.admissions import AdmissionTeller
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
@@ -127,3 +128,7 @@ def _troubles(status: Mapping[str, Any]) -> Iterator[str]:
                 yield f"{name} ended with exit code {code}"
             elif "running" in state and what != "container" and status.get("phase") == "Pending":
                 yield f"{name} runs"
+            elif HOOK in container:
+                yield f"{name} waits, and has a postStart hook"
+            elif "running" in state and container.get("restartCount"):
+                yield f"{name} runs again"

@@ -13,10 +13,8 @@ from ganger.domain.state.objects import Pod
 from ganger.live.creation.as_created import as_created
 from ganger.live.creation.missing_pods import creation_of
 from ganger.live.jobs.reader import is_active
-from ganger.live.read_kinds.pod_status import trouble_of
-from ganger.live.reporters.kubelet import containers_in
 from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.started import runs
+from ganger.queries.why.checks.started import failing_containers, runs
 from ganger.queries.why.trial.admitted_gangs import why_not_planned
 
 
@@ -65,7 +63,6 @@ def waits_since(case: Case, headline: Finding) -> int | None:
 
 def _stopped_at(case: Case, pod: Pod) -> int:
     """A Pod that has crashed may have run for long before. Its wait begins at the restart."""
-    status = trouble_of(case.state, pod) if pod.phase == "Running" else None
-    held = (each for each in containers_in(status or {}) if not (each.is_init or each.works(case.now)))
+    held = failing_containers(case, pod) if pod.phase == "Running" else []
     restarts = (each.began or ((last := each.failure or each.before) and last.began) for each in held)
     return min(filter(None, restarts), default=pod.created_us)

@@ -10,10 +10,11 @@ from typing import Final
 
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.shown import JobCounts
+from ganger.domain.kube.resources import is_sidecar
 from ganger.domain.state.objects import Group, Pod
 from ganger.live.jobs.reader import Progress
 from ganger.live.read_kinds.pod_status import trouble_of
-from ganger.live.reporters.kubelet import containers_in
+from ganger.live.reporters.kubelet import ContainerReport, containers_in
 from ganger.queries.why.case.case import Case
 
 _OF_SOME_PODS: Final = (Stage.CREATION, Stage.SCHEDULING)
@@ -53,11 +54,23 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
 
 
 def runs(case: Case, pod: Pod) -> bool:
-    """Whether the main containers of `pod` run. The phase is proof unless their statuses say otherwise."""
-    if pod.phase != "Running":
-        return False
-    status = trouble_of(case.state, pod)
-    return status is None or all(each.is_init or each.works(case.now) for each in containers_in(status))
+    """Whether the containers of `pod` run. The phase is proof unless their statuses say otherwise."""
+    return pod.phase == "Running" and not failing_containers(case, pod)
+
+
+def failing_containers(case: Case, pod: Pod) -> list[ContainerReport]:
+    """Those of a running Pod that do not work. Sidecars count until the main containers have ended."""
+    if (status := trouble_of(case.state, pod)) is None:
+        return []
+    containers = list(containers_in(status))
+    goes_on = any(not (each.is_init or each.has_ended) for each in containers)
+    failing = (each for each in containers if not each.works(case.now))
+    return [each for each in failing if not each.is_init or (goes_on and is_sidecar_of(case, pod, each))]
+
+
+def is_sidecar_of(case: Case, pod: Pod, container: ContainerReport) -> bool:
+    first = case.manifests_at([pod.manifest])[pod.manifest]["spec"].get("initContainers") or ()
+    return any(is_sidecar(each) for each in first if each.get("name") == container.name)
 
 
 def enough_run(case: Case) -> bool:

@@ -1,5 +1,6 @@
 """A job has succeeded or failed, a part of it has failed, or its deadline is over."""
 
+import re
 from collections.abc import Iterator
 
 from ganger.domain.findings.commands import kubectl, kubectl_on
@@ -8,6 +9,8 @@ from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import so_many
 from ganger.live.jobs.reader import JobFacts, JobPart
+from ganger.live.read_kinds.events import KUBE_EVENT
+from ganger.live.reporters import kubelet
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.controller.parts import going_parts, top_facts
@@ -42,14 +45,14 @@ class EndedCheck(Check):
                 elif part.facts.resume:
                     yield _aborted(part, part.facts, said)
                 elif said.reason == "DeadlineExceeded":
-                    yield _past_deadline(part, part.facts, said)
+                    yield _past_deadline(case, part, part.facts, said)
                 else:
                     yield _failed(case, part, said)
                 return
         if len(job.bound) < (job.needed or 0):
             for part, facts in going_parts(case):
                 if facts.deadline is not None and facts.deadline <= case.now:
-                    yield _past_deadline(part, facts, None)
+                    yield _past_deadline(case, part, facts, None)
                     return
 
 
@@ -116,20 +119,48 @@ def _failed(case: Case, part: JobPart, said: Quoted) -> Finding:
     )
 
 
-def _past_deadline(part: JobPart, facts: JobFacts, said: Quoted | None) -> Finding:
+def _past_deadline(case: Case, part: JobPart, facts: JobFacts, said: Quoted | None) -> Finding:
     when = "" if facts.deadline is None else f" at {rfc3339(facts.deadline)}"
+    detail: Phrase = ("the time for which its Pods wait counts, too",)
+    remedy = "submit it again with a larger activeDeadlineSeconds"
+    if said and (gone := _last_warning_of_deleted_pod(case, part)):
+        pod, said = gone
+        detail = (pod, " is deleted, and the last word about it was a warning")
+        remedy = "remove the cause of that warning, and submit it again"
     return Finding(
         code="controller.deadlineExceeded",
         status=Effect.BLOCKS,
         summary=("it has failed, since its deadline is over" if said else "its deadline is over",),
         clauses=(
             ("activeDeadlineSeconds of ", part.ref, f" ran out{when}"),
-            ("the time for which its Pods wait counts, too",),
+            detail,
         ),
         said=said,
-        remedies=(Remedy(kind="resubmit", phrase=("submit it again with a larger activeDeadlineSeconds",)),),
+        remedies=(Remedy(kind="resubmit", phrase=(remedy,)),),
         results_from=(Stage.STARTUP,) if said else (),
     )
+
+
+def _last_warning_of_deleted_pod(case: Case, part: JobPart) -> tuple[Ref, Quoted] | None:
+    """The Job controller deletes the Pods at the deadline. Only names tie their Events to the Job."""
+    manifest = part.manifest or {}
+    created = manifest.get("metadata", {}).get("creationTimestamp")
+    if case.job.pods or not created:
+        return None
+    index = r"\d+-" if manifest.get("spec", {}).get("completionMode") == "Indexed" else ""
+    own = re.compile(rf"{re.escape(part.ref.name)}-{index}[a-z0-9]{{5}}")
+    for about in (each["about"] for each in case.objects(KUBE_EVENT)):
+        pod = Ref(about["kind"], part.ref.namespace, about["name"])
+        if (
+            pod.kind != "Pod"
+            or not own.fullmatch(pod.name)
+            or f"{pod.namespace}/{pod.name}" in case.state.pods
+        ):
+            continue
+        said = kubelet.open_warning(case.said(about["uid"]))
+        if said and rfc3339(said.since) >= str(created):
+            return pod, said
+    return None
 
 
 def _when(said: Quoted) -> str:

@@ -7,6 +7,7 @@ from ganger.domain.findings.finding import Effect
 from ganger.live.reporters import kubelet
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.pod_faults import PodFault, advice
+from ganger.queries.why.checks.started import is_sidecar_of
 from ganger.queries.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
 
 _RESTARTED: Final = "it was restarted, and has not yet outlasted its last run"
@@ -21,7 +22,10 @@ class CrashAtStart(StartupCheck):
         container = next((each for each in stuck.containers if _is_crashing(case, stuck, each)), None)
         if container is None or (ended := container.failure or container.before) is None:
             return None
-        name = container_named(container)
+        is_init = container.is_init and not is_sidecar_of(case, stuck.pod, container)
+        name = (
+            f"sidecar {container.name}" if container.is_init and not is_init else container_named(container)
+        )
         logs = kubectl("logs", stuck.pod.name, "-c", container.name, namespace=stuck.pod.namespace)
         said = stuck.quote(container.waits or ended.reason, ended.message or container.message)
         if ended.reason == kubelet.OOM_KILLED:
@@ -35,7 +39,6 @@ class CrashAtStart(StartupCheck):
         else:
             why = "ends again and again" if ended.code < 0 else f"ended with exit code {ended.code}"
             remedy = advice("readLogs", f"read the log of {name}, and correct what it reports", logs)
-        is_init = container.is_init and not stuck.is_sidecar(case, container)
         return PodFault(
             self.codes[is_init],
             "failed in an init container" if is_init else "crashed at the start",
@@ -48,9 +51,8 @@ class CrashAtStart(StartupCheck):
 
 
 def _is_crashing(case: Case, stuck: StuckPod, container: kubelet.ContainerReport) -> bool:
-    if container.is_init:
-        is_plain = container.has_crashed and not stuck.is_sidecar(case, container)
-        return is_plain or (container.has_crashed and not container.works(case.now))
+    if container.is_init and not is_sidecar_of(case, stuck.pod, container):
+        return container.has_crashed
     is_suspect = container.has_crashed or (
         container.before is not None and not container.waits and not container.failure
     )

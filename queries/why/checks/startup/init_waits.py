@@ -4,6 +4,7 @@ from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.pod_faults import PodFault, advice
+from ganger.queries.why.checks.started import is_sidecar_of
 from ganger.queries.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
 
 
@@ -12,7 +13,7 @@ class InitContainerRuns(StartupCheck):
 
     def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         running = (each for each in stuck.containers if each.is_init and each.is_running)
-        container = next((each for each in running if not stuck.is_sidecar(case, each)), None)
+        container = next((each for each in running if not is_sidecar_of(case, stuck.pod, each)), None)
         if container is None or stuck.pod.phase != "Pending":
             return None
         name = container_named(container)

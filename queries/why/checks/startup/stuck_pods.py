@@ -6,7 +6,6 @@ from typing import Any, NamedTuple
 
 from ganger.domain.findings.finding import Effect, Finding, Quoted
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.resources import is_sidecar
 from ganger.domain.state.objects import Pod
 from ganger.live.read_kinds.pod_status import trouble_of
 from ganger.live.reporters.kubelet import KUBELET, ContainerReport, containers_in, setup_failure
@@ -45,14 +44,6 @@ class StuckPod(NamedTuple):
         """The warning about its volumes or its sandbox, if no container has come further than that."""
         is_further = any(each.is_running or each.waits or each.failure for each in self.containers)
         return None if is_further or self.pod.phase != "Pending" else setup_failure(case.said(self.pod.uid))
-
-    def is_sidecar(self, case: Case, container: ContainerReport) -> bool:
-        spec = case.manifests_at([self.pod.manifest])[self.pod.manifest]["spec"]
-        return any(
-            is_sidecar(each)
-            for each in spec.get("initContainers") or ()
-            if each.get("name") == container.name
-        )
 
 
 class StartupCheck(Check):

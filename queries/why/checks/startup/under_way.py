@@ -18,12 +18,13 @@ from ganger.queries.why.checks.startup import (
     mount,
     runtime,
 )
-from ganger.queries.why.checks.startup.stuck_pods import StartupCheck, StuckPod
+from ganger.queries.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
 
 _AWAITED: Final = {
     "startup.noWord": "the kubelet",
     "startup.sidecarNotStarted": "a sidecar",
     "startup.pulling": "an image",
+    "startup.inHook": "a postStart hook",
     "startup.creating": "containers to be created",
 }
 _OF_FAULTS: Final = tuple(
@@ -51,8 +52,13 @@ class UnderWay(StartupCheck):
             return _waits("startup.sidecarNotStarted", stuck, why, sidecar.began, said)
         if pull := kubelet.pull_under_way(events):
             return _waits("startup.pulling", stuck, "the kubelet pulls an image", pull.since, pull)
+        hooked = next((each for each in stuck.containers if each.has_hook), None)
+        if hooked and (start := kubelet.last_start(events)):
+            why = f"the postStart hook of {container_named(hooked)} has not ended"
+            return _waits("startup.inHook", stuck, why, start.last, None)
         if pod.started_us is not None or stuck.status:
-            why = "the kubelet creates the containers, pulls their images, or waits for a postStart hook"
+            why = "the kubelet creates the containers, or pulls their images"
+            why += f"; {container_named(hooked)} also has a postStart hook" if hooked else ""
             return _waits("startup.creating", stuck, why, pod.started_us or 0, next(iter(events), None))
         if _lacks_statuses(case, stuck):
             why = "bound; cannot tell whether it runs, since the source has no status from the kubelet"

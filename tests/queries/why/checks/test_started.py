@@ -2,6 +2,7 @@
 
 import gzip
 import json
+from copy import deepcopy
 from pathlib import Path
 
 import pytest
@@ -120,6 +121,70 @@ def test_the_wait_of_a_crashed_container_begins_at_its_restart_and_ends_with_tim
         assert [each.since for each in followed.current()] == [RESTART]
         case.cluster.clock.advance_to(RESTART + 100 * SECOND)
         assert followed.current() == []
+
+
+@pytest.mark.parametrize(
+    ("policy", "main", "this_s", "started"),
+    [
+        ("Always", {"running": {}}, 21, False),
+        ("Always", {"running": {}}, 22, True),
+        ("Always", {"terminated": {"exitCode": 0}}, 21, True),
+        (None, {"running": {}}, 21, True),
+    ],
+)
+def test_a_sidecar_that_crashes_counts_while_the_main_container_runs(policy, main, this_s, started):
+    job = batch_job()
+    member = restarted(job, 12)
+    member["spec"]["initContainers"] = [{"name": "proxy", "image": "proxy", "restartPolicy": policy}]
+    status = member["status"]
+    status["initContainerStatuses"] = [status["containerStatuses"][0] | {"name": "proxy", "started": True}]
+    status["containerStatuses"] = [{"name": "main", "state": main}]
+    with case_of([NODE, job, member], subject(job)) as case:
+        told = why_job(case.cluster, case.ref, now=RESTART + this_s * SECOND)
+    assert told.started is started
+    assert started or "sidecar proxy ended with exit code 1" in told.findings[0].text
+
+
+@pytest.mark.parametrize(
+    ("has_hook", "reasons", "code"),
+    [
+        (True, ["Started"], "startup.inHook"),
+        (True, ["Pulling", "Pulled", "Started"], "startup.inHook"),
+        (True, ["Started", "Pulled"], "startup.creating"),
+        (True, ["Started", "Pulling"], "startup.pulling"),
+        (True, [], "startup.creating"),
+        (False, ["Started"], "startup.creating"),
+    ],
+)
+def test_a_hook_runs_from_the_start_of_its_container(has_hook, reasons, code):
+    items = deepcopy(CASES["pull-hangs"]["items"])
+    pulling = next(each for each in items if each.get("reason") == "Pulling")
+    items.remove(pulling)
+    if has_hook:
+        member = next(each for each in items if each["kind"] == "Pod")
+        member["spec"]["containers"][0]["lifecycle"] = {"postStart": {"sleep": {"seconds": 600}}}
+    for second, reason in enumerate(reasons):
+        time = rfc3339(parse_rfc3339(pulling["lastTimestamp"]) + second * SECOND)
+        metadata = pulling["metadata"] | {"name": f"step{second}", "uid": f"step{second}"}
+        items.append(pulling | {"reason": reason, "metadata": metadata, "lastTimestamp": time})
+    assert codes(answer(items, TRAIN))[0] == (code, "waits")
+
+
+@pytest.mark.parametrize(
+    ("name", "time", "is_quoted"),
+    [
+        ("train-nzdqg", "02:59:37", True),
+        ("train-b-nzdqg", "02:59:37", False),
+        ("train-nzdqg", "02:00:00", False),
+    ],
+)
+def test_the_warning_of_a_pod_outlives_it_at_the_deadline(ganger, name, time, is_quoted):
+    items = deepcopy([each for each in CASES["deadline"]["items"] if each["kind"] != "Pod"])
+    warning = next(each for each in items if each.get("reason") == "FailedMount")
+    warning["involvedObject"]["name"] = name
+    warning["firstTimestamp"] = f"2026-12-26T{time}Z"
+    out = ganger("why", *CASES["deadline"]["ask"], "-f", dump(*items)).out
+    assert ("s3-creds" in out, "larger activeDeadlineSeconds" in out) == (is_quoted, not is_quoted), out
 
 
 def test_a_pod_keeps_its_exit_code_and_says_that_it_does_not_run(ganger):
