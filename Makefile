@@ -3,7 +3,7 @@
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help demo demo-cluster test pytest test-quick lint format bench soak pictures lock clean force
+.PHONY: help demo demo-cluster test pytest test-quick test-nodes lint format bench soak pictures lock clean force
 
 # No setting of one's own shell or pip sends packages, or Python's eyes, elsewhere than to .venv.
 unexport PYTHONHOME PYTHONPATH PYTHONSAFEPATH PIP_CONSTRAINT PIP_PREFIX PIP_ROOT PIP_TARGET
@@ -40,6 +40,11 @@ pytest: .venv/collected
 
 test-quick: .venv/dev ## run the tests that start no process, without lint; ARGS as above
 	$(PYTEST) -m 'not processes' $(ARGS)
+
+# $(origin): only the command line can name a cluster, never a variable that the shell happens to have.
+given = $(if $(findstring command line,$(origin $1)),$2='$($1)')
+test-nodes: .venv/dev ## test with a real kubelet in QEMU; CONTEXT=kind-kind uses that cluster; ONLY=gang
+	@PYTHONPATH=tests $(VENV_PYTHON) -m real_nodes $(ONLY) $(call given,CONTEXT,--context) $(call given,IMAGE,--image)
 
 lint: .venv/dev ## check style, types and imports only
 	$(VENV_PYTHON) -m ruff check .
