@@ -178,7 +178,7 @@ gang-preempts:
   - job: {name: urgent, gang: 2}
     until: ['(Pod terminating Running.*\n){2}', '(Pod unbound .*nominatedNodeName.*\n){2}']
     never: &overbooked '(Pod (bound|terminating) (Pending|Running).*\n(.*\n)*){3}|OutOf'
-    says: [terminat]
+    says: [wait for a preemption, victims have not ended]
   - {until: *both_run, never: *overbooked, says: [has started], exit: 0}
 
 network-plugin-fails:
