@@ -15,6 +15,7 @@ from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.quota.answers import QueueStop
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, QuotaObjects
+from ganger.domain.quota.order import Place, place_of
 from ganger.domain.state.state import State
 from ganger.live.creation.wrong_amounts import wrong_amount
 from ganger.live.jobs.manifests import Section
@@ -183,9 +184,10 @@ def _translated(
     return value, None if is_known else QueueStop("unknownPolicy", kind, key, "apiVersion", version)
 
 
-def _recency(stored: StoredWorkload) -> tuple[bool, int]:
-    """Of the Workloads of one job, the last slice that has not finished speaks for it."""
-    return not stored.workload.finished, stored.workload.created_us if stored.replaces else 0
+def _recency(stored: StoredWorkload) -> tuple[bool, bool, Place]:
+    """Of the Workloads of one job, such as slices or groups, the last one that waits speaks for it."""
+    workload = stored.workload
+    return not workload.finished, workload.reservation is None, place_of(workload)
 
 
 def _shows_share(whole: Section) -> bool:

@@ -23,6 +23,7 @@ from ganger.live.jobs.reader import FieldPath
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.jobs.view import JobPart
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.lookup import queued_workload
 
 LOWER_MINIMUM: Final = "lowerMinimum"
 _SIZES: Final = ("parallelism", "replicas")
@@ -134,9 +135,10 @@ def further_step(case: Case, *, is_template: bool) -> Phrase:
     if reader.in_the_way:
         is_needed = case.job.pending and (is_template or not reader.rolls_out)
         return (f", then delete {reader.in_the_way}",) if is_needed else ()
-    return (
-        (", and submit it again",) if (not reader.rolls_out if is_template else reader.keeps_its_size) else ()
-    )
+    is_fixed = (
+        not reader.rolls_out or queued_workload(case) is not None
+    )  # Kueue's webhook guards the template
+    return (", and submit it again",) if (is_fixed if is_template else reader.keeps_its_size) else ()
 
 
 def _top_of(case: Case) -> JobPart | None:

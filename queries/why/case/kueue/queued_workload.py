@@ -20,7 +20,7 @@ from ganger.live.jobs.reader import JobPart
 from ganger.live.jobs.viewing import view_of
 from ganger.live.memberships import also_called
 from ganger.live.queues.kueue.job_workloads import workload_of
-from ganger.live.queues.kueue.reading import quota_objects
+from ganger.live.queues.kueue.reading import kueue_reading, quota_objects
 from ganger.live.queues.kueue.topology import TopologyRoom
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD, WORKLOAD_PRIORITY_CLASS
 from ganger.queries.lookup.jobs import job_of
@@ -176,6 +176,15 @@ class QueuedWorkload:
         return []
 
     # Other Workloads
+
+    @cached_property
+    def siblings(self) -> list[KueueWorkload]:
+        """The other Workloads of its job that wait: a LeaderWorkerSet has one for each group."""
+        uid = self.top and self.top.uid
+        own = (each.workload for each in kueue_reading(self.case.state).stored.values() if uid in each.owners)
+        return [
+            each for each in own if each.key != self.workload.key and not (each.reservation or each.finished)
+        ]
 
     def holders(self, short: ResourceGrade) -> list[KueueWorkload]:
         """Those in its own queue, and in queues that borrow under the same limit. The largest come first."""

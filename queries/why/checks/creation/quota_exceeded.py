@@ -43,6 +43,7 @@ from ganger.queries.why.checks.creation.template_check import (
 )
 
 _CODE: Final = "creation.quotaExceeded"
+_OBJECTS: Final = ("count/", "services", "secrets", "configmaps")
 _ENDLESS: Final = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "LeaderWorkerSet", "RayCluster")
 
 
@@ -112,7 +113,7 @@ class QuotaExceeded(CreationCheck):
                 for demand in demands
             )
             is_of_pods = any(
-                name == POD_OBJECTS or not name.startswith("count/") for name in each[refusal.name]
+                name == POD_OBJECTS or not name.startswith(_OBJECTS) for name in each[refusal.name]
             )
             demands = [Demand(max(sum(role.number for role in case.job.missing if is_of_pods), 1), each)]
             if (is_larger or to_create(case).unreadable) and _refused(demands, quotas, uses):

@@ -130,7 +130,9 @@ def _resubmitted(
     edits: list[Edit] = []
     if queued.manifest is not None:
         edits += (
-            ChangeObject(KUEUE_WORKLOAD.name, key, partial(_put, ("spec", f), v)) for f, v in spec.items()
+            ChangeObject(KUEUE_WORKLOAD.name, each.key, partial(_put, ("spec", field), value))
+            for each in (queued.workload, *queued.siblings)
+            for field, value in spec.items()
         )
     if top is None or top.declared is None:
         own = Ref.of(f"{KUEUE_WORKLOAD.kind.name}/{key}")
@@ -139,6 +141,8 @@ def _resubmitted(
         return Remedy(
             kind=kind, phrase=phrase, edits=tuple(edits), subjects=(own.subject,), commands=commands
         )
+    if queued.case.job.bound:  # Kueue's webhook refuses the label, and the Pods that run would have to move
+        return Remedy(kind=kind, phrase=(*phrase, ", after you delete it"), subjects=(top.ref.subject,))
     for label, value in labels.items():
         edits.append(
             ChangeObject(top.declared.name, top.ref.key, partial(_put, ("metadata", "labels", label), value))

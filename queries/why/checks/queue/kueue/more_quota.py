@@ -61,7 +61,7 @@ def _raised(queued: QueuedWorkload, queue: ClusterQueue, short: Sequence[Resourc
         limit = tree.limit(queue.node, each.pair)
         borrows = limit.field == "borrowingLimit"
         beyond = tree.borrowed(limit.node, each.pair) - (limit.amount if borrows else 0)
-        lacking[each.pair] = each.request - each.free + max(0, beyond)
+        lacking[each.pair] = _request_of_job(queued, queue, each) - each.free + max(0, beyond)
         if borrows:
             limits[limit.node][each.pair] = lacking[each.pair]
     for node, more in limits.items():
@@ -69,6 +69,21 @@ def _raised(queued: QueuedWorkload, queue: ClusterQueue, short: Sequence[Resourc
             yield changes.raising(queued, node, "borrowingLimit", more)
     if lacking.keys() <= queue.quotas.keys():
         yield changes.raising(queued, queue.node, "nominalQuota", lacking)
+
+
+def _request_of_job(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> int:
+    """With the Workloads of the same job, and with the later pod sets if they can get no other flavor."""
+    resource, own = short.pair.resource, short.request
+    if [pair for pair in queue.quotas if pair.resource == resource] == [short.pair]:
+        own = max(
+            own,
+            sum(
+                each.count * each.requests.get(resource, 0)
+                for each in queued.workload.pod_sets
+                if each.min_count is None
+            ),
+        )
+    return own * (1 + len(queued.siblings))
 
 
 def _policies(
