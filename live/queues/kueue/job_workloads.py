@@ -104,7 +104,8 @@ def _pod_sets(
             continue
         whole = role.template
         if stored is not None and top.declared is not None and top.declared.kind.group == _RAY:
-            own = reduce(getitem, role.path, top.manifest) if role.path else whole  # type: ignore[arg-type]
+            manifest: Any = top.manifest
+            own = reduce(getitem, role.path, manifest) if role.path else whole
             whole = _with_sidecars(own, stored.specs[role.name.lower()])
         template = Section(whole, role.path)
         pods, spec = _asked(top, role, template), template.at("spec").fields
