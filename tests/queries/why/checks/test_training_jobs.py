@@ -14,6 +14,9 @@ TOLD = {
     "pytorch-too-large": (1, "from 5 to 3, and submit it again (tested)", "kubectl patch"),
     "tf-quota": (1, "kubectl annotate tfjob.kubeflow.org train retried-at=", "not tested"),
     "tf-services-refused": (0, "had the warning FailedCreateService", "Would help"),
+    "volcano-quota": (1, "ResourceQuota team to 6 (tested)", "kubectl annotate"),
+    "volcano-taint": (1, "have the taint dedicated=vision", "PodGroupPending"),
+    "workflow-quota": (1, "ResourceQuota team to 2 (tested)", "time alone"),
 }
 """The exit code, words that the answer has, and words that it has not."""
 
