@@ -1,7 +1,7 @@
 """Required topologies in the words of other systems. ganger honours each or refuses the gang.
 
-One that names a node label becomes the topology constraint of the whole gang. Preferred and soft ones are not
-read. Sources: Kueue, topology_types.go and the topology ungater; KAI, the constants of the podgrouper;
+One that names a node label becomes the topology constraint of the whole gang. Soft ones are not read.
+ Sources: Kueue, topology_types.go and the topology ungater; KAI, the constants of the podgrouper;
 Volcano, parseNetworkTopologyFromPod.
 """
 
@@ -9,7 +9,8 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
-from ganger.live.read_kinds.declaration import REQUIRED_TOPOLOGY, SLICE_TOPOLOGY
+from ganger.domain.state.stored_manifests import REQUIRED_TOPOLOGY
+from ganger.live.read_kinds.declaration import SLICE_TOPOLOGY
 
 KAI_PLACEMENT: Final = "kai.scheduler/topology-required-placement"
 _OF_KUEUE: Final = (REQUIRED_TOPOLOGY, SLICE_TOPOLOGY, f"{SLICE_TOPOLOGY}-constraints")

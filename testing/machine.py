@@ -1,7 +1,8 @@
 """A state machine for store, reducer and worker: a cluster is changed in any order.
 
 After every step the log must fold to the running State, from the beginning and from any snapshot. Its batches
-must be complete, its hash chain must be correct, and no entity may wait that could start.
+must be complete, its hash chain must be correct, and no entity may wait that could start. The changes choose
+either policy, and in the end the promises of `gpu` are checked for each of its decisions.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -27,6 +28,7 @@ from ganger.store.verify import verify
 from ganger.testing.actions import Action, perform
 from ganger.testing.manifests import Manifest, key_of
 from ganger.testing.memory_cluster import missed_retries
+from ganger.testing.policy import assert_policy_holds
 from ganger.testing.strategies import CLASSES, any_actions, node_manifests
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
@@ -206,3 +208,5 @@ class ClusterMachine(RuleBasedStateMachine):
 
     def teardown(self) -> None:
         self.settle()
+        self.nobody_sleeps_who_could_start()
+        assert_policy_holds([CURRENT.event(each.type, each.line) for each in self.cluster.log.read()])

@@ -9,9 +9,9 @@ from msgspec import UNSET
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.cycle import Decision, decide
+from ganger.domain.scheduling.cycle import Decision, decide, decide_for, next_due
 from ganger.domain.state.pre_bind import binding_events
-from ganger.domain.state.queue import Entity, Hold, Lane, LastOutcome
+from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_log import MemoryLog
@@ -19,8 +19,6 @@ from ganger.worker.batch import Batch, RequestOutcome
 from ganger.worker.controllers.manager import ControllerManager
 from ganger.worker.kubelet import Kubelet
 from ganger.worker.object_views import as_stored, record_of
-
-OTHERS = Hold(Lane.GATED, "test", "only one entity is to be tried")
 
 
 class MemoryCluster(MemoryLog):
@@ -108,7 +106,7 @@ class MemoryCluster(MemoryLog):
             self.decide()
             if self.controllers.has_work:
                 continue
-            moments = (self.kubelet.next_due(self.state), self.state.queue.next_due())
+            moments = (self.kubelet.next_due(self.state), next_due(self.state, self.now))
             due = min((moment for moment in moments if moment is not None), default=None)
             if due is None:
                 return self
@@ -126,16 +124,7 @@ class MemoryCluster(MemoryLog):
 def fresh_attempt(state: State, entity: str, now: int) -> Decision:
     """The decision for `entity` if it were tried now, whatever its queue state."""
     copy = state.copy()
-    for other in list(copy.queue.entities.values()):
-        if other.name == entity:
-            other.verdict = LastOutcome.UNTRIED
-        else:
-            other.hold = OTHERS
-        copy.queue.put(other)
-    decision = decide(copy, now)
-    assert decision is not None
-    assert decision.attempt.entity == entity
-    return decision
+    return decide_for(copy, copy.queue.entities[entity], now)
 
 
 def missed_retries(state: State, now: int) -> list[str]:
@@ -143,7 +132,10 @@ def missed_retries(state: State, now: int) -> list[str]:
 
     There must never be any. For a single Pod, evictions only count on its nominated node. Elsewhere they
     would complete the eviction of a unit, for which kube-scheduler does not retry the Pod.
+    Under the policy `gpu` no change wakes an entity, so one is missed if the cycle finds nothing to decide.
     """
+    if state.policy is not None and decide(state, now) is not None:
+        return []
     return [
         entity.name
         for entity in state.queue.entities.values()

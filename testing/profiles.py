@@ -3,6 +3,7 @@
 from hypothesis import strategies as st
 
 from ganger.domain.admission.configuration.write import configuration_of
+from ganger.domain.kube.policy import ORDERS, GpuPolicy
 from ganger.domain.kube.profile import (
     CPU_AND_MEMORY,
     STRATEGIES,
@@ -48,12 +49,25 @@ def profiles() -> st.SearchStrategy[Profile]:
     )
 
 
+def gpu_policies() -> st.SearchStrategy[GpuPolicy]:
+    """Settings with which each rule comes into play within a minute, or is off."""
+    lengths = st.sampled_from([0, 2 * SECOND, 30 * SECOND, None])
+    return st.builds(
+        GpuPolicy,
+        hold_after_us=lengths,
+        hold_for_lost_member_us=lengths,
+        order=st.sampled_from(ORDERS),
+        release_short_gang_after_us=lengths,
+    )
+
+
 def configurations() -> st.SearchStrategy[Manifest]:
     """KubeSchedulerConfigurations for `default-scheduler` with which a cluster settles: refused groups are
     not retried by time alone."""
     seconds = st.integers(1, 20)
     made = st.builds(
         SchedulerConfigured,
+        gpu=st.none() | gpu_policies(),
         initial_backoff_us=seconds.map(lambda wait: wait * SECOND),
         max_backoff_us=seconds.map(lambda wait: (20 + wait) * SECOND),
         profiles=st.tuples(profiles()),

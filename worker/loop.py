@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from ganger.domain.errors import PositionConflict
 from ganger.domain.log.events import Event, GroupAttempted
-from ganger.domain.scheduling.cycle import Decision, decide
+from ganger.domain.scheduling.cycle import Decision, decide, next_due
 from ganger.domain.state.pre_bind import binding_events, next_timeout
 from ganger.domain.state.state import State
 from ganger.store.errors import CommitConflict
@@ -70,8 +70,8 @@ class Decider:
 
     def next_decision(self) -> int | None:
         """The next moment at which an entity is due to be scheduled; None: never."""
-        queue = self.cluster.state.queue
-        return earliest(queue.next_due(), queue.next_incomplete_report(self.cluster.clock.now()))
+        state, now = self.cluster.state, self.cluster.clock.now()
+        return earliest(next_due(state, now), state.queue.next_incomplete_report(now))
 
     def decide_due(self) -> bool:
         """Decide and commit; False if nothing was due."""

@@ -1,12 +1,17 @@
 """`ganger simulate`."""
 
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
 from ganger.cli import options
 from ganger.cli.console import note, progress
+from ganger.cli.policies import policy_options
 from ganger.cli.settings import Settings, pass_settings
+
+if TYPE_CHECKING:
+    from ganger.domain.log.events import SchedulerConfigured
 
 
 @click.command()
@@ -20,8 +25,11 @@ from ganger.cli.settings import Settings, pass_settings
     metavar="N",
     help="Let jobs arrive N times as fast; they run as long as before.",
 )
+@policy_options
 @pass_settings
-def command(settings: Settings, trace: Path, nodes: int | None, speedup: int) -> None:
+def command(
+    settings: Settings, trace: Path, nodes: int | None, speedup: int, config: "SchedulerConfigured | None"
+) -> None:
     """Simulate a trace of jobs.
 
     TRACE is a folder with nodes.csv and jobs.csv. The cluster must be new. Afterwards, queue, why, history
@@ -36,7 +44,7 @@ def command(settings: Settings, trace: Path, nodes: int | None, speedup: int) ->
     read = read_trace(trace)
     clock = VirtualClock(0)
     with open_for_writing(settings, clock=clock, durable=False) as cluster, progress("simulating") as bar:
-        summary = simulate(cluster, clock, read, nodes=nodes, speedup=speedup, progress=bar)
+        summary = simulate(cluster, clock, read, nodes=nodes, speedup=speedup, config=config, progress=bar)
     print("\n".join(summary_lines(summary)))
     if summary.longest is not None:
         kind, _, key = summary.longest.partition("/")

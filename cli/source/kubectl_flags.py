@@ -3,7 +3,6 @@
 import copy
 import shlex
 from collections.abc import Iterable
-from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
 
@@ -22,13 +21,10 @@ class RequestTimeout(click.ParamType):
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> float:
         """`value` in seconds."""
-        from ganger.domain.devices.cel.errors import SelectorRuntimeError
-        from ganger.domain.devices.cel.library.durations import parse_duration
+        from ganger.domain.kube.durations import nanoseconds_in
 
-        nanos = -1
-        with suppress(SelectorRuntimeError):
-            nanos = parse_duration(f"{value}s" if value.isdecimal() else value).nanos
-        if nanos < 0:
+        nanos = nanoseconds_in(f"{value}s" if value.isdecimal() else value)
+        if nanos is None or nanos < 0:
             self.fail(f"{value!r} is not a duration, such as 5s or 1m30s", param, ctx)
         return nanos / 1e9
 

@@ -9,7 +9,7 @@ from ganger.domain.explaining.analysis import RootCause
 from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.explaining.topology_domains import kind_of_domain
 from ganger.domain.kube.wording import number_of, pods_named
-from ganger.domain.scheduling.cycle import pending_in
+from ganger.domain.scheduling.branches import pending_in
 from ganger.domain.scheduling.homogeneity import LEVELS, Rule, bound_in_order, disagreement
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Group, Pod

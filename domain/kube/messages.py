@@ -50,6 +50,11 @@ def disruption(scheduler: str, kind: str) -> str:
     return f"{scheduler}: preempting to accommodate a higher priority {kind}"
 
 
+def release(scheduler: str) -> str:
+    """The message on a member of a gang that is released. kube-scheduler has no such rule."""
+    return f"{scheduler}: releasing a gang that stays below its minimum, since another can use its room"
+
+
 def minimum_not_satisfiable(minimum: int, scheduled: int, remaining: int) -> str:
     """The quorum check failed, whatever happens to the `remaining` members."""
     return f"minCount ({minimum}) cannot be satisfied: {scheduled} scheduled, {remaining} remaining"

@@ -73,6 +73,8 @@ class Profile(Setting, frozen=True, kw_only=True):
     `added_filters` and `added_scores` are those of other packages, by name. `disabled_filters` are in the
     order of the default profile. `strategy` is how NodeResourcesFit scores `resources`, with `curve` for
     RequestedToCapacityRatio. `default_constraints` are only stored: there are no Services and ReplicaSets.
+
+    `unranked` is never stored. The policy `gpu` adds its score to a profile, and keeps the `weights` there.
     """
 
     added_filters: tuple[str, ...] = ()
@@ -84,7 +86,12 @@ class Profile(Setting, frozen=True, kw_only=True):
     hard_pod_affinity_weight: int = 1
     resources: tuple[ScoredResource, ...] = CPU_AND_MEMORY
     strategy: str = LEAST_ALLOCATED
+    unranked: Weights | None = None
     weights: Weights = Weights()
+
+    @property
+    def packs_gpus(self) -> bool:
+        return self.unranked is not None
 
     @property
     def other_resources(self) -> list[str]:

@@ -1,6 +1,7 @@
 """Amounts of resources as people write them: `191.2 cpu`, `1956 GiB memory`, `8 nvidia.com/gpu`."""
 
 from collections.abc import Iterable
+from functools import lru_cache
 
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.resources import CPU, Amount, is_in_bytes, quantity_of
@@ -52,7 +53,13 @@ def is_accelerator(resource: str) -> bool:
 
 def gpus_in(requests: Iterable[tuple[str, Amount]]) -> int:
     """How many GPUs and the like these amounts are."""
-    return sum(int(amount) for name, amount in requests if is_accelerator(name) and not _is_share(name))
+    return sum(int(amount) for name, amount in requests if is_gpu(name))
+
+
+@lru_cache(maxsize=1024)
+def is_gpu(resource: str) -> bool:
+    """Whether `resource` counts whole GPUs or the like."""
+    return is_accelerator(resource) and not _is_share(resource)
 
 
 def _is_share(resource: str) -> bool:

@@ -12,6 +12,7 @@ from typing import Literal, TypeAlias, get_args
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER, Profile
 from ganger.domain.kube.resources import Amount
 from ganger.domain.kube.versions.rules import ClusterVersion, Evidence
@@ -317,9 +318,11 @@ class SchedulerConfigured(Fact, frozen=True, kw_only=True):
     `retry` is `onChange` (a refused entity is retried after a change that could help it) or `byClock` (after
     each backoff, as kube-scheduler 1.37 does). `profiles` are those of `scheduler_names`, in the same order;
     if there are fewer, the other names have the default profile. `siblings` is `greedy` (each group of a
-    composite gets all that fits, as in kube-scheduler) or `lean` (each gets its minimum first).
+    composite gets all that fits, as in kube-scheduler) or `lean` (each gets its minimum first). `gpu` has
+    the settings of that policy; without them, the policy is `kube-scheduler`.
     """
 
+    gpu: GpuPolicy | None = None
     initial_backoff_us: int = 1_000_000
     max_backoff_us: int = 10_000_000
     profiles: tuple[Profile, ...] = ()
@@ -327,10 +330,20 @@ class SchedulerConfigured(Fact, frozen=True, kw_only=True):
     scheduler_names: tuple[str, ...] = (DEFAULT_SCHEDULER,)
     siblings: str = "greedy"
 
+    @property
+    def policy(self) -> str:
+        return KUBE_SCHEDULER if self.gpu is None else GPU
+
     def profile(self, scheduler: str) -> Profile:
         """The profile of `scheduler`, the default one for a name that is not configured."""
         configured = dict(zip(self.scheduler_names, self.profiles, strict=False))
         return configured.get(scheduler, DEFAULT_PROFILE)
+
+    def for_scheduler(self, name: str) -> "SchedulerConfigured":
+        """The same if it has a profile for `name`; else with its first profile alone, under that name."""
+        if name in self.scheduler_names:
+            return self
+        return msgspec.structs.replace(self, scheduler_names=(name,), profiles=self.profiles[:1])
 
     @property
     def disabled_somewhere(self) -> frozenset[str]:
@@ -564,7 +577,8 @@ class PodNominated(Fact, frozen=True, kw_only=True):
 class PodEvicted(Fact, frozen=True, kw_only=True):
     """A Pod was evicted for the entity `preemptor`; it ends at most `grace` seconds after `at`.
 
-    `message` is that of its condition DisruptionTarget.
+    `message` is that of its condition DisruptionTarget. It was `released` if the reason is not its priority,
+    but that its gang has stayed below its minimum.
     """
 
     at: int
@@ -574,6 +588,7 @@ class PodEvicted(Fact, frozen=True, kw_only=True):
     node: str
     pod: str
     preemptor: str
+    released: bool = False
     uid: str
 
 
@@ -870,7 +885,7 @@ PAYLOADS: dict[str, type[Payload]] = {payload.__name__: payload for payload in g
 VERSIONS: dict[str, int] = dict.fromkeys(PAYLOADS, 1) | {
     "ClusterObserved": 4,
     "GroupAttempted": 2,
-    "SchedulerConfigured": 3,
+    "SchedulerConfigured": 4,
 }
 """The schema version that this program writes, by type."""
 

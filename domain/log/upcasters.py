@@ -29,6 +29,7 @@ UPCASTERS: dict[tuple[str, int], Upcaster] = {
     ("GroupAttempted", 1): with_facts,  # 2 has fields for facts that were only in sentences
     ("SchedulerConfigured", 1): _as_it_was,  # 2 has profiles and siblings
     ("SchedulerConfigured", 2): _as_it_was,  # 3 has plugins of other packages in profiles
+    ("SchedulerConfigured", 3): _as_it_was,  # 4 has the policy
 }
 """By type and the version that it reads; its result has the next one."""
 

@@ -5,6 +5,7 @@ changes; when a node does, the node table makes another one. So it can keep what
 """
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
+from functools import cached_property
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 import msgspec
@@ -13,6 +14,7 @@ from numpy.typing import NDArray
 
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.readable_amounts import is_gpu
 from ganger.domain.kube.resources import CPU, MEMORY, PODS
 from ganger.domain.kube.taints import Taint
 
@@ -168,6 +170,11 @@ class NodeColumns:
 
     def __len__(self) -> int:
         return len(self.names)
+
+    @cached_property
+    def has_gpus(self) -> Mask:
+        found: Mask = (self.allocatable[[is_gpu(each) for each in self.resources]] > 0).any(axis=0)
+        return found.astype(np.bool_)
 
     def labels(self, key: str) -> Labels:
         """The label `key` of every node."""

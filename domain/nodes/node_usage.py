@@ -29,6 +29,7 @@ from ganger.domain.kube.host_ports import HostPorts
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
+from ganger.domain.kube.readable_amounts import is_gpu
 from ganger.domain.kube.resources import EPHEMERAL_STORAGE, PODS
 from ganger.domain.nodes.node_columns import CPU_AND_MEMORY, Mask, NodeColumns, Rows, Whole, whole_numbers
 from ganger.domain.nodes.pods_on_nodes import PodsOnNodes
@@ -43,7 +44,8 @@ class Ask(NamedTuple):
     `columns` are pairs of column and amount; `unknown` are requested resources that no node has. `amounts`
     and `taken`, both of R + 2, are what it adds to `NodeUsage.used`. `requested` and `scored` are its cpu and
     memory, as requested and as scores count them: shape (2, 1). `if_offered` are like `columns`, but count
-    only on nodes that have the resource: devices serve it on the others.
+    only on nodes that have the resource: devices serve it on the others. `gpus` are those of `columns` that
+    count GPUs.
     """
 
     columns: list[tuple[int, int]]
@@ -53,6 +55,7 @@ class Ask(NamedTuple):
     requested: Whole
     scored: Whole
     if_offered: list[tuple[int, int]]
+    gpus: list[tuple[int, int]]
 
 
 def ask_of(columns: NodeColumns, shape: PodShape) -> Ask:
@@ -61,10 +64,10 @@ def ask_of(columns: NodeColumns, shape: PodShape) -> Ask:
     amounts += [int(shape.scored_cpu), int(shape.scored_memory)]
     taken = whole_numbers(amounts)
     served = {name: requests.pop(name) for name in shape.from_devices if name in requests}
+    known = [(columns.column[name], amount) for name, amount in requests.items() if name in columns.column]
     return Ask(
-        columns=[
-            (columns.column[name], amount) for name, amount in requests.items() if name in columns.column
-        ],
+        columns=known,
+        gpus=[(column, amount) for column, amount in known if is_gpu(columns.resources[column])],
         unknown=[name for name in requests if name not in columns.column],
         amounts=amounts,
         taken=taken,
@@ -402,15 +405,21 @@ class NodeUsage:
 
         Another Pod fits there only if it does both with this one and without it.
         """
-        taken = self.ask(shape).taken
-        if self._reserved is None:
-            self._reserved = np.zeros_like(self.used)
-        self._reserved[:, row] += taken
-        self.touched.append(row)
-        if shape.host_ports:
-            self._own_ports().take(self.columns.names[row], shape.host_ports)
+        self.reserve_all({row: 1}, shape)
         if shape.peer is not None:
             self.expected.setdefault(row, []).append(shape.peer)
+
+    def reserve_all(self, counts: Mapping[int, int], shape: PodShape) -> None:
+        """`reserve` for so many Pods on each row, which no rule about other Pods sees."""
+        taken = self.taken(shape)
+        if self._reserved is None:
+            self._reserved = np.zeros_like(self.used)
+        self._reserved[:, list(counts)] += taken[:, np.newaxis] * np.array(
+            list(counts.values()), dtype=np.int64
+        )
+        self.touched.extend(counts)
+        for row in counts if shape.host_ports else ():
+            self._own_ports().take(self.columns.names[row], shape.host_ports)
 
     def forget(self, row: int, shape: PodShape) -> None:
         """Undo `assume`. Of Pods with claims, the last one must be taken off first."""

@@ -16,6 +16,7 @@ from ganger.domain.kube.profile import Profile, Weights
 from ganger.domain.nodes.eligibility import Eligibility, eligibility
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import LoadAt, NodeUsage
+from ganger.domain.nodes.plugins import gpu_packing
 from ganger.domain.nodes.plugins.registry import (
     CLAIM_SCORES,
     FACTS_SCORES,
@@ -69,6 +70,9 @@ def score(usage: NodeUsage, shape: PodShape, rows: Rows) -> Scores:
     for other, points in eligible.added:
         in_order[other.name] = points[rows]
         total += in_order[other.name] * other.weight
+    if usage.profile.packs_gpus:
+        in_order[gpu_packing.NAME] = gpu_packing.points(usage, shape, rows)
+        total += in_order[gpu_packing.NAME] * gpu_packing.WEIGHT
     return Scores(rows, in_order, total)
 
 
@@ -97,13 +101,19 @@ def by_resources(
     points = first.points(load, ask, profile) * weight_of(first, profile.weights)
     for plugin in others:
         points = points + plugin.points(load, ask, profile) * weight_of(plugin, profile.weights)
+    if profile.packs_gpus:
+        points = points + gpu_packing.points(usage, shape, rows, placed) * gpu_packing.WEIGHT
     return points.astype(np.int64, copy=False)
 
 
 def by_resources_at(usage: NodeUsage, shape: PodShape, row: int) -> int:
     """`by_resources` of one node, for which Python's integers cost a tenth of what arrays do."""
     points = None if usage.is_wide else _points_at(usage.load_at(shape, row), usage.profile)
-    return int(by_resources(usage, shape, np.array([row]))[0]) if points is None else points
+    if points is None:
+        return int(by_resources(usage, shape, np.array([row]))[0])
+    if usage.profile.packs_gpus:
+        points += gpu_packing.points_at(usage, shape, row) * gpu_packing.WEIGHT
+    return points
 
 
 def _points_at(load: LoadAt, profile: Profile) -> int | None:

@@ -30,14 +30,16 @@ from ganger.domain.log.findings_digest import findings_digest
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
+from ganger.domain.scheduling.branches import branch_of, pending_in
 from ganger.domain.scheduling.diagnosis import diagnose
 from ganger.domain.scheduling.findings import group_findings, shape_finding, shape_findings
-from ganger.domain.scheduling.gang import Member
+from ganger.domain.scheduling.gpu.release import is_released
+from ganger.domain.scheduling.gpu.reservations import next_timer, reservations, room_for
+from ganger.domain.scheduling.gpu.retry import next_decision
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import GroupOutcome, GroupStatus, fail_tree, give_up, run_tree
 from ganger.domain.scheduling.homogeneity import Fault, Rule, disagreement
-from ganger.domain.scheduling.nominated_nodes import new_nominations, nominated_row, usage_with_nominated
-from ganger.domain.scheduling.placements import Running
+from ganger.domain.scheduling.nominated_nodes import new_nominations, nominated_row
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
 from ganger.domain.scheduling.preemption import (
     PreemptionResult,
@@ -46,7 +48,7 @@ from ganger.domain.scheduling.preemption import (
     preempt_for_pod,
 )
 from ganger.domain.state.group_forest import Tree
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Pod
+from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
 
@@ -98,8 +100,24 @@ class Decision(msgspec.Struct, frozen=True):
 
 def decide(state: State, now: int) -> Decision | None:
     """Try the first entity that is due at `now`; None if none is. `state` stays as it is."""
+    if state.policy is not None:
+        return next_decision(state, now, lambda entity: decide_for(state, entity, now))
     entity = state.queue.first_due(now)
     return None if entity is None else decide_for(state, entity, now)
+
+
+def next_due(state: State, now: int) -> int | None:
+    """The earliest moment at which there may be a decision if no event comes before; None if there is none.
+
+    It can be before `now`. The first hold starts nothing, so a cluster in which gangs only wait is at rest.
+    """
+    due = state.queue.next_due()
+    if state.policy is None or not state.queue.refused.lines or (due is not None and due <= now):
+        return due
+    if decide(state, now) is not None:
+        return 0
+    timer = next_timer(state, now, of_holds=bool(reservations(state, now)))
+    return min((at for at in (due, timer) if at is not None), default=None)
 
 
 def as_made_by(scheduler: str, payloads: Sequence[Payload]) -> tuple[Payload, ...]:
@@ -114,10 +132,10 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
     tree = None if entity.is_pod else state.tree_of(entity)
     if tree is None:
         waiting = list(state.pending_of(entity))
-        found = _try_pod(state, waiting[0])
+        found = _try_pod(state, entity, now)
     else:
         waiting = [pod for leaf in tree.leaves() for pod in pending_in(state, leaf)]
-        found = _try_tree(state, tree, waiting)
+        found = _try_tree(state, entity, tree, waiting, now)
     attempt = _attempt(state, entity, now, found)
     evictions = tuple(_evictions(state, entity, waiting[0], found, now))
     bindings = [
@@ -143,16 +161,6 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
         rules=pod_rules_apply(state, waiting),
         claims=state.has_claims(waiting),
     )
-
-
-def pending_in(state: State, leaf: Tree) -> list[Pod]:
-    """The pending Pods of a PodGroup, in the order in which they are tried."""
-    return sorted((state.pods[key] for key in state.members_of(leaf.group.key).pending), key=_turn)
-
-
-def _turn(pod: Pod) -> tuple[int, int, int, str]:
-    """The sort key in a group: Pods that failed more often first, then older ones."""
-    return (-pod.attempts, pod.queued_us, pod.arrival, pod.key)
 
 
 class _Found(msgspec.Struct, frozen=True):
@@ -205,17 +213,19 @@ def _nominations(
 def _evictions(state: State, entity: Entity, first: Pod, found: _Found, now: int) -> Iterator[PodEvicted]:
     """The victims that are not being deleted anyway."""
     kind = entity.name.partition("/")[0].lower()
-    message = texts.disruption(first.spec.scheduler, kind)
+    scheduler = first.spec.scheduler
     for pod in found.victims:
         if pod.deletion is None and pod.node is not None:
+            released = is_released(state, pod, now)
             yield PodEvicted(
                 at=now,
                 grace=pod.spec.grace,
                 group=pod.group,
-                message=message,
+                message=texts.release(scheduler) if released else texts.disruption(scheduler, kind),
                 node=pod.node,
                 pod=pod.key,
                 preemptor=entity.name,
+                released=released,
                 uid=pod.uid,
             )
 
@@ -250,8 +260,9 @@ def _attempt(state: State, entity: Entity, now: int, found: _Found) -> GroupAtte
     return attempt
 
 
-def _try_pod(state: State, pod: Pod) -> _Found:
-    usage = usage_with_nominated(state, pod.spec.priority, [pod])
+def _try_pod(state: State, entity: Entity, now: int) -> _Found:
+    pod = state.pods[entity.key]
+    usage = room_for(state, entity, [pod], now)
     ((_, shape),) = shaped(state, [pod])
     nominated = nominated_row(usage, pod, shape)
     if nominated is not None:
@@ -265,7 +276,7 @@ def _try_pod(state: State, pod: Pod) -> _Found:
         return _Found("error", fault=fault, shapes=(shape_finding(shape, diagnosis, (pod.key,)),))
     if not diagnosis.total:
         return _Found("unschedulable", shapes=(shape_finding(shape, diagnosis, (pod.key,)),))
-    answer = preempt_for_pod(state, pod, diagnosis)
+    answer = preempt_for_pod(state, entity, diagnosis, now)
     before = f"{texts.DEALLOCATED}, " if diagnosis.deallocations else ""
     finding = shape_finding(shape, diagnosis, (pod.key,), f"{before}preemption: {answer.text}")
     return _refused(answer, shapes=(finding,), claims=diagnosis.deallocations)
@@ -292,7 +303,7 @@ def _refused(
     )
 
 
-def _try_tree(state: State, tree: Tree, waiting: Sequence[Pod]) -> _Found:
+def _try_tree(state: State, entity: Entity, tree: Tree, waiting: Sequence[Pod], now: int) -> _Found:
     """Try the pending members of `tree`. Those that are being deleted must agree with the others, too, but
     are then skipped."""
     fault = disagreement(state, tree, waiting)
@@ -303,7 +314,7 @@ def _try_tree(state: State, tree: Tree, waiting: Sequence[Pod]) -> _Found:
     skipped = tuple(pod.key for pod in waiting if pod.deletion is not None)
     tried = shaped(state, members)
     root = branch_of(state, tree, tried)
-    usage = usage_with_nominated(state, tree.group.priority, members)
+    usage = room_for(state, entity, members, now)
     lean = state.config.siblings == "lean"
     outcome = run_tree(root, usage, lean=lean)
     if outcome.status is GroupStatus.ERROR:
@@ -316,9 +327,11 @@ def _try_tree(state: State, tree: Tree, waiting: Sequence[Pod]) -> _Found:
             groups=group_findings(state, outcome, None),
             shapes=shape_findings(outcome),
             skipped=skipped,
-            bindings=tuple((placed.pod, placed.node) for placed in outcome.placed),
+            bindings=tuple(
+                (placed.pod, placed.node) for placed in outcome.placed if placed.pod.key in state.pods
+            ),
         ).taking(usage)
-    answer = preempt_for_group(state, tree.group, tried, lambda cleared: _rerun(root, cleared, lean))
+    answer = preempt_for_group(state, entity, tried, lambda cleared: _rerun(root, cleared, lean), now)
     if answer.fault is not None:
         failed = fail_tree(root, answer.fault)
         return _Found(
@@ -357,35 +370,6 @@ def _rerun(root: GroupToTry, usage: NodeUsage, lean: bool) -> Rerun:
         for pod, shape, node in group.placed
     ]
     return Rerun(succeeded=True, placed=placed)
-
-
-def branch_of(state: State, tree: Tree, members: Sequence[Member]) -> GroupToTry:
-    """What to try of `tree`; `members` are those of all its PodGroups."""
-    by_group: dict[str | None, list[Member]] = {}
-    for member in members:
-        by_group.setdefault(member[0].group, []).append(member)
-
-    def branch(tree: Tree, held: bool) -> GroupToTry:
-        group = tree.group
-        held = held or group.topology_key is not None
-        if group.kind == COMPOSITE:
-            return GroupToTry(group, children=tuple(branch(child, held) for child in tree.children))
-        return GroupToTry(
-            group,
-            members=tuple(by_group.get(group.key, ())),
-            bound=len(state.members_of(group.key).bound),
-            running=tuple(_running(state, group)) if held else (),
-        )
-
-    return branch(tree, held=False)
-
-
-def _running(state: State, group: Group) -> Iterator[Running]:
-    """The members of a PodGroup that are on nodes, oldest first."""
-    bound = [state.pods[key] for key in state.members_of(group.key).bound]
-    for pod in sorted(bound, key=lambda pod: pod.arrival):
-        labels = state.nodes.facts(pod.node).labels if pod.node in state.node_records else {}
-        yield Running(pod.key.partition("/")[2], labels)
 
 
 def _domain_nodes(state: State, tree: Tree, *, held: bool = False) -> Iterator[str]:

@@ -15,6 +15,9 @@ class GroupToTry(NamedTuple):
     For a PodGroup, `members` are tried in order, and `bound` others are on nodes already; `running` says
     where those are, if a topology constraint applies. `most` limits the members that are placed; in a
     composite, the child groups that run, with those that are started.
+
+    Under the policy `gpu`, a PodGroup `prefers` one domain of a label. If it has `crews`, these are tried in
+    its place: each is one of its members, with those that will follow.
     """
 
     group: Group
@@ -23,12 +26,15 @@ class GroupToTry(NamedTuple):
     bound: int = 0
     running: tuple[Running, ...] = ()
     most: int | None = None
+    prefers: str | None = None
+    crews: "tuple[GroupToTry, ...]" = ()
 
     def lean(self) -> "GroupToTry":
         """The same, but each group below it gets only its minimum of members or groups."""
-        return self._replace(children=tuple(child._least() for child in self.children))
+        return self._replace(children=tuple(child.least() for child in self.children))
 
-    def _least(self) -> "GroupToTry":
+    def least(self) -> "GroupToTry":
+        """The same with only its own minimum, too."""
         return self.lean()._replace(most=max(self.group.min_count - self.bound, 0))
 
     def turns(self) -> "Iterator[tuple[GroupToTry, int | None]]":
@@ -73,5 +79,7 @@ class GroupToTry(NamedTuple):
 
     def sole_shape(self) -> PodShape | None:
         """The shape of all members to try; None if there are several shapes, or no members."""
+        if any(each.crews or each.prefers for each in self.each()):
+            return None
         shapes = {shape for _, shape in self.all_members()}
         return shapes.pop() if len(shapes) == 1 else None

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 import msgspec
 import numpy as np
+from msgspec.structs import replace
 
 from ganger.domain.kube import messages as texts
 from ganger.domain.kube.pod_shape import PodShape
@@ -221,6 +222,12 @@ def _run(branch: GroupToTry, usage: NodeUsage, *, alone: bool = False) -> GroupO
     """
     if branch.group.topology_key is not None:
         return _choose(branch, usage)
+    if branch.prefers is not None:
+        in_one = branch._replace(group=replace(branch.group, topology_key=branch.prefers), prefers=None)
+        outcome = _choose(in_one, usage)
+        if outcome.succeeded and not outcome.misfits:
+            return outcome
+        give_up(outcome.placed if outcome.succeeded else (), usage)
     outcome = _try(branch, usage)
     if outcome.status is GroupStatus.UNSCHEDULABLE and not alone:
         outcome.text = texts.no_placement(1, outcome.text)
@@ -229,7 +236,24 @@ def _run(branch: GroupToTry, usage: NodeUsage, *, alone: bool = False) -> GroupO
 
 def _try(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
     """Try one group on all nodes of `usage`."""
+    if branch.crews:
+        return _try_crews(branch, usage)
     return _try_members(branch, usage) if branch.is_leaf else _try_children(branch, usage)
+
+
+def _try_crews(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
+    """All of them must fit. If they do, `placed` has the stand-ins too; a refusal names only real Pods."""
+    placed: list[Placed] = []
+    for crew in branch.crews:
+        outcome = _run(crew, usage, alone=True)
+        if not outcome.succeeded:
+            give_up(placed, usage)
+            leader = crew.members[0][0]
+            misfits = [replace(each, pods=[leader]) for each in outcome.misfits[-1:]]
+            untried = [pod for pod, _ in branch.members if not (misfits and pod is leader)]
+            return replace(outcome, branch=branch, placed=[], misfits=misfits, untried=untried)
+        placed += outcome.placed
+    return GroupOutcome(branch, GroupStatus.SUCCESS, scheduled=branch.bound + len(placed), placed=placed)
 
 
 def _try_members(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:

@@ -65,7 +65,8 @@ def best_domain(
         return numbers[0]
     counts = np.array(placed, dtype=np.int64)
     full = percent_used(usage, key, numbers, asked)
-    totals = counts * 100 // max(counts.max(), 1) + full * usage.profile.weights.node_resources_fit
+    weights = usage.profile.unranked or usage.profile.weights
+    totals = counts * 100 // max(counts.max(), 1) + full * weights.node_resources_fit
     return numbers[int(totals.argmax())]
 
 

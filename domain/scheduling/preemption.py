@@ -22,8 +22,10 @@ from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.diagnosis import Diagnosis
 from ganger.domain.scheduling.gang import Member
+from ganger.domain.scheduling.gpu.release import released_for
+from ganger.domain.scheduling.gpu.reservations import room_for
+from ganger.domain.scheduling.gpu.whole_gangs import with_whole, without_remnants, without_spare_members
 from ganger.domain.scheduling.homogeneity import Fault
-from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
 from ganger.domain.scheduling.reprieve import (
     PreemptorNodes,
@@ -39,7 +41,8 @@ from ganger.domain.scheduling.victims import (
     units_below,
     violating,
 )
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 _SHIFT = 2**31
@@ -80,26 +83,38 @@ class Rerun(msgspec.Struct, frozen=True):
     placed: Sequence[tuple[Pod, PodShape, int]] = ()
 
 
+def evictable_units(
+    state: State, name: str, priority: int, now: int, *, may_preempt: bool = True
+) -> list[DisruptionUnit]:
+    """What the entity `name` of `priority` may evict, in any order."""
+    units = units_below(state, priority) if may_preempt else []
+    if state.policy is None:
+        return units
+    return with_whole(state, without_spare_members(state, units), released_for(state, name, priority, now))
+
+
 def preempt_for_group(
-    state: State, root: Group, members: Sequence[Member], again: Callable[[NodeUsage], Rerun]
+    state: State, entity: Entity, members: Sequence[Member], again: Callable[[NodeUsage], Rerun], now: int
 ) -> PreemptionResult:
-    """Preemption for a refused `root` group.
+    """Preemption for a refused group.
 
     `members` are those that were in the attempt, in order. `again` tries the group in another node usage.
     """
-    pods = [pod for pod, _ in members]
+    pods, root = [pod for pod, _ in members], state.group_of(entity.name)
+    assert root is not None
     # A gang of another system has no policy of its own. Where ganger evicts for it, each Pod can forbid that.
     asked = pods if root.foreign and state.schedules else ()
-    if "Never" in (root.preemption_policy, *(pod.spec.preemption_policy for pod in asked)):
+    never = "Never" in (root.preemption_policy, *(pod.spec.preemption_policy for pod in asked))
+    if never and not released_for(state, entity.name, root.priority, now):
         return PreemptionResult(texts.NEVER_PREEMPTS, PreemptionAnswer.NEVER)
     nodes = {pod.nominated for pod in pods if pod.nominated is not None}
     if ending := _ending_on(state, nodes, root.priority):
         return PreemptionResult(texts.ONGOING, PreemptionAnswer.ONGOING, victims=ending, nominations=None)
-    units = units_below(state, root.priority)
+    units = evictable_units(state, entity.name, root.priority, now, may_preempt=not never)
     if not units:
         return PreemptionResult(texts.NO_VICTIMS)
     rules = pod_rules_apply(state, pods)
-    usage = usage_with_nominated(state, root.priority, pods)
+    usage = room_for(state, entity, pods, now)
     remove_units(state, usage, units, rules=rules)
     rerun = again(usage)
     if not rerun.succeeded:
@@ -108,8 +123,12 @@ def preempt_for_group(
     if usage.claims is not None:
         # As in 1.37.2, PreFilter has run without the units. So the user of a ReadWriteOncePod claim can stay.
         usage.claims.skip_idle_plugins(shape.claimant for shape, _ in placed if shape.claimant is not None)
-    broken = violating(allowances(state), units)
-    victims = _pods_of(find_victims(state, usage, units, broken, placed, rules=rules))
+    while True:
+        chosen = find_victims(state, usage, units, violating(allowances(state), units), placed, rules=rules)
+        if (wider := without_remnants(state, units, chosen)) is None:
+            break
+        units = wider
+    victims = _pods_of(chosen)
     return PreemptionResult(
         texts.found_for_group(len(victims)),
         PreemptionAnswer.VICTIMS,
@@ -118,19 +137,25 @@ def preempt_for_group(
     )
 
 
-def preempt_for_pod(state: State, pod: Pod, diagnosis: Diagnosis) -> PreemptionResult:
-    spec = pod.spec
-    if spec.preemption_policy == "Never":
+def preempt_for_pod(state: State, entity: Entity, diagnosis: Diagnosis, now: int) -> PreemptionResult:
+    pod = state.pods[entity.key]
+    spec, never = pod.spec, pod.spec.preemption_policy == "Never"
+    if never and not released_for(state, entity.name, spec.priority, now):
         return PreemptionResult(texts.NEVER_PREEMPTS, PreemptionAnswer.NEVER, nominations=None)
     if pod.nominated in diagnosis.resolvable and (
         ending := _ending_on(state, {pod.nominated}, spec.priority)
     ):
         return PreemptionResult(texts.VICTIM_ENDS, PreemptionAnswer.ONGOING, victims=ending, nominations=None)
-    on_node = units_by_node(units_below(state, spec.priority), diagnosis.resolvable)
-    candidates, refusals = candidates_for_pod(state, pod, on_node)
-    if not candidates:
-        return PreemptionResult(_no_candidate(refusals, diagnosis, len(on_node)))
-    best = min(candidates, key=NodeWithVictims.order)
+    units = evictable_units(state, entity.name, spec.priority, now, may_preempt=not never)
+    while True:
+        on_node = units_by_node(units, diagnosis.resolvable)
+        candidates, refusals = candidates_for_pod(state, entity, on_node, now)
+        if not candidates:
+            return PreemptionResult(_no_candidate(refusals, diagnosis, len(on_node)))
+        best = min(candidates, key=NodeWithVictims.order)
+        if (wider := without_remnants(state, units, best.victims)) is None:
+            break
+        units = wider
     victims = _pods_of(best.victims)
     return PreemptionResult(
         texts.found_for_pod(best.node, len(victims)),
@@ -141,11 +166,12 @@ def preempt_for_pod(state: State, pod: Pod, diagnosis: Diagnosis) -> PreemptionR
 
 
 def candidates_for_pod(
-    state: State, pod: Pod, on_node: "OnNode"
+    state: State, entity: Entity, on_node: "OnNode", now: int
 ) -> "tuple[list[NodeWithVictims], Counter[str]]":
-    """The nodes on which `pod` fits if it evicts units there, in any order, and how many of the others are
-    refused for each reason."""
-    usage = usage_with_nominated(state, pod.spec.priority, [pod])
+    """The nodes on which a single Pod fits if it evicts units there, in any order, and how many of the
+    others are refused for each reason."""
+    pod = state.pods[entity.key]
+    usage = room_for(state, entity, [pod], now)
     ((_, shape),) = shaped(state, [pod])
     search = _at_once if shape.peer is None and shape.claimant is None else _node_by_node
     return search(state, usage, shape, on_node)
@@ -270,7 +296,11 @@ def units_by_node(units: Sequence[DisruptionUnit], nodes: frozenset[str]) -> dic
 
 
 def _ending_on(state: State, nodes: set[str], priority: int) -> tuple[Pod, ...]:
-    """The Pods below `priority` on `nodes` that the scheduler has evicted and that have not ended yet."""
+    """The Pods below `priority` on `nodes` that the scheduler has evicted and that have not ended yet.
+
+    Under the policy `gpu` they can have that priority, too: their gang was released.
+    """
+    priority += state.policy is not None
     ending = [
         pod
         for pod in map(state.pods.__getitem__, state.evicted)

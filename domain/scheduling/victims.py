@@ -80,7 +80,9 @@ def subject_of(state: State, unit: DisruptionUnit) -> str:
     """The subject of the Pod or the group that `unit` belongs to as a whole."""
     first = unit.pods[0]
     rank = None if first.group is None else _rank(state, first.group)
-    return first.subject if rank is None or rank.whole is None else rank.whole.subject
+    if rank is not None and rank.whole is not None:
+        return rank.whole.subject
+    return first.subject if len(unit.pods) == 1 else state.entity_name(first)
 
 
 def allowances(state: State) -> Allowances:
@@ -153,9 +155,12 @@ def _units(state: State, below: int) -> Iterator[DisruptionUnit]:
             wholes[rank.whole.subject] = (rank.whole, priority)
         else:
             yield DisruptionUnit(UnitKind.POD if pod.group is None else UnitKind.GROUP, priority, (pod,))
-    for group, priority in wholes.values():
-        kind = UnitKind.GROUP if group.kind == POD_GROUP else UnitKind.COMPOSITE
-        yield DisruptionUnit(kind, priority, tuple(state.bound_below(group.kind, group.key)))
+    yield from (whole_unit(state, group, priority) for group, priority in wholes.values())
+
+
+def whole_unit(state: State, group: Group, priority: int) -> DisruptionUnit:
+    kind = UnitKind.GROUP if group.kind == POD_GROUP else UnitKind.COMPOSITE
+    return DisruptionUnit(kind, priority, tuple(state.bound_below(group.kind, group.key)))
 
 
 def _started(pod: Pod) -> int:

@@ -47,12 +47,23 @@ def hold_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Po
         return Hold(Lane.INCOMPLETE, OWN_PLUGIN, text)
     if state.schedules and state.of_other_schedulers(root):
         return None  # the attempt fails, and so says that the names differ
-    if not state.forest.ready(root):
+    if not state.forest.ready(root) and not leaders_are_enough(state, root):
         return _BELOW_MINIMUM if root.kind == POD_GROUP else _without_quorum(root)
     if waiting.terminating == len(waiting.pending):
         return _terminating(oldest)
     held = _held_for_claims(state)
     return next((held[key] for key in waiting.pending if key in held), None) if held else None
+
+
+def leaders_are_enough(state: State, root: Group) -> bool:
+    """Whether `root` is tried although it has its minimum only with the followers of its pending Pods."""
+    if not root.followers or state.policy is None:
+        return False
+    members = state.members_of(root.key)
+    expected = sum(
+        each.count for each in root.followers if f"{root.namespace}/{each.leader}" in members.pending
+    )
+    return members.created < root.min_count <= members.created + expected
 
 
 def refused_topology(state: State, root: Group) -> str:

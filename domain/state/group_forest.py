@@ -10,7 +10,7 @@ or unready (`_rise`). Source: kube-scheduler 1.37, hierarchy tracker.
 """
 
 import enum
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 import msgspec
 
@@ -39,6 +39,12 @@ class Tree(msgspec.Struct, frozen=True):
         yield self.group
         for child in self.children:
             yield from child.groups()
+
+    def has_minimum(self, members: Callable[[str], int]) -> bool:
+        """Whether it has its minimum if each PodGroup, by its key, has so many `members`."""
+        if self.group.kind == POD_GROUP:
+            return members(self.group.key) >= self.group.min_count
+        return sum(child.has_minimum(members) for child in self.children) >= self.group.min_count
 
     def leaves(self) -> "Iterator[Tree]":
         """The PodGroups in it, in order."""

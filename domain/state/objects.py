@@ -63,7 +63,8 @@ class SchedulingSpec(msgspec.Struct, frozen=True, gc=False, array_like=True, cac
 
     `peer` is what affinity rules of other Pods see of it; the shape has it only if the Pod has such rules
     itself. `gates` are the names of its scheduling gates, `grace` its terminationGracePeriodSeconds.
-    `entries` are its `resourceClaims`, `extended` the requests of its containers for extended resources.
+    `entries` are its `resourceClaims`, `extended` the requests of its containers for extended resources. It
+    `ends` by itself if it is not restarted for ever, and is no static Pod.
     """
 
     shape: PodShape
@@ -76,6 +77,7 @@ class SchedulingSpec(msgspec.Struct, frozen=True, gc=False, array_like=True, cac
     volumes: VolumeNeeds | None = None
     entries: tuple[ClaimEntry, ...] = ()
     extended: tuple[ContainerRequest, ...] = ()
+    ends: bool = False
 
 
 class PodStage(enum.IntEnum):
@@ -91,6 +93,13 @@ class PodStage(enum.IntEnum):
     """Succeeded or Failed: it uses nothing and counts for nothing."""
 
 
+class Rack(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """A Pod asks for one domain of the node label `key` for its whole gang."""
+
+    key: str
+    is_required: bool
+
+
 class Exceptions(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=True, cache_hash=True):
     """The fields that few Pods have: all others share one empty record. Pod says what they mean."""
 
@@ -104,6 +113,7 @@ class Exceptions(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like
     assumed: int | None = None
     extended_claim: ExtendedClaim | None = None
     refusals: int = 0
+    rack: Rack | None = None
 
 
 _NO_EXCEPTIONS = Exceptions()
@@ -207,6 +217,7 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
     """Since when it has waited for its volumes or devices. It counts on `node`, but is not bound yet."""
     refusals = _InExceptions[int]("refusals")
     """How often its binding has failed in a real cluster."""
+    rack = _InExceptions[Rack | None]("rack")
 
     @property
     def held_back(self) -> bool:
@@ -245,6 +256,42 @@ class AlphaOrigin(msgspec.Struct, frozen=True, gc=False, array_like=True):
     has_priority: bool
 
 
+class Followers(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """`count` members that an operator makes only once the Pod named `leader` has its node.
+
+    They must be in its domain of `topology_key`. Without a `spec`, they are like it.
+    """
+
+    leader: str
+    count: int
+    topology_key: str | None = None
+    spec: SchedulingSpec | None = None
+
+
+class Vacancy(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """A member of `shape` that the PodGroup `group` expects: the successor of `pod`, which was on `node`.
+
+    Without a node, it is a follower of `pod`. `since_us` is None while `pod` is still being deleted.
+    """
+
+    group: str
+    pod: str
+    node: str | None
+    shape: PodShape
+    since_us: int | None
+
+
+class Vacancies(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """What a running gang lacks. `succeeded` counts the members of each PodGroup that none has followed yet.
+
+    Since `short_us`, these and the members on nodes have been fewer than its minimum.
+    """
+
+    expected: tuple[Vacancy, ...] = ()
+    succeeded: tuple[tuple[str, int], ...] = ()
+    short_us: int | None = None
+
+
 class Group(_Namespaced, msgspec.Struct, gc=False):
     """A PodGroup or a CompositePodGroup, which is `kind`.
 
@@ -278,6 +325,10 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
     alpha: AlphaOrigin | None = None
     refusal: str = ""
     """Why it is not tried: it requires a topology that ganger cannot honour."""
+    followers: tuple[Followers, ...] = ()
+
+    def followers_of(self, pod: Pod) -> Followers | None:
+        return next((each for each in self.followers if each.leader == pod.name), None)
 
     @property
     def entries(self) -> tuple[ClaimEntry, ...]:
@@ -309,11 +360,13 @@ class Waiting(msgspec.Struct, gc=False):
     """The `pending` Pods of one entity, oldest first.
 
     Of these, `gated` have scheduling gates; `terminating` is the number of those that are being deleted.
+    `gpus` is what all of them request.
     """
 
     pending: Keys = NO_PODS
     gated: Keys = NO_PODS
     terminating: int = 0
+    gpus: int = 0
 
     def own_keys(self) -> None:
         """Copy the keys, which until now are those of the record that this one is a copy of."""

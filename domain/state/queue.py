@@ -22,6 +22,7 @@ import msgspec
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import copies
+from ganger.domain.state.refused import Demand, Refused, SortKey
 
 INCOMPLETE_REPORT_US = 300 * SECOND
 """How long Pods of an incomplete tree are held before their condition says so: as long as kube-scheduler
@@ -29,8 +30,6 @@ leaves anything in its queue of unschedulable Pods."""
 
 OWN_PLUGIN = "ganger"
 """The plugin of a Hold that kube-scheduler does not have."""
-
-SortKey = tuple[int, bool, int, int, str, str, str]
 
 Entry = TypeVar("Entry", bound=tuple[Any, ...])
 """An entry of a heap: sort keys, then the version and the name of an entity."""
@@ -90,12 +89,14 @@ class Asks(NamedTuple):
     """What a refused entity asks for: nodes for `pods` Pods, which have the distinct `shapes`.
 
     `keys` are the labels of the topology constraints below its root. Groups there choose a domain one after
-    the other, by all that is in use in it, so that any Pod in a domain can make a difference.
+    the other, by all that is in use in it, so that any Pod in a domain can make a difference. Only the
+    policy `gpu` has the `demand`.
     """
 
     shapes: tuple[PodShape, ...]
     pods: int
     keys: tuple[str, ...] = ()
+    demand: Demand | None = None
 
 
 class WakeCondition(NamedTuple):
@@ -111,7 +112,8 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
 
     Times are in microseconds, positions are those of events:
 
-    - `timestamp`: when it was queued, or last tried. `due_us`: when its backoff ends.
+    - `timestamp`: when it was queued, or last tried. Under the policy `gpu`, since when it could be tried.
+    - `due_us`: when its backoff ends.
     - `attempts`: all of them. `unschedulable`, `errors`: those in a row that its backoff grows with.
     - `last_attempt`: the position of its last attempt. `snapshot`: the position that this was decided on.
     - `changed`: the last event about its own Pods and groups. `woken`: the first other one since the last
@@ -119,6 +121,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     - `findings`: a digest of what its last attempts found, of which the first stands at `findings_at`.
     - `incomplete_us`: since when its Pods have had no root group; None if they have one.
     - `is_short`: in a real cluster, some of its Pods hold nodes, but too few. It goes first in its priority.
+    - `gpus`: what its pending Pods request, where the order is `smallest`; else 0.
     """
 
     name: str
@@ -142,6 +145,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     hold: Hold | None = None
     incomplete_us: int | None = None
     is_short: bool = False
+    gpus: int = 0
 
     @property
     def kind(self) -> str:
@@ -166,7 +170,8 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     def order(self) -> SortKey:
         """The sort key in the active lane."""
         _, namespace, name = self.name.split("/", 2)
-        return (-self.priority, not self.is_short, self.timestamp, self.arrival, namespace, name, self.uid)
+        rank = -self.priority, not self.is_short, self.gpus
+        return (*rank, self.timestamp, self.arrival, namespace, name, self.uid)
 
 
 _NOTHING = Asks((), 0)
@@ -194,6 +199,8 @@ class Queue:
 
     `last_changes[k]` is the position of the last change of kind `k`. Hints are asked for entities that wait,
     not for one that is being tried. So each change of its kind after the snapshot causes another attempt.
+
+    Under the policy `gpu`, a rejected entity is in `refused` too, and waits for no hint.
     """
 
     def __init__(self) -> None:
@@ -221,6 +228,13 @@ class Queue:
         self._wake_condition_of: dict[str, tuple[WakeCondition, int]] = {}
         """The wake condition and the number of Pods of each entity in `_waiting_for_change`."""
         self.by_clock = False
+        self.by_demand = False
+        self.refused = Refused()
+
+    def configure(self, *, by_clock: bool, by_demand: bool) -> None:
+        self.by_clock, self.by_demand = by_clock, by_demand
+        if not by_demand:
+            self.refused = Refused()
 
     def copy(self) -> "Queue":
         other = Queue()
@@ -237,6 +251,7 @@ class Queue:
             for of_kind in self._waiting_for_change
         ]
         other._wake_condition_of, other.by_clock = self._wake_condition_of.copy(), self.by_clock
+        other.by_demand, other.refused = self.by_demand, self.refused.copy()
         return other
 
     def lane(self, entity: Entity, now: int) -> Lane:
@@ -272,6 +287,13 @@ class Queue:
             self._no_longer_waiting(name)
         if asks is not None:
             self._asks[name] = asks
+        if self.by_demand:
+            self.refused.discard(name)
+            if entity.rejected and entity.hold is None:
+                waits_for_room = entity.verdict is LastOutcome.REJECTED and not self.awake(entity)
+                self.refused.add(name, entity.order(), self._asks[name].demand if waits_for_room else None)
+                if waits_for_room:
+                    return
         if entity.hold is not None:
             if (reports_incomplete := entity.reports_incomplete_us) is not None:
                 self._push(self._incomplete, (reports_incomplete, version, name))
@@ -281,7 +303,7 @@ class Queue:
         elif self.awake(entity):
             self._await_due(entity)
         elif entity.wakes_on is not ChangeKind.OWN:
-            shapes, pods, keys = self._asks.get(name, _NOTHING)
+            shapes, pods, keys, _ = self._asks.get(name, _NOTHING)
             wake_condition = WakeCondition(entity.wakes_on, shapes, keys)
             by_size = self._waiting_for_change[entity.wakes_on].setdefault(wake_condition, {})
             by_size.setdefault(pods, {})[name] = None
@@ -292,6 +314,7 @@ class Queue:
         self._newest_version += 1
         self._versions[name] = self._newest_version
         self._untried.pop(name, None)
+        self.refused.discard(name)
 
     def drop(self, name: str) -> None:
         """Remove an entity that has no pending Pod any more."""
@@ -300,6 +323,7 @@ class Queue:
             self._untried.pop(name, None)
             self._no_longer_waiting(name)
             self._asks.pop(name, None)
+            self.refused.discard(name)
 
     def note(self, kind: ChangeKind, position: int) -> None:
         """Record a change of `kind` at `position`, without waking anything."""
@@ -397,7 +421,7 @@ class Queue:
     def several_due(self) -> bool:
         """Whether more than one entity may be due at the moment that `first_due` was last asked about."""
         self._sort_untried()
-        return len(self._ready) + len(self._backoff_pods) > 1
+        return len(self._ready) + len(self._backoff_pods) > 1 or bool(self.refused.lines)
 
     def _sort_untried(self) -> None:
         """Move `_untried` to `_ready`."""

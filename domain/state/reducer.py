@@ -75,6 +75,7 @@ from ganger.domain.state.stored_manifests import (
     Metadata,
     ObservedStatus,
     moment,
+    rack_in,
     read_budget,
     read_group,
     read_metadata,
@@ -86,6 +87,7 @@ from ganger.domain.state.stored_manifests import (
     run_time,
 )
 from ganger.domain.state.unconfirmed import keep_choice
+from ganger.domain.state.vacancies import note_all_vacancies, reduce_noting_vacancies
 
 
 def apply(state: State, event: ev.Event) -> State:
@@ -105,7 +107,10 @@ def fold(state: State, events: Iterable[ev.Event]) -> State:
         if reduce is None:
             raise CorruptLog(f"unknown event type {type(payload).__name__!r}", position=event.position)
         try:
-            reduce(state, payload, event.position, at)
+            if state.policy is None:
+                reduce(state, payload, event.position, at)
+            else:
+                reduce_noting_vacancies(reduce, state, payload, event.position, at)
         except CorruptLog as error:
             if error.position is None:
                 raise CorruptLog(str(error), position=event.position) from error
@@ -151,7 +156,7 @@ def _pod_added(state: State, added: ev.PodAdded, position: int, at: int) -> None
     if metadata.finalizers:
         pod.held_back = True
     if metadata.annotations is not None:
-        pod.run_us = run_time(metadata)
+        pod.run_us, pod.rack = run_time(metadata), rack_in(metadata)
     if status.resource_claim_statuses:
         pod.generated = status.generated
     if status.nominated_node_name is not None:
@@ -238,6 +243,8 @@ def _change_group(state: State, pod: Pod, group: str | None, position: int, at: 
     state.remove_pod(pod)
     before, pod.group = pod.group, state.name_of_group(group)
     state.add_pod(pod)
+    if state.queue.by_demand and is_running(pod):
+        state.queue.note(ChangeKind.FREED, position)  # as a victim it has the priority of its group
     if before is None:
         state.queue.drop(pod.subject)
     else:
@@ -261,7 +268,7 @@ def _replace_pod(state: State, pod: Pod, updated: ev.PodUpdated, position: int, 
     pod.manifest = position
     pod.generation = manifest.metadata.generation
     pod.held_back = bool(manifest.metadata.finalizers)
-    pod.run_us = run_time(manifest.metadata)
+    pod.run_us, pod.rack = run_time(manifest.metadata), rack_in(manifest.metadata)
     deletion = _deletion_in(manifest.metadata, at)
     is_news = state.observed is not None or not _is_known_deletion(manifest.metadata, pod.deletion)
     if deletion is not None and is_news:
@@ -284,7 +291,7 @@ def _is_status_report(updated: ev.PodUpdated, pod: Pod) -> bool:
 def _pod_observed(state: State, pod: Pod, status: ObservedStatus, position: int, at: int) -> None:
     """Set the status of a Pod on a node, which is the most frequent change. Only its end changes more."""
     if status.start_time is not None:
-        pod.started_us = moment(status.start_time, at)
+        state.note_start(pod, moment(status.start_time, at))
     phase = intern(status.phase)
     if phase not in TERMINAL_PHASES:
         pod.phase = phase
@@ -487,7 +494,7 @@ def _binding_failed(state: State, failed: ev.BindingFailed, position: int, at: i
         entity.errors = max(entity.errors, pod.refusals) if state.schedules else entity.errors + 1
         entity.verdict = LastOutcome.ERROR
         entity.timestamp = at
-        entity.due_us = end_of_backoff(state, entity, entity.errors, state.asks_of(entity).pods)
+        entity.due_us = end_of_backoff(state, at, entity.errors, state.asks_of(entity).pods)
         if entity.is_short and entity.errors == 1:
             entity.due_us = at  # before another gang takes its room
         state.queue.put(entity)
@@ -696,6 +703,7 @@ def _hand_over(state: State, observed: ev.ClusterObserved, position: int, at: in
         _mark_absence(state, node, position, at)
     for pod in pods:
         update_entity(state, pod, position, at)
+    note_all_vacancies(state, at)
 
 
 def _not_understood(state: State, unread: ev.NotUnderstood, position: int, _: int) -> None:
@@ -721,18 +729,21 @@ def _configured(state: State, config: ev.SchedulerConfigured, position: int, at:
     for pod, _ in before:
         _keep_condition(state, pod, at)
         state.remove_pod(pod)
-    state.config = config
-    state.queue.by_clock = config.retry == "byClock"
+    is_new_policy = config.gpu != state.config.gpu
+    state.configure(config)
     for pod, _ in before:
         state.add_pod(pod)
     state.queue.change_kind(ChangeKind.FREED, position)
     for pod, stage in before:
-        if stage is not state.stage_of(pod) or (stage is PodStage.PENDING and pod.spec.entries):
+        if stage is not state.stage_of(pod) or (
+            stage is PodStage.PENDING and (is_new_policy or pod.spec.entries)
+        ):
             update_entity(state, pod, position, at)
     for entity in list(state.queue.entities.values()):
         if entity.wakes_on is not ChangeKind.OWN:
             entity.woken = position  # with `byClock`, these were in no index that waits for changes
         state.queue.put(entity)
+    note_all_vacancies(state, at)
 
 
 def _other_added(state: State, added: ev.Added, position: int, at: int) -> None:

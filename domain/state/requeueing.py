@@ -3,6 +3,8 @@
 from collections.abc import Sequence
 
 from ganger.domain.errors import CorruptLog
+from ganger.domain.kube.policy import SMALLEST
+from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.log import events as ev
 from ganger.domain.log.findings_digest import findings_digest
 from ganger.domain.state import queueing_hints as hints
@@ -16,7 +18,7 @@ from ganger.domain.state.objects import (
     SchedulingSpec,
     Waiting,
 )
-from ganger.domain.state.queue import Asks, ChangeKind, Entity, LastOutcome
+from ganger.domain.state.queue import Asks, ChangeKind, Entity, Hold, LastOutcome
 from ganger.domain.state.state import State
 
 
@@ -94,8 +96,17 @@ def _update_pod_entity(state: State, name: str, pod: Pod, position: int, at: int
     entity.priority = pod.spec.priority
     entity.arrival = pod.arrival
     entity.changed = position
-    entity.hold = hold_of_pod(state, pod)
+    _set_turn(state, entity, hold_of_pod(state, pod), gpus_in(pod.spec.shape.requests), at)
     state.queue.put(entity)
+
+
+def _set_turn(state: State, entity: Entity, hold: Hold | None, gpus: int, at: int) -> None:
+    """The order of the policy `gpu`: fewest GPUs first, then by how long it could have been tried."""
+    policy = state.policy
+    if policy is not None and entity.hold is not None and hold is None:
+        entity.timestamp = at
+    entity.hold = hold
+    entity.gpus = gpus if policy is not None and policy.order == SMALLEST else 0
 
 
 def update_group_entity(state: State, name: str, waiting: Waiting, position: int, at: int) -> None:
@@ -113,8 +124,9 @@ def update_group_entity(state: State, name: str, waiting: Waiting, position: int
         entity.priority = root.priority
     entity.arrival = oldest.arrival
     entity.changed = position
-    entity.hold = hold_of_group(state, root, waiting, oldest)
-    entity.is_short = bool(state.schedules) and root is not None and state.is_short(root)
+    _set_turn(state, entity, hold_of_group(state, root, waiting, oldest), waiting.gpus, at)
+    goes_first = bool(state.schedules) or state.policy is not None
+    entity.is_short = goes_first and root is not None and state.is_short(root)
     if root is not None and root.parent is None:
         entity.incomplete_us = None
     elif before is None or before.incomplete_us is None:
@@ -141,18 +153,18 @@ def member_left(state: State, pod: Pod, group: str, position: int, at: int) -> N
     elif oldest.arrival > entity.snapshot:  # what is pending was created during the attempt: a new entity
         state.queue.drop(name)
         update_group_entity(state, name, waiting, position, oldest.queued_us)
-    elif waiting.terminating:
+    elif waiting.terminating or (entity.rejected and state.queue.by_demand):
         update_group_entity(state, name, waiting, position, at)
     elif entity.arrival == pod.arrival:  # the oldest pending Pod is another one now
         entity.arrival = oldest.arrival
         state.queue.put(entity)
 
 
-def end_of_backoff(state: State, entity: Entity, failures: int, pods: int) -> int:
-    """When the backoff of `entity`, with so many `pods` in the queue, is over."""
+def end_of_backoff(state: State, since: int, failures: int, pods: int) -> int:
+    """When the backoff of an entity, with so many `pods` in the queue, is over."""
     config = state.config
     backoff = backoff_us(failures, pods, initial=config.initial_backoff_us, longest=config.max_backoff_us)
-    return due_after(entity.timestamp, backoff)
+    return due_after(since, backoff)
 
 
 def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: int) -> None:
@@ -166,7 +178,7 @@ def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: i
     entity.attempts += 1
     entity.snapshot, entity.last_attempt = attempt.snapshot, position
     pending = [state.pod_to_change(pod.key) for pod in state.pending_of(entity)]
-    asks = state.asks_of(entity)
+    asks = state.asks_of(entity, is_refused=attempt.outcome != "scheduled")
     for pod in pending:
         if pod.arrival <= attempt.snapshot and pod.deletion is None:
             pod.attempts += 1
@@ -179,12 +191,16 @@ def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: i
         raise CorruptLog(
             f"same as the attempt at {attempt.same_as}, but the last findings are at {entity.findings_at}"
         )
+    if state.queue.by_demand and entity.verdict is LastOutcome.REJECTED:
+        entity.due_us, entity.woken = attempt.at, 0  # it keeps its place, and the cycle looks for its room
+        state.queue.put(entity, asks)
+        return
     if entity.verdict is not LastOutcome.UNTRIED:
-        entity.timestamp = attempt.at
+        entity.timestamp = entity.timestamp if state.queue.by_demand and entity.rejected else attempt.at
         # A cycle drops members that are being deleted, so that they do not come back to the queue. An error
         # is found before it drops them.
         queued = len(pending) if entity.verdict is LastOutcome.ERROR else asks.pods
-        entity.due_us = end_of_backoff(state, entity, entity.errors or entity.unschedulable, queued)
+        entity.due_us = end_of_backoff(state, attempt.at, entity.errors or entity.unschedulable, queued)
         if entity.is_short and entity.rejected and not state.queue.by_clock:
             entity.due_us = (
                 attempt.at

@@ -9,8 +9,11 @@ indexes of the queue. The methods here keep the derived parts up to date. `encod
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
+from functools import lru_cache
+from types import MappingProxyType
+from typing import Any, TypeVar
 
 import msgspec
 import numpy as np
@@ -19,11 +22,14 @@ from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
+from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_table import NodeTable
 from ganger.domain.nodes.plugins.claims.claimant import Claimant, ContainerRequest
+from ganger.domain.nodes.plugins.gpu_packing import packing
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
 from ganger.domain.state.group_forest import Chain, Forest, Tree
@@ -42,6 +48,7 @@ from ganger.domain.state.objects import (
     PriorityClassFacts,
     SchedulingSpec,
     StoredObject,
+    Vacancies,
     Waiting,
     copies,
     with_one,
@@ -49,9 +56,13 @@ from ganger.domain.state.objects import (
 )
 from ganger.domain.state.queue import Asks, Entity, Lane, Queue
 from ganger.domain.state.read_objects import ReadObjects
+from ganger.domain.state.refused import Demand
+from ganger.domain.state.residents import Residents
 from ganger.domain.state.snapshots.columns import PodColumns, combinations, grouped_by
 from ganger.domain.state.stored_manifests import Specs
 from ganger.domain.volumes.objects import VolumeObjects
+
+_T = TypeVar("_T")
 
 _VOLUME_KINDS = frozenset(kind.name for kind in VOLUME_KINDS)
 _DEVICE_KINDS = frozenset(kind.name for kind in DEVICE_KINDS)
@@ -64,10 +75,12 @@ class State:
     which scheduling needs little.
     """
 
-    def __init__(self) -> None:
+    def __init__(self) -> None:  # noqa: PLR0915 - each part is one statement, and its description another
         self.position = 0
         self.at = 0
         self.config = SchedulerConfigured()
+        self.policy: GpuPolicy | None = None
+        """The settings of the policy `gpu`, if that decides here."""
         self.observed: ClusterObserved | None = None
         """What the log follows if its objects come from a real cluster."""
         self.listed: set[tuple[str, str]] = set()
@@ -104,11 +117,41 @@ class State:
         """Pods that have their node, and wait for their volumes or devices before they are bound."""
         self.own_pods: set[str] | None = None
         """The Pods whose records no fork shares; None if that is all of them."""
+        self.vacancies: dict[str, Vacancies] = {}
+        """What running gangs lack under the policy `gpu`, by the subject of their root."""
+        self._residents: Residents | None = None
+        self._remembered: dict[Hashable, tuple[object, Any]] = {}
+
+    def remembered(self, what: Hashable, stamp: object, make: Callable[[], _T]) -> _T:
+        """`make()`, which is called again only if `stamp` differs from the last one for `what`."""
+        found = self._remembered.get(what)
+        if found is None or found[0] != stamp:
+            found = self._remembered[what] = stamp, make()
+        value: _T = found[1]
+        return value
+
+    @property
+    def residents(self) -> Residents:
+        if self._residents is None:
+            self._residents = Residents(self.pods.values())
+        return self._residents
+
+    def note_start(self, pod: Pod, at: int) -> None:
+        """`pod`, which is on a node, has started at `at`."""
+        pod.started_us = at
+        if self._residents is not None:
+            self._residents.add(str(pod.node), pod.key)
 
     def follow(self, observed: ClusterObserved) -> None:
         """Be the State of an observed cluster, with the rules of its version."""
         self.observed = observed
         self.nodes.count_empty_labels(as_domain=observed.version.empty_label_is_domain)
+        self.configure(self.config)
+
+    def configure(self, config: SchedulerConfigured) -> None:
+        """If the policy changes, each entity must be put into the queue again afterwards."""
+        self.config, self.policy = config, None if self.others_decide else config.gpu
+        self.queue.configure(by_clock=config.retry == "byClock", by_demand=self.policy is not None)
 
     @property
     def schedules(self) -> tuple[str, ...]:
@@ -195,7 +238,12 @@ class State:
     def profile_for(self, pods: Iterable[Pod]) -> Profile:
         """The profile for `pods`, which all have the same scheduler."""
         first = next(iter(pods), None)
-        return DEFAULT_PROFILE if first is None else self.config.profile(first.spec.scheduler)
+        return DEFAULT_PROFILE if first is None else self.profile_of(first.spec.scheduler)
+
+    def profile_of(self, scheduler: str) -> Profile:
+        """The profile by which `scheduler` decides, with the score of the policy."""
+        profile = self.config.profile(scheduler)
+        return profile if self.policy is None else packing(profile)
 
     def peer(self, pod: Pod) -> Peer:
         """What affinity and spread rules of other Pods see of `pod` now."""
@@ -316,9 +364,13 @@ class State:
         spec = pod.spec
         self.nodes.take(node, spec.shape, self.peer(pod), count)
         self.bound_priorities[spec.priority] = self.bound_priorities.get(spec.priority, 0) + count
+        if self._residents is not None:
+            self._residents.add(node, pod.key)
 
     def _add_pending(self, waiting: Waiting, pod: Pod) -> None:
         waiting.pending = self._inserted(waiting.pending, pod)
+        if pod.spec.extended:
+            waiting.gpus += gpus_in(pod.spec.shape.requests)
         if pod.spec.gates:
             waiting.gated = self._inserted(waiting.gated, pod)
         if pod.deletion is not None:
@@ -350,6 +402,8 @@ class State:
             self.assumed.pop(pod.key, None)
             spec = pod.spec
             self.nodes.give_back(pod.node, spec.shape, self.peer(pod))
+            if self._residents is not None:
+                self._residents.remove(pod.node, pod.key)
             left = self.bound_priorities[spec.priority] - 1
             if left:
                 self.bound_priorities[spec.priority] = left
@@ -373,6 +427,8 @@ class State:
     def _remove_pending(self, waiting: Waiting, pod: Pod) -> None:
         waiting.pending = without(waiting.pending, pod.key)
         waiting.gated = without(waiting.gated, pod.key)
+        if pod.spec.extended:
+            waiting.gpus -= gpus_in(pod.spec.shape.requests)
         if pod.deletion is not None:
             waiting.terminating -= 1
 
@@ -409,13 +465,15 @@ class State:
 
     def is_short(self, root: Group) -> bool:
         """Whether Pods below `root` are on nodes, but fewer than it needs."""
-        has_some = any(self.members_of(leaf).bound for leaf in self.leaves_of(root.kind, root.key))
-        return has_some and not self._has_minimum(self.forest.tree(root))
+        return self.has_bound(root) and not self.has_minimum(root)
 
-    def _has_minimum(self, tree: Tree) -> bool:
-        if tree.group.kind == POD_GROUP:
-            return len(self.members_of(tree.group.key).bound) >= tree.group.min_count
-        return sum(map(self._has_minimum, tree.children)) >= tree.group.min_count
+    def has_bound(self, root: Group) -> bool:
+        return any(self.members_of(leaf).bound for leaf in self.leaves_of(root.kind, root.key))
+
+    def has_minimum(self, root: Group, more: Mapping[str, int] = MappingProxyType({})) -> bool:
+        """Whether the members of `root` on nodes are enough, with `more` or fewer in each PodGroup."""
+        tree = self.forest.tree(root)
+        return tree.has_minimum(lambda leaf: len(self.members_of(leaf).bound) + more.get(leaf, 0))
 
     def put_group(self, group: Group) -> tuple[str, ...]:
         """Add or replace a group; return the names of the entities that this changes."""
@@ -509,7 +567,7 @@ class State:
             for key in self.waiting_pods(entity.name).pending:
                 yield self.pods[key]
 
-    def asks_of(self, entity: Entity) -> Asks:
+    def asks_of(self, entity: Entity, *, is_refused: bool = True) -> Asks:
         """What `entity` asks for, without its Pods that are being deleted."""
         shapes: dict[PodShape, None] = {}
         pods = 0
@@ -517,7 +575,28 @@ class State:
             if pod.deletion is None:
                 shapes[pod.spec.shape] = None
                 pods += 1
-        return Asks(tuple(shapes), pods, self._chosen_keys(entity))
+        demand = self.demand_of(entity) if self.policy is not None and is_refused else None
+        return Asks(tuple(shapes), pods, self._chosen_keys(entity), demand)
+
+    def demand_of(self, entity: Entity) -> Demand | None:
+        """The least that `entity` needs for an attempt to bind a Pod; None if it cannot be tried."""
+        pods = [pod for pod in self.pending_of(entity) if pod.deletion is None]
+        if entity.hold is not None or not pods:
+            return None
+        needed, key = 1, None
+        if not entity.is_pod:
+            tree = self.tree_of(entity)
+            needed = 1 if tree.group.followers else max(self._lacking(tree), 1)
+            key = None if self.has_bound(tree.group) else tree.group.topology_key
+        counts = Counter(pod.spec.shape for pod in pods)
+        unscored = tuple((_unscored(shape), count) for shape, count in counts.items())
+        return Demand(unscored, needed, entity.priority, pods[0].spec.scheduler, key)
+
+    def _lacking(self, tree: Tree) -> int:
+        """The fewest Pods with which `tree` would get its minimum."""
+        if tree.group.kind == POD_GROUP:
+            return max(tree.group.min_count - len(self.members_of(tree.group.key).bound), 0)
+        return sum(sorted(map(self._lacking, tree.children))[: tree.group.min_count])
 
     def _chosen_keys(self, entity: Entity) -> tuple[str, ...]:
         """The labels of the topology constraints below the root of `entity`."""
@@ -594,6 +673,7 @@ class State:
         other.group_priorities = self.group_priorities.copy()
         other.deleting_groups, other.assumed = self.deleting_groups.copy(), self.assumed.copy()
         other.nominated, other.evicted = self.nominated.copy(), self.evicted.copy()
+        other.vacancies, other._residents, other._remembered = self.vacancies.copy(), None, {}
         return other
 
     def copy(self) -> "State":
@@ -601,6 +681,12 @@ class State:
         from ganger.domain.state.snapshots.codec import copy_state  # which needs this module
 
         return copy_state(self)
+
+
+@lru_cache(maxsize=1024)
+def _unscored(shape: PodShape) -> PodShape:
+    """`shape` without what only scores read of it."""
+    return msgspec.structs.replace(shape, images=(), preferred=())
 
 
 def _is_named(key: str | None) -> bool:

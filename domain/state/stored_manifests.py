@@ -28,9 +28,11 @@ from ganger.domain.state.objects import (
     POD_GROUP,
     PREEMPT_LOWER,
     AlphaOrigin,
+    Followers,
     Group,
     GroupClaims,
     PriorityClassFacts,
+    Rack,
     SchedulingSpec,
 )
 from ganger.domain.volumes.needs import volume_needs
@@ -46,6 +48,15 @@ NEEDS_NO_POD = "needsNoPod"
 
 REFUSED_BECAUSE = "refusedBecause"
 """A field in the spec of an observed PodGroup: why ganger cannot give it the topology that it requires."""
+
+FOLLOWERS = "followers"
+"""A field in the spec of an observed PodGroup: the members that are made only once another has its node.
+Each item has `leader`, the name of that Pod, and `count`. It can have `topologyKey` and a Pod's `spec`."""
+
+REQUIRED_TOPOLOGY = "kueue.x-k8s.io/podset-required-topology"
+PREFERRED_TOPOLOGY = "kueue.x-k8s.io/podset-preferred-topology"
+MIRROR = "kubernetes.io/config.mirror"
+"""Annotations of Pods. The last one is that of a static Pod."""
 
 _WHOLE_SECONDS = re.compile(r"[0-9]{1,10}")
 
@@ -166,7 +177,13 @@ def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created
         claims=_group_claims(body) if "resourceClaims" in spec else _NO_CLAIMS,
         alpha=None if alpha is None else AlphaOrigin(alpha, "priority" in spec),
         refusal=str(spec.get(REFUSED_BECAUSE, "")),
+        followers=tuple(map(_followers, spec.get(FOLLOWERS, ()))),
     )
+
+
+def _followers(term: dict[str, Any]) -> Followers:
+    spec = _pod_spec(term["spec"], "", {}) if "spec" in term else None
+    return Followers(term["leader"], term["count"], term.get("topologyKey"), spec)
 
 
 def _group_claims(group: dict[str, Any]) -> GroupClaims:
@@ -196,6 +213,13 @@ def run_time(metadata: Metadata) -> int | None:
     return int(seconds) * SECOND if seconds is not None and can_run_for(seconds) else None
 
 
+def rack_in(metadata: Metadata) -> Rack | None:
+    annotations = metadata.annotations or {}
+    if key := annotations.get(REQUIRED_TOPOLOGY):
+        return Rack(key, is_required=True)
+    return Rack(key, is_required=False) if (key := annotations.get(PREFERRED_TOPOLOGY)) else None
+
+
 def can_run_for(seconds: str) -> bool:
     """Whether the annotation says how long a Pod runs."""
     return _WHOLE_SECONDS.fullmatch(seconds) is not None
@@ -222,6 +246,8 @@ class Specs:
         metadata, fields = manifest.metadata, manifest.spec.copy()
         fields.pop("nodeName", None)
         fields.pop("schedulingGroup", None)
+        if metadata.annotations is not None and MIRROR in metadata.annotations:
+            fields.pop("restartPolicy", None)  # its kubelet makes it again, whatever that says
         template = _encode(fields)
         key = template, metadata.namespace, bytes(metadata.labels)
         spec = self._by_bytes.get(key)
@@ -298,6 +324,7 @@ def _pod_spec(spec: dict[str, Any], namespace: str, labels: dict[str, str]) -> S
         volumes=volume_needs(spec),
         entries=claim_entries(spec),
         extended=tuple(_extended_requests(spec)),
+        ends=spec.get("restartPolicy") in ("Never", "OnFailure"),
     )
 
 

@@ -5,6 +5,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.state.stored_manifests import PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
 
 
 class Value(enum.Enum):
@@ -42,8 +43,6 @@ ADMISSION_GATES: Final = "kueue.x-k8s.io/admission-gated-by"
 """The annotation that keeps a job of any kind, and its Workload, out of the queue."""
 REPLACED_SLICE: Final = "kueue.x-k8s.io/workload-slice-replacement-for"
 """The annotation of the Workload of an elastic job that grows. Its value is the key of the one before."""
-REQUIRED_TOPOLOGY: Final = "kueue.x-k8s.io/podset-required-topology"
-PREFERRED_TOPOLOGY: Final = "kueue.x-k8s.io/podset-preferred-topology"
 SLICE_TOPOLOGY: Final = "kueue.x-k8s.io/podset-slice-required-topology"
 TOPOLOGY_ANNOTATIONS: Final = (REQUIRED_TOPOLOGY, PREFERRED_TOPOLOGY, SLICE_TOPOLOGY)
 """Of a Pod template in any kind of job. The value of each is the key of a label of Nodes."""

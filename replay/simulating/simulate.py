@@ -4,8 +4,16 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from ganger.domain.errors import GangerError
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event, GroupAttempted, PodAdded, PodBound, PodUpdated
+from ganger.domain.log.events import (
+    Event,
+    GroupAttempted,
+    PodAdded,
+    PodBound,
+    PodUpdated,
+    SchedulerConfigured,
+)
 from ganger.domain.state.state import State
 from ganger.replay.simulating.traces import GPU, Job, Trace
 from ganger.worker.clocks import START, VirtualClock
@@ -58,6 +66,7 @@ def simulate(
     *,
     nodes: int | None = None,
     speedup: int = 1,
+    config: SchedulerConfigured | None = None,
     progress: Progress | None = None,
 ) -> SimulationSummary:
     """Run `trace` on its first `nodes` nodes (all if None) in an empty cluster, until the last job has ended.
@@ -75,6 +84,8 @@ def simulate(
     cluster.listen(tally.observe)
     worker = Worker(cluster)
     clock.advance_to(START)
+    if config is not None and (config := config.for_scheduler(DEFAULT_SCHEDULER)) != cluster.state.config:
+        cluster.append([config], actor=ACTOR)
     cluster.apply(kept, actor=ACTOR)
     for number, job in enumerate(jobs, 1):
         worker.advance(clock, START + job.submit_s * SECOND // speedup)

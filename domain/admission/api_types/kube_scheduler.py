@@ -55,6 +55,11 @@ class KubeSchedulerProfile(Struct):
 class Ganger(Struct):
     """Settings that kube-scheduler does not have."""
 
+    policy: str | None = None
+    order: str | None = None
+    hold_after: str | None = None
+    hold_for_lost_member: str | None = None
+    release_short_gang_after: str | None = None
     retry: str | None = None
     siblings: str | None = None
 

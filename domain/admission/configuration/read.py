@@ -22,6 +22,7 @@ from ganger.domain.admission.api_types.kube_scheduler import (
 from ganger.domain.admission.api_types.structs import Struct, fields_of, unknown_fields
 from ganger.domain.admission.configuration.plugin_args import READERS, Fields
 from ganger.domain.admission.configuration.plugins import ABOUT_CLAIMS, IDLE, chosen, plugin_faults, unknown
+from ganger.domain.admission.configuration.policy import read_policy
 from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.errors import BadRequest, FieldError, Invalid
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER, Profile, Weights
@@ -100,6 +101,7 @@ class _Reading:
         own = read.ganger or Ganger()
         return _sparse(
             SchedulerConfigured,
+            gpu=read_policy(own, profiles, self.found, self.notes),
             initial_backoff_us=initial * SECOND,
             max_backoff_us=longest * SECOND,
             profiles=tuple(profiles),

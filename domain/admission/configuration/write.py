@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from ganger.domain.admission.configuration.policy import written_policy
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.profile import REQUESTED_TO_CAPACITY_RATIO, Profile
 from ganger.domain.kube.times import SECOND
@@ -30,7 +31,7 @@ def configuration_of(config: SchedulerConfigured) -> Manifest:
         "podInitialBackoffSeconds": _seconds(config.initial_backoff_us),
         "podMaxBackoffSeconds": _seconds(config.max_backoff_us),
         "profiles": [_profile(name, config.profile(name)) for name in config.scheduler_names],
-        "ganger": {"retry": config.retry, "siblings": config.siblings},
+        "ganger": {**written_policy(config.gpu), "retry": config.retry, "siblings": config.siblings},
     }
 
 

@@ -9,16 +9,18 @@ from typing import NamedTuple
 from ganger.domain.explaining.analysis import Analysis
 from ganger.domain.explaining.detail.turns import TriedPod, turns_placed, turns_refused
 from ganger.domain.explaining.figures import TreeNode, VerdictKind
-from ganger.domain.explaining.proofs.demand import branch_for, members_of
+from ganger.domain.explaining.proofs.demand import branch_for
 from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.log.events import GroupAttempted, Payload, ShapeFinding
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
+from ganger.domain.scheduling.branches import members_of
 from ganger.domain.scheduling.cycle import as_made_by, decide
 from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose
 from ganger.domain.scheduling.findings import shape_findings
+from ganger.domain.scheduling.gpu.reservations import room_for
 from ganger.domain.scheduling.group_tree import GroupOutcome, run_tree, try_tree
-from ganger.domain.scheduling.nominated_nodes import nominated_row, usage_with_nominated
+from ganger.domain.scheduling.nominated_nodes import nominated_row
 from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -83,7 +85,7 @@ class RepeatedAttempt(NamedTuple):
     def _turn_of_pod(self) -> TriedPod:
         pod = self.single_pod()
         ((_, shape),) = shaped(self.state, [pod])
-        usage = usage_with_nominated(self.state, pod.spec.priority, [pod])
+        usage = self._usage()
         row = nominated_row(usage, pod, shape)
         if row is None:
             rows = place(usage, shape, 1)
@@ -98,7 +100,7 @@ class RepeatedAttempt(NamedTuple):
         return try_tree(branch_for(self.state, self.entity), self._usage(), lean=lean)
 
     def _usage(self) -> NodeUsage:
-        return usage_with_nominated(self.state, self.entity.priority, members_of(self.state, self.entity))
+        return room_for(self.state, self.entity, members_of(self.state, self.entity), self.attempt.at)
 
 
 def tells_more(analysis: Analysis) -> bool:

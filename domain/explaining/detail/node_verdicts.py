@@ -18,6 +18,7 @@ from ganger.domain.kube.profile import Profile
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.nodes.filter import Evaluation, evaluate
 from ganger.domain.nodes.node_columns import Mask
+from ganger.domain.nodes.plugins import gpu_packing
 from ganger.domain.nodes.plugins.registry import CLAIM_SCORES, SCORES
 from ganger.domain.nodes.score import Scores, score, weight_of
 
@@ -50,7 +51,8 @@ def _weights(profile: Profile, example: ScoredNode | None) -> dict[str, int]:
     rated = () if example is None else example.scores
     scoring = (plugin for plugin in SCORES if plugin not in CLAIM_SCORES or plugin.name in rated)
     own = {plugin.name: weight_of(plugin, profile.weights) for plugin in scoring}
-    return own | {score.name: score.weight for score in profile.added_scores}
+    own |= {score.name: score.weight for score in profile.added_scores}
+    return own | ({gpu_packing.NAME: gpu_packing.WEIGHT} if profile.packs_gpus else {})
 
 
 def _scored(turn: TriedPod, scores: Scores) -> dict[str, ScoredNode]:

@@ -8,9 +8,9 @@ from ganger.domain.explaining.recorded_attempt import names
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.log.preemption_answers import PreemptionAnswer
 from ganger.domain.scheduling.preemption import NodeWithVictims as Node
-from ganger.domain.scheduling.preemption import candidates_for_pod, units_by_node
+from ganger.domain.scheduling.preemption import candidates_for_pod, evictable_units, units_by_node
 from ganger.domain.scheduling.victims import DisruptionUnit as Evicted
-from ganger.domain.scheduling.victims import allowances, subject_of, units_below, violating
+from ganger.domain.scheduling.victims import allowances, subject_of, violating
 from ganger.domain.state.objects import Pod
 
 _COMPARED = (
@@ -31,12 +31,13 @@ def in_detail(again: RepeatedAttempt, preemption: Preemption) -> Preemption:
     victims, state = frozenset(preemption.victims), again.state
     answered = again.recorded.findings.preemption
     awaited = answered is not None and answered.answer == PreemptionAnswer.ONGOING.value
-    units = sorted(units_below(state, again.entity.priority), key=Evicted.importance)
+    entity, at = again.entity, again.attempt.at
+    units = sorted(evictable_units(state, entity.name, entity.priority, at), key=Evicted.importance)
     candidates: tuple[PreemptionCandidate, ...] = ()
     cleared = [] if awaited or not victims else units
     if again.entity.is_pod and not awaited:
         on_node = units_by_node(units, again.diagnosis().resolvable)
-        found, _ = candidates_for_pod(state, again.single_pod(), on_node)
+        found, _ = candidates_for_pod(state, entity, on_node, at)
         ranked = sorted(found, key=Node.order)
         candidates = tuple(_candidates(ranked))
         cleared = list(on_node[ranked[0].node]) if ranked else []

@@ -4,10 +4,12 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from ganger.domain.errors import PluginError
-from ganger.domain.explaining.proofs.demand import branch_for, members_of
+from ganger.domain.explaining.proofs.demand import branch_for
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
+from ganger.domain.scheduling.branches import members_of
+from ganger.domain.scheduling.gpu.reservations import room_for
 from ganger.domain.scheduling.group_tree import (
     GroupOutcome,
     GroupStatus,
@@ -16,7 +18,6 @@ from ganger.domain.scheduling.group_tree import (
     inside,
     try_tree,
 )
-from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import Entity
@@ -51,10 +52,10 @@ def refused_turn(state: State, entity: Entity, among: Collection[str] = ()) -> T
 
 
 def _turns_now(state: State, entity: Entity) -> Iterator[TriedPod]:
-    pods = [state.pods[entity.key]] if entity.is_pod else members_of(state, entity)
-    usage = usage_with_nominated(state, entity.priority, pods)
+    pods = members_of(state, entity)
+    usage = room_for(state, entity, pods, state.at)
     if not entity.is_pod:
-        trial = usage_with_nominated(state, entity.priority, pods)
+        trial = room_for(state, entity, pods, state.at)
         outcome = try_tree(branch_for(state, entity), trial, lean=state.config.siblings == "lean")
         # An outcome with an error does not say where the members before the error were placed.
         if outcome.status is not GroupStatus.ERROR:

@@ -9,12 +9,11 @@ import numpy as np
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.cycle import branch_of, pending_in
+from ganger.domain.scheduling.branches import branch_of, members_of
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.placements import Running, candidates
 from ganger.domain.scheduling.pod_rules import shaped
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
@@ -72,14 +71,6 @@ def need_of(state: State, entity: Entity) -> Need:
 def branch_for(state: State, entity: Entity) -> GroupToTry:
     """What a scheduling cycle would try for the tree `entity`."""
     return branch_of(state, state.tree_of(entity), shaped(state, members_of(state, entity)))
-
-
-def members_of(state: State, entity: Entity) -> list[Pod]:
-    """The Pods of `entity` that a scheduling cycle would try, in order."""
-    if entity.is_pod:
-        return [pod for pod in state.pending_of(entity) if pod.deletion is None]
-    leaves = state.tree_of(entity).leaves()
-    return [pod for leaf in leaves for pod in pending_in(state, leaf) if pod.deletion is None]
 
 
 def _need(branch: GroupToTry) -> Need:

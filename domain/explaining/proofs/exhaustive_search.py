@@ -11,13 +11,14 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ganger.domain.explaining.proofs.demand import Need, branch_for, members_of, need_of
+from ganger.domain.explaining.proofs.demand import Need, branch_for, need_of
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import feasible
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.scheduling.branches import members_of
+from ganger.domain.scheduling.gpu.reservations import room_for
 from ganger.domain.scheduling.group_tree import run_tree
-from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.placements import UndeterminedDomain
 from ganger.domain.scheduling.pod_rules import pod_rules_apply
 from ganger.domain.state.queue import Entity
@@ -47,7 +48,7 @@ def search(state: State, entity: Entity) -> Searched | None:
     """
     own = members_of(state, entity)
     need = need_of(state, entity)
-    usage = usage_with_nominated(state, entity.priority, own)
+    usage = room_for(state, entity, own, state.at)
     rules = pod_rules_apply(state, own)
     if len(usage) > _MOST_NODES or (rules and any(part.key or not part.is_leaf for part in need.each())):
         return None
@@ -74,7 +75,7 @@ def missed(state: State, entity: Entity, searched: Searched) -> bool:
     if entity.is_pod or not searched.found:
         return False
     lean = state.config.siblings == "lean"
-    usage = usage_with_nominated(state, entity.priority, members_of(state, entity))
+    usage = room_for(state, entity, members_of(state, entity), state.at)
     return not run_tree(branch_for(state, entity), usage, lean=lean).succeeded
 
 

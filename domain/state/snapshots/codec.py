@@ -13,6 +13,7 @@ from ganger.domain.state.objects import (
     PriorityClassFacts,
     SchedulingSpec,
     StoredObject,
+    Vacancies,
 )
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.read_objects import ReadObject
@@ -20,11 +21,12 @@ from ganger.domain.state.snapshots.columns import GroupColumns, PodColumns, Spec
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import Specs
 
-FORMAT = 14
+FORMAT = 15
 """The version of the encoded form. Snapshots with another version are not used."""
 
-READABLE = (7, 8, 9, 10, 11, 12, 13, FORMAT)
-"""The versions in which a window of a log may begin. Version 13 has no refused topologies.
+READABLE = (7, 8, 9, 10, 11, 12, 13, 14, FORMAT)
+"""The versions in which a window of a log may begin. Version 14 has nothing of the policy `gpu`, which
+takes its Pods for ones that never end. Version 13 also has no refused topologies.
 Version 12 also has no refused bindings and no short gangs.
 Version 11 also has no kinds that are only read. Version 10 also has no `listed` kinds. Version 9 also
 has no volumes and claims. Version 8 also has no observed clusters. Version 7 also has no `absent` nodes, nor
@@ -54,6 +56,7 @@ class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
     """The values of `pods.specs`. Up to version 9 they are in that column."""
     listed: list[tuple[str, str]] = []
     read_objects: dict[str, list[ReadObject]] = {}
+    vacancies: dict[str, Vacancies] = {}
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -103,6 +106,7 @@ def _image_of(state: State) -> _EncodedState:
         absent=dict(sorted(state.absent.items())),
         observed=state.observed,
         listed=sorted(state.listed),
+        vacancies=dict(sorted(state.vacancies.items())),
     )
 
 
@@ -126,7 +130,8 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimI
     if image.format not in READABLE:
         raise CorruptLog(f"a state of format {image.format}, not {FORMAT}")
     state = State()
-    state.position, state.at, state.config = image.position, image.at, image.config
+    state.position, state.at = image.position, image.at
+    state.configure(image.config)
     state.listed = set(image.listed)
     if image.observed is not None:
         state.follow(image.observed)
@@ -137,7 +142,7 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimI
     for record, facts in image.nodes:
         state.node_records[record.key] = record
         state.nodes.put(facts)
-    state.absent = image.absent
+    state.absent, state.vacancies = image.absent, image.vacancies
     state.read_objects = {
         kind: {each.key: each for each in some} for kind, some in image.read_objects.items()
     }
@@ -150,7 +155,6 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimI
     state.priority_classes = image.priority_classes
     state.budgets = {budget.key: budget for budget in image.budgets}
     state.queue.last_changes[: len(image.last_changes)] = image.last_changes
-    state.queue.by_clock = image.config.retry == "byClock"
     for entity in image.entities:
         state.queue.put(entity, state.asks_of(entity) if entity.verdict is not LastOutcome.UNTRIED else None)
     return state

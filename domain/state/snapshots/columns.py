@@ -34,6 +34,7 @@ from ganger.domain.state.objects import (
     AlphaOrigin,
     Condition,
     Exceptions,
+    Followers,
     Group,
     GroupClaims,
     Pod,
@@ -80,8 +81,7 @@ class Distinct(msgspec.Struct, Generic[T], array_like=True, gc=False):
             return known * len(which)
         if not 0 <= which.min() <= which.max() < len(known):
             raise ValueError("a column refers to values that it does not have")
-        values = np.empty(len(known), dtype=object)
-        values[:] = known
+        values = np.fromiter(known, dtype=object, count=len(known))
         found: list[T] = values[which].tolist()
         return found
 
@@ -253,6 +253,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     """`alpha` where a group has that, else `foreign`. None in snapshots that know neither."""
     claims: Distinct[GroupClaims] | None = None
     refusals: Distinct[str] | None = None
+    followers: Distinct[tuple[Followers, ...]] | None = None
 
     @classmethod
     def of(cls, groups: Sequence[Group]) -> "GroupColumns":
@@ -277,6 +278,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
             origins=Distinct.of([group.alpha or group.foreign for group in groups]),
             claims=Distinct.of([group.claims for group in groups]),
             refusals=Distinct.of([group.refusal for group in groups]),
+            followers=Distinct.of([group.followers for group in groups]),
         )
 
     def read(self) -> list[Group]:
@@ -305,6 +307,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
             [GroupClaims()] * len(arrivals) if self.claims is None else self.claims.read(),
             [origin if isinstance(origin, AlphaOrigin) else None for origin in origins],
             [""] * len(arrivals) if self.refusals is None else self.refusals.read(),
+            [()] * len(arrivals) if self.followers is None else self.followers.read(),
         )
 
 

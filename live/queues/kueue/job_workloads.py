@@ -11,6 +11,7 @@ from ganger.domain.admission.priority import SYSTEM_CLASSES, default_class
 from ganger.domain.quota.answers import QueueStop
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload
 from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import REQUIRED_TOPOLOGY
 from ganger.live.jobs.manifests import Section
 from ganger.live.jobs.reader import JobPart, PodRole
 from ganger.live.jobs.registry import READER_OF
@@ -19,7 +20,6 @@ from ganger.live.queues.kueue.reading import QUEUE_LABEL, KueueReading, invalid_
 from ganger.live.queues.kueue.workloads import StoredWorkload, admission_gates, claims_of, pod_set_of
 from ganger.live.read_kinds.declaration import (
     MIN_PARALLELISM,
-    REQUIRED_TOPOLOGY,
     SLICE_LAYERS,
     SLICE_TOPOLOGY,
     TOPOLOGY_ANNOTATIONS,

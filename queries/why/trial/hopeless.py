@@ -8,15 +8,11 @@ Most such entities would then wait for room to be freed. They are set aside, and
 only before something happens that could wake them. In most Trials nothing does.
 """
 
-from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
-import numpy as np
 from msgspec import UNSET
-from msgspec.structs import replace
 
-from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log.events import (
     BindingCompleted,
     GroupAttempted,
@@ -26,23 +22,16 @@ from ganger.domain.log.events import (
     PodUpdated,
 )
 from ganger.domain.log.scheduler_version import SCHEDULER
-from ganger.domain.nodes.eligibility import eligibility
-from ganger.domain.scheduling.reprieve import remove_units
-from ganger.domain.scheduling.victims import units_below
+from ganger.domain.scheduling.places import Places
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import ChangeKind, Entity
 from ganger.domain.state.queueing_hints import change_that_helps
+from ganger.domain.state.refused import Demand
 from ganger.domain.state.state import State
-
-_MOST_ON_A_NODE: Final = 2**31
 
 
 class PlacesNeeded(NamedTuple):
-    """An entity starts only if `needed` of its Pods get a place. `counts` are those of each shape."""
-
-    counts: tuple[tuple[PodShape, int], ...]
-    needed: int
-    scheduler: str
+    demand: Demand
     waits_for_room: bool
 
 
@@ -64,7 +53,7 @@ class Demands:
 
 
 def _demand(state: State, entity: Entity) -> PlacesNeeded | None:
-    pods, needed = list(state.pending_of(entity)), 1
+    pods = list(state.pending_of(entity))
     if state.has_claims(pods) or any(pod.deletion is not None for pod in pods):
         return None
     if not entity.is_pod:
@@ -73,14 +62,8 @@ def _demand(state: State, entity: Entity) -> PlacesNeeded | None:
         group, bound = state.groups[entity.key], len(state.members_of(entity.key).bound)
         if bound and group.topology_key is not None:  # they may be in several domains, which is an error
             return None
-        needed = max(group.min_count - bound, 1)
-    counts = Counter(pod.spec.shape for pod in pods)
-    return PlacesNeeded(
-        tuple((replace(shape, images=()), count) for shape, count in counts.items()),  # they only score
-        needed,
-        pods[0].spec.scheduler,
-        change_that_helps(state, entity, pods, state.asks_of(entity)) is ChangeKind.FREED,
-    )
+    demand, helps = state.demand_of(entity), change_that_helps(state, entity, pods, state.asks_of(entity))
+    return None if demand is None else PlacesNeeded(demand, helps is ChangeKind.FREED)
 
 
 class HopelessEntities:
@@ -90,14 +73,16 @@ class HopelessEntities:
         self._state, self._demands = state, demands
         self._aside: list[tuple[Entity, int]] = []
         """Each with the time at which it was its turn."""
-        self._places: dict[tuple[PodShape, str, int], int] = {}
+        self._places = Places(state)
 
     def first_other(self, now: int) -> Entity | None:
         """The first entity that is due at `now` and cannot be set aside."""
         queue = self._state.queue
         while (entity := queue.first_due(now)) is not None and not queue.by_clock:
-            demand = self._unmet(entity)
-            if demand is None or not demand.waits_for_room:
+            unmet = self._unmet(entity)
+            if (
+                unmet is None or not unmet.waits_for_room or (queue.by_demand and entity.rejected)
+            ):  # it may hold nodes
                 break
             queue.set_aside(entity.name)
             self._aside.append((entity, now))
@@ -110,7 +95,7 @@ class HopelessEntities:
     def before(self, batch: Sequence[Payload]) -> Iterator[GroupAttempted]:
         """The refusals that must be recorded before `batch`, since it could wake their entities."""
         if not all(isinstance(each, GroupAttempted) for each in batch):
-            self._places.clear()
+            self._places = Places(self._state)
         if not all(map(self._wakes_none, batch)):
             aside, self._aside = self._aside, []
             yield from (self._refused(entity, at) for entity, at in aside)
@@ -119,11 +104,12 @@ class HopelessEntities:
         """How many times those could fill the room which are woken, come before `own`, and may each fit."""
         queue, last = self._state.queue, own.order()
         ahead = (each for each in queue.entities.values() if each.hold is None and each.order() < last)
-        demands = ((self._demands.of(self._state, each), each) for each in ahead if queue.awake(each))
+        woken = (each for each in ahead if queue.by_demand or queue.awake(each))
+        demands = (found.demand for each in woken if (found := self._demands.of(self._state, each)))
         shares = (
-            demand.needed * 1000 // sum(self._places_for(shape, demand, each) for shape, _ in demand.counts)
-            for demand, each in demands
-            if demand is not None and self._may_fit(demand, each)
+            demand.needed * 1000 // sum(self._places.total(shape, demand) for shape, _ in demand.counts)
+            for demand in demands
+            if self._places.may_fit(demand)
         )
         return sum(shares) // 1000
 
@@ -156,28 +142,10 @@ class HopelessEntities:
     def _unmet(self, entity: Entity) -> PlacesNeeded | None:
         """Its demand, if it is hopeless. A refusal can end a nomination, and a plugin can fail."""
         state = self._state
-        if state.config.added_plugins or (demand := self._demands.of(state, entity)) is None:
+        if state.config.added_plugins or (found := self._demands.of(state, entity)) is None:
             return None
+        if state.policy is not None and state.policy.release_short_gang_after_us is not None:
+            return None  # time alone can make room
         if state.nominated and any(pod.nominated is not None for pod in state.pending_of(entity)):
             return None
-        return None if self._may_fit(demand, entity) else demand
-
-    def _may_fit(self, demand: PlacesNeeded, entity: Entity) -> bool:
-        places = (min(count, self._places_for(shape, demand, entity)) for shape, count in demand.counts)
-        return sum(places) >= demand.needed
-
-    def _places_for(self, shape: PodShape, demand: PlacesNeeded, entity: Entity) -> int:
-        key = shape, demand.scheduler, entity.priority
-        if key not in self._places:
-            self._places[key] = _places(self._state, *key)
-        return self._places[key]
-
-
-def _places(state: State, shape: PodShape, scheduler: str, priority: int) -> int:
-    """At most so many Pods of `shape` fit, if they preempt all that is below `priority`."""
-    usage = state.nodes.for_cycle(state.config.profile(scheduler))
-    if not len(usage):
-        return 0
-    remove_units(state, usage, units_below(state, priority), rules=False)
-    rows = np.flatnonzero(eligibility(usage, shape).allowed)
-    return int(usage.capacity(shape, rows, _MOST_ON_A_NODE).sum())
+        return None if self._places.may_fit(found.demand) else found

@@ -15,9 +15,18 @@ from ganger.domain.counterfactuals.goal import Goal
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.counterfactuals.would_help import waiting_entity
 from ganger.domain.findings.edits import ChangeObject, Edit, PutObject
-from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Added, Event, Payload, PodAdded, PodEvicted, PodUpdated, Updated
-from ganger.domain.scheduling.cycle import Decision, decide_for
+from ganger.domain.kube.times import LATEST, SECOND
+from ganger.domain.log.events import (
+    Added,
+    Event,
+    GroupAttempted,
+    Payload,
+    PodAdded,
+    PodEvicted,
+    PodUpdated,
+    Updated,
+)
+from ganger.domain.scheduling.cycle import Decision, decide, decide_for, next_due
 from ganger.domain.state.objects import starting_or_ending
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
@@ -135,7 +144,7 @@ class Trial:
         state, end, self.line = self.state, self.now + LONGEST, None
         changing = starting_or_ending(state.pods.values())
         for key in () if run_times else changing:
-            state.pod_to_change(key).run_us = None
+            _run_on(state, key)
         kubelet, controllers = Kubelet(state, changing), ControllerManager(state)
         evicted: list[str] = []
         while not goal.reached(state):
@@ -146,15 +155,15 @@ class Trial:
                 controllers.act(state, batch)
             else:
                 budget.spend()
-                if (entity := hopeless.first_other(self.now)) is None:
-                    due = earliest(due, state.queue.next_due())
+                if not (decided := self._next_batch(hopeless)):
+                    due = earliest(due, next_due(state, self.now))
                     if due is None or due > end:
                         return None
                     self.now = max(self.now, due)
                     continue
-                refusal = hopeless.refusal(entity, self.now)
-                batch.payloads += [refusal] if refusal else decide_for(state, entity, self.now).payloads
-                if self.line is None and len(batch.payloads) > 1:
+                batch.payloads += decided
+                if self.line is None and isinstance(attempt := decided[0], GroupAttempted) and decided[1:]:
+                    entity = state.queue.entities[attempt.entity]
                     self.line = hopeless.line_before(waiting_entity(state, goal.kind, goal.key) or entity)
             self._append(hopeless.before(batch.payloads))
             events = self._append(batch.payloads)
@@ -162,10 +171,20 @@ class Trial:
                 if isinstance(each, PodEvicted):
                     evicted.append(each.pod)
                 elif not run_times and isinstance(each, PodAdded | PodUpdated) and each.key in state.pods:
-                    state.pod_to_change(each.key).run_us = None
+                    _run_on(state, each.key)
             kubelet.observe(state, events)
             controllers.observe(state, events)
         return tuple(evicted)
+
+    def _next_batch(self, hopeless: HopelessEntities) -> Sequence[Payload]:
+        """That of the next decision; empty if nothing is due."""
+        entity = hopeless.first_other(self.now)
+        if self.state.policy is not None:
+            return () if (decision := decide(self.state, self.now)) is None else decision.payloads
+        if entity is None:
+            return ()
+        refusal = hopeless.refusal(entity, self.now)
+        return (refusal,) if refusal else decide_for(self.state, entity, self.now).payloads
 
     def new_batch(self) -> "Batch":
         """An empty batch on `state` as it is now."""
@@ -192,6 +211,12 @@ class Trial:
             if isinstance(payload, Added | Updated | PodAdded | PodUpdated) and payload.object is not UNSET:
                 self.made.add(event.position, payload.object)
         return events
+
+
+def _run_on(state: State, key: str) -> None:
+    """Let a Pod outlast the Trial. For a hold it is still one that ends by itself."""
+    if state.pods[key].run_us is not None:
+        state.pod_to_change(key).run_us = LATEST
 
 
 class MadeManifests(Mapping[int, Mapping[str, Any]]):

@@ -1,32 +1,16 @@
-"""Durations, such as `1h30m`. Source: Go, time.ParseDuration."""
-
-import re
-from fractions import Fraction
+"""Durations, such as `1h30m`."""
 
 from ganger.domain.devices.cel.library.conversions import not_convertible
 from ganger.domain.devices.cel.library.operators import quotient
 from ganger.domain.devices.cel.library.overloads import Signatures
-from ganger.domain.devices.cel.values import INT_RANGE, NANO, TYPE_NAMES, CelDuration, int64
-
-_NANOS = {
-    "ns": 1,
-    "us": 1000,
-    "µs": 1000,
-    "μs": 1000,
-    "ms": 10**6,
-    "s": NANO,
-    "m": 60 * NANO,
-    "h": 3600 * NANO,
-}
-_PART = rf"([0-9]{{1,30}}(?:\.[0-9]{{0,30}})?|\.[0-9]{{1,30}})({'|'.join(_NANOS)})"
+from ganger.domain.devices.cel.values import NANO, TYPE_NAMES, CelDuration, int64
+from ganger.domain.kube.durations import nanoseconds_in
 
 
 def parse_duration(text: str) -> CelDuration:
-    if re.fullmatch(f"[+-]?(?:0|(?:{_PART})+)", text):
-        length = sum(int(Fraction(number) * _NANOS[unit]) for number, unit in re.findall(_PART, text))
-        if (nanos := -length if text[0] == "-" else length) in INT_RANGE:
-            return CelDuration(nanos)
-    raise not_convertible(TYPE_NAMES[CelDuration])
+    if (nanos := nanoseconds_in(text)) is None:
+        raise not_convertible(TYPE_NAMES[CelDuration])
+    return CelDuration(nanos)
 
 
 SIGNATURES: Signatures = {
@@ -35,8 +19,8 @@ SIGNATURES: Signatures = {
     "int duration -> int": lambda duration: duration.nanos,
     "_+_ duration duration -> duration": lambda a, b: CelDuration(int64(a.nanos + b.nanos)),
     "_-_ duration duration -> duration": lambda a, b: CelDuration(int64(a.nanos - b.nanos)),
-    ".getHours duration -> int": lambda duration: quotient(duration.nanos, _NANOS["h"]),
-    ".getMinutes duration -> int": lambda duration: quotient(duration.nanos, _NANOS["m"]),
-    ".getSeconds duration -> int": lambda duration: quotient(duration.nanos, _NANOS["s"]),
-    ".getMilliseconds duration -> int": lambda duration: quotient(duration.nanos, _NANOS["ms"]),
+    ".getHours duration -> int": lambda duration: quotient(duration.nanos, 3600 * NANO),
+    ".getMinutes duration -> int": lambda duration: quotient(duration.nanos, 60 * NANO),
+    ".getSeconds duration -> int": lambda duration: quotient(duration.nanos, NANO),
+    ".getMilliseconds duration -> int": lambda duration: quotient(duration.nanos, NANO // 1000),
 }

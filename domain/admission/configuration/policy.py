@@ -1,0 +1,63 @@
+"""The policy and its settings, as they are written under the key `ganger` of a configuration."""
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+from msgspec.structs import astuple
+
+from ganger.domain.admission import faults
+from ganger.domain.admission.api_types.kube_scheduler import Ganger
+from ganger.domain.errors import FieldError
+from ganger.domain.kube.durations import go_duration, nanoseconds_in
+from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, ORDERS, POLICIES, GpuPolicy
+from ganger.domain.kube.profile import Profile
+from ganger.domain.nodes.plugins.gpu_packing import MOST_WEIGHT
+
+_NEVER: Final = "never"
+_DURATIONS: Final = {
+    "holdAfter": "hold_after",
+    "holdForLostMember": "hold_for_lost_member",
+    "releaseShortGangAfter": "release_short_gang_after",
+}
+
+
+def read_policy(
+    own: Ganger, profiles: Sequence[Profile], found: list[FieldError], notes: list[str]
+) -> GpuPolicy | None:
+    """The settings of the policy `gpu`; None for another. Faults go to `found`, idle settings to `notes`."""
+    given: dict[str, Any] = {}
+    for key, value, known in (("policy", own.policy, POLICIES), ("order", own.order, ORDERS)):
+        if value not in (None, *known):
+            found.append(faults.not_supported(f"ganger.{key}", str(value), known))
+    if own.order is not None:
+        given["order"] = own.order
+    for key, name in _DURATIONS.items():
+        if (text := getattr(own, name)) is None:
+            continue
+        nanos = None if text == _NEVER else nanoseconds_in(text)
+        if text != _NEVER and (nanos is None or nanos < 0):
+            rule = "must not be negative" if nanos else f"must be a duration such as 90s or 12h, or {_NEVER}"
+            found.append(faults.invalid(f"ganger.{key}", text, rule))
+        given[f"{name}_us"] = None if nanos is None else nanos // 1000
+    if own.policy != GPU:
+        if given:
+            notes.append(f"the settings of the policy {GPU} have no effect: the policy is {KUBE_SCHEDULER}")
+        return None
+    if own.retry == "byClock":
+        found.append(faults.invalid("ganger.retry", own.retry, f"must be onChange under the policy {GPU}"))
+    for index, profile in enumerate(profiles):
+        if (
+            most := max(*astuple(profile.weights), *(each.weight for each in profile.added_scores))
+        ) > MOST_WEIGHT:
+            rule = f"a weight must be at most {MOST_WEIGHT} under the policy {GPU}"
+            found.append(faults.invalid(f"profiles[{index}].plugins", most, rule))
+    default = GpuPolicy()  # only a default that is the same object is left out of the bytes
+    return GpuPolicy(**{name: value for name, value in given.items() if value != getattr(default, name)})
+
+
+def written_policy(policy: GpuPolicy | None) -> dict[str, str]:
+    if policy is None:
+        return {"policy": KUBE_SCHEDULER}
+    lengths = {key: getattr(policy, f"{name}_us") for key, name in _DURATIONS.items()}
+    texts = {key: _NEVER if us is None else go_duration(us) for key, us in lengths.items()}
+    return {"policy": GPU, "order": policy.order, **texts}

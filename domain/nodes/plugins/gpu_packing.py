@@ -1,0 +1,65 @@
+"""GPUPacking, the score of the policy `gpu`: fill the nodes that are in use, so that others stay whole.
+
+A Pod with GPUs gets the most points on the node with the fewest free. A Pod without gets one point on nodes
+that have none. Scores count in three ranks, each of which only breaks the ties of the one before:
+
+1. the preferences of the Pod, and the scores that the profile sets
+2. packing
+3. what kube-scheduler scores by default: cpu, memory and images
+"""
+
+from functools import lru_cache
+from typing import Final
+
+import numpy as np
+from msgspec.structs import asdict, replace
+
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile, Weights
+from ganger.domain.nodes.node_columns import Rows
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.nodes.plugins.score_plugin import Points
+
+NAME: Final = "GPUPacking"
+WEIGHT: Final = 1_000
+MOST_WEIGHT: Final = 10_000
+"""With a larger weight in the first rank, totals would not fit int64."""
+
+_MOST_POINTS: Final = 9_999
+_FIRST_RANK: Final = WEIGHT * (_MOST_POINTS + 1)
+_BY_DEFAULT: Final = ("balanced_allocation", "image_locality", "node_resources_fit")
+
+
+@lru_cache(maxsize=64)
+def packing(profile: Profile) -> Profile:
+    """`profile` with this score, and with the weights of the three ranks."""
+    weights, default = asdict(profile.weights), DEFAULT_PROFILE
+    last = {name for name in _BY_DEFAULT if weights[name] == getattr(default.weights, name)}
+    if (profile.strategy, profile.resources) != (default.strategy, default.resources):
+        last.discard("node_resources_fit")
+    ranked = {name: weight * (1 if name in last else _FIRST_RANK) for name, weight in weights.items()}
+    return replace(
+        profile,
+        added_scores=tuple(replace(each, weight=each.weight * _FIRST_RANK) for each in profile.added_scores),
+        unranked=profile.weights,
+        weights=Weights(**ranked),
+    )
+
+
+def points(usage: NodeUsage, shape: PodShape, rows: Rows | slice, placed: Points | int = 0) -> Points:
+    """The points of `rows` for one more Pod of `shape`, once `placed` others are there."""
+    asked = usage.ask(shape).gpus
+    if not asked:
+        return (~usage.columns.has_gpus[rows]).astype(np.int64)
+    free = sum(usage.allocatable[each][rows] - usage.used[each][rows] - placed * n for each, n in asked)
+    found: Points = _MOST_POINTS - np.minimum(np.maximum(free, 0), _MOST_POINTS).astype(np.int64)
+    return found
+
+
+def points_at(usage: NodeUsage, shape: PodShape, row: int) -> int:
+    """`points` of one node, without arrays."""
+    asked = usage.ask(shape).gpus
+    if not asked:
+        return int(not usage.columns.has_gpus[row])
+    free: int = sum(usage.allocatable.item(each, row) - usage.used.item(each, row) for each, _ in asked)
+    return _MOST_POINTS - min(max(free, 0), _MOST_POINTS)

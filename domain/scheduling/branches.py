@@ -1,0 +1,66 @@
+"""What a cycle tries of an entity: its members in their order, and its tree of groups with them."""
+
+from collections.abc import Iterator, Sequence
+
+from ganger.domain.scheduling.gang import Member
+from ganger.domain.scheduling.gpu.followers import crews_of
+from ganger.domain.scheduling.gpu.rack import with_rack
+from ganger.domain.scheduling.group_to_try import GroupToTry
+from ganger.domain.scheduling.placements import Running
+from ganger.domain.state.gating import leaders_are_enough
+from ganger.domain.state.group_forest import Tree
+from ganger.domain.state.objects import COMPOSITE, Group, Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+
+
+def pending_in(state: State, leaf: Tree) -> list[Pod]:
+    """The pending Pods of a PodGroup, in the order in which they are tried."""
+    return sorted((state.pods[key] for key in state.members_of(leaf.group.key).pending), key=_turn)
+
+
+def _turn(pod: Pod) -> tuple[int, int, int, str]:
+    """The sort key in a group: Pods that failed more often first, then older ones."""
+    return (-pod.attempts, pod.queued_us, pod.arrival, pod.key)
+
+
+def members_of(state: State, entity: Entity) -> list[Pod]:
+    """The Pods that an attempt would try, in their order."""
+    if entity.is_pod:
+        return [pod for pod in state.pending_of(entity) if pod.deletion is None]
+    waiting = (pod for leaf in state.tree_of(entity).leaves() for pod in pending_in(state, leaf))
+    return [pod for pod in waiting if pod.deletion is None]
+
+
+def branch_of(state: State, tree: Tree, members: Sequence[Member]) -> GroupToTry:
+    """What to try of `tree`; `members` are those of all its PodGroups."""
+    by_group: dict[str | None, list[Member]] = {}
+    for member in members:
+        by_group.setdefault(member[0].group, []).append(member)
+
+    def branch(tree: Tree, held: bool) -> GroupToTry:
+        group, prefers = tree.group, None
+        if group.kind == COMPOSITE:
+            held = held or group.topology_key is not None
+            return GroupToTry(group, children=tuple(branch(child, held) for child in tree.children))
+        own = tuple(by_group.get(group.key, ()))
+        if state.policy is not None:
+            group, prefers = with_rack(group, [pod for pod, _ in own], is_observed=state.observed is not None)
+        return GroupToTry(
+            group,
+            members=own,
+            bound=len(state.members_of(group.key).bound),
+            running=tuple(_running(state, group)) if held or prefers or group.topology_key else (),
+            prefers=prefers,
+            crews=crews_of(state, group, own) if leaders_are_enough(state, group) else (),
+        )
+
+    return branch(tree, held=False)
+
+
+def _running(state: State, group: Group) -> Iterator[Running]:
+    """The members of a PodGroup that are on nodes, oldest first."""
+    bound = [state.pods[key] for key in state.members_of(group.key).bound]
+    for pod in sorted(bound, key=lambda pod: pod.arrival):
+        labels = state.nodes.facts(pod.node).labels if pod.node in state.node_records else {}
+        yield Running(pod.key.partition("/")[2], labels)

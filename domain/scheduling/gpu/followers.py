@@ -1,0 +1,34 @@
+"""Followers: members that an operator makes only once their leader has a node, as for exclusive topology.
+
+To wait for the whole gang would be to wait for ever. So the leaders are tried with stand-ins for the Pods
+that follow, and are bound if all of these fit. The room of the stand-ins is then kept (`kept_room`).
+"""
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from ganger.domain.scheduling.gang import Member
+from ganger.domain.scheduling.group_to_try import GroupToTry
+from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.state.objects import Exceptions, Followers, Group, Pod
+from ganger.domain.state.state import State
+
+
+def crews_of(state: State, group: Group, members: Sequence[Member]) -> tuple[GroupToTry, ...]:
+    """Each of the pending `members` with its followers, as a gang of its own."""
+    crews = []
+    for member in members:
+        leader = member[0]
+        followers = group.followers_of(leader) or Followers(leader.name, 0)
+        stand_ins = shaped(state, [_stand_in(leader, followers, number) for number in range(followers.count)])
+        crew = replace(group, min_count=1 + followers.count, topology_key=followers.topology_key)
+        crews.append(GroupToTry(crew, members=(member, *stand_ins)))
+    return tuple(crews)
+
+
+def _stand_in(leader: Pod, followers: Followers, number: int) -> Pod:
+    """No Pod can have its name. Its claims do not exist yet, so they are not judged."""
+    spec = leader.spec if followers.spec is None else replace(followers.spec, peer=leader.spec.peer)
+    spec = replace(spec, volumes=None, entries=(), extended=())
+    return replace(leader, key=f"{leader.key}+{number + 1}", spec=spec, exceptions=Exceptions())

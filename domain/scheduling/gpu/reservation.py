@@ -1,0 +1,45 @@
+"""A reservation: room on nodes that is for one gang, although none of its Pods is there."""
+
+import enum
+from collections.abc import Container, Iterable
+from typing import NamedTuple
+
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.scheduling.gpu.draining import Share
+
+
+class Purpose(enum.StrEnum):
+    LONG_WAIT = "longWait"
+    LOST_MEMBER = "lostMember"
+    FOLLOWERS = "followers"
+
+
+class Reservation(NamedTuple):
+    """Nothing of `priority` or less may take the `shares` of the gang `entity`, which is a subject.
+
+    The gang has waited, or has expected its members, since `since_us`. It ends at `until_us`; with None, only
+    when the gang starts or is gone.
+    """
+
+    entity: str
+    priority: int
+    purpose: Purpose
+    shares: tuple[Share, ...]
+    since_us: int
+    until_us: int | None = None
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        return tuple(sorted({share.node for share in self.shares}))
+
+
+def reserve(usage: NodeUsage, shares: Iterable[Share], but: Container[str] = ()) -> None:
+    """Reserve `shares` in `usage`, except on the nodes in `but`."""
+    rows: dict[PodShape, dict[int, int]] = {}
+    for node, shape, pods in shares:
+        if node not in but:
+            counts, row = rows.setdefault(shape, {}), usage.columns.row[node]
+            counts[row] = counts.get(row, 0) + pods
+    for shape, counts in rows.items():
+        usage.reserve_all(counts, shape)

@@ -1,0 +1,64 @@
+"""All room that is reserved at a moment, and what that leaves to one gang."""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.scheduling.gpu.holds import begins_of_holds, holds
+from ganger.domain.scheduling.gpu.kept_room import ends_of_kept_room, kept_room
+from ganger.domain.scheduling.gpu.release import begins_of_releases
+from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation, reserve
+from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+
+
+def reservations(state: State, now: int) -> Sequence[Reservation]:
+    """The kept room, then the holds; none under the policy `kube-scheduler`."""
+    policy = state.policy
+    if policy is None:
+        return ()
+
+    def find() -> list[Reservation]:
+        kept = kept_room(state, policy, now)
+        return [*kept, *holds(state, policy, now, kept)]
+
+    return state.remembered(reservations, (state.position, next_timer(state, now)), find)
+
+
+class _Timers(NamedTuple):
+    begins: list[int]
+    others: list[int]
+
+
+def _timers(state: State) -> _Timers:
+    policy = state.policy
+    assert policy is not None
+    others = [*ends_of_kept_room(state, policy), *begins_of_releases(state, policy)]
+    return _Timers(list(begins_of_holds(state, policy)), others)
+
+
+def next_timer(state: State, now: int, *, of_holds: bool = True) -> int | None:
+    """The first moment after `now` at which a rule of the policy `gpu` comes out otherwise by time alone."""
+    begins, others = state.remembered(_timers, state.position, lambda: _timers(state))
+    return min((at for at in (*(begins if of_holds else ()), *others) if at > now), default=None)
+
+
+def against(state: State, name: str, priority: int, now: int) -> list[Reservation]:
+    """The reservations that the entity `name` of `priority` must respect."""
+    return [each for each in reservations(state, now) if each.entity != name and each.priority >= priority]
+
+
+def room_for(state: State, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
+    """The node usage in which `entity` is tried with its `own` Pods: without the room that is for others."""
+    usage = usage_with_nominated(state, entity.priority, own)
+    if found := reservations(state, now):
+        kept = {node for each in found if each.entity == entity.name for node in each.nodes}
+        is_expected = any(
+            each.entity == entity.name and each.purpose is not Purpose.LONG_WAIT for each in found
+        )
+        for other in against(state, entity.name, entity.priority, now):
+            gives_way = is_expected and other.purpose is Purpose.LONG_WAIT
+            reserve(usage, other.shares, but=kept if gives_way else ())
+    return usage

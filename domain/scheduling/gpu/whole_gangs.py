@@ -1,0 +1,56 @@
+"""Whole gangs as victims: Pods above the minimum go singly, and below it the gang goes whole.
+
+The members that would stay could do no work. A group of Kubernetes' own keeps its `disruptionMode`.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+
+from ganger.domain.scheduling.victims import DisruptionUnit, whole_unit
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.state import State
+
+
+def without_spare_members(state: State, units: Sequence[DisruptionUnit]) -> list[DisruptionUnit]:
+    """`units`, with each gang as one that can lose none of its members."""
+    gangs = _by_gang(state, (unit.pods[0] for unit in units if len(unit.pods) == 1))
+    whole = [
+        root
+        for root, members in gangs.values()
+        if not any(state.has_minimum(root, {leaf: -1}) for leaf in members)
+    ]
+    return with_whole(state, units, [whole_unit(state, root, root.priority) for root in whole])
+
+
+def without_remnants(
+    state: State, units: Sequence[DisruptionUnit], victims: Sequence[DisruptionUnit]
+) -> list[DisruptionUnit] | None:
+    """`units`, with each gang as one that `victims` leave below its minimum; None if there is none."""
+    if state.policy is None:
+        return None
+    whole = []
+    for root, members in _by_gang(state, (pod for unit in victims for pod in unit.pods)).values():
+        unit = whole_unit(state, root, root.priority)
+        is_too_few = not state.has_minimum(root, {leaf: -count for leaf, count in members.items()})
+        if is_too_few and members.total() < len(unit.pods) and all(map(state.may_evict, unit.pods)):
+            whole.append(unit)
+    return with_whole(state, units, whole) if whole else None
+
+
+def with_whole(
+    state: State, units: Sequence[DisruptionUnit], whole: Iterable[DisruptionUnit]
+) -> list[DisruptionUnit]:
+    """`units`, with those of `whole` that may be evicted in place of their parts."""
+    allowed = [unit for unit in whole if all(map(state.may_evict, unit.pods))]
+    parts = {pod.key for unit in allowed for pod in unit.pods}
+    return [*(unit for unit in units if unit.name not in parts), *allowed]
+
+
+def _by_gang(state: State, pods: Iterable[Pod]) -> dict[str, tuple[Group, Counter[str]]]:
+    """The roots of gangs of other systems, each with how many of `pods` are in each of its PodGroups."""
+    gangs: dict[str, tuple[Group, Counter[str]]] = {}
+    for leaf, count in Counter(pod.group for pod in pods if pod.group is not None).items():
+        root = state.root_of(leaf).root
+        if root is not None and root.foreign:
+            gangs.setdefault(root.subject, (root, Counter()))[1][leaf] = count
+    return gangs

@@ -1,0 +1,85 @@
+"""Places: at most how many Pods of a shape fit, even if they preempt all that they may.
+
+Other filters can only take places away. So an entity with too few would be refused, and needs no attempt.
+"""
+
+from typing import Final
+
+import numpy as np
+from msgspec.structs import replace
+
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.nodes.greedy import Numbers
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.scheduling.gpu.reservation import reserve
+from ganger.domain.scheduling.gpu.reservations import against
+from ganger.domain.scheduling.nominated_nodes import reserving
+from ganger.domain.scheduling.preemption import evictable_units
+from ganger.domain.scheduling.reprieve import remove_units
+from ganger.domain.scheduling.victims import units_below
+from ganger.domain.state.refused import Demand
+from ganger.domain.state.state import State
+
+_MOST_ON_A_NODE: Final = 2**31
+
+
+class Places:
+    """Those of one State as it is. With the time `now`, room that is nominated or reserved counts as taken.
+
+    That is wrong for an entity which has such room itself.
+    """
+
+    def __init__(self, state: State, now: int | None = None) -> None:
+        self._state, self._now = state, now
+        self._usages: dict[tuple[str, int], NodeUsage] = {}
+        self._known: dict[tuple[PodShape, str, int], Numbers] = {}
+
+    def may_fit(self, demand: Demand) -> bool:
+        if not len(self._state.nodes):
+            return False
+        if demand.topology_key is None:
+            return (
+                sum(min(count, self.total(shape, demand)) for shape, count in demand.counts) >= demand.needed
+            )
+        domains = self._usage(demand).columns.domains(demand.topology_key)
+        if not len(domains):
+            return False
+        places = (
+            np.minimum(domains.sums(self._by_node(shape, demand)), count) for shape, count in demand.counts
+        )
+        return bool(np.max(sum(places)) >= demand.needed)
+
+    def total(self, shape: PodShape, demand: Demand) -> int:
+        return int(self._by_node(shape, demand).sum())
+
+    def _by_node(self, shape: PodShape, demand: Demand) -> Numbers:
+        key = shape, demand.scheduler, demand.priority
+        found = self._known.get(key)
+        if found is None:
+            usage, devices = self._usage(demand), self._state.devices
+            if devices.classes:
+                shape = replace(
+                    shape, from_devices=tuple(n for n, _ in shape.requests if devices.class_for(n))
+                )
+            capacity = usage.capacity(shape, slice(None), _MOST_ON_A_NODE)
+            found = self._known[key] = capacity * eligibility(usage, shape).allowed
+        return found
+
+    def _usage(self, demand: Demand) -> NodeUsage:
+        state, priority = self._state, demand.priority
+        usage = self._usages.get((demand.scheduler, priority))
+        if usage is None:
+            usage = state.nodes.for_cycle(state.profile_of(demand.scheduler))
+            self._usages[demand.scheduler, priority] = usage
+            if self._now is None:
+                remove_units(state, usage, units_below(state, priority), rules=False)
+            else:
+                remove_units(state, usage, evictable_units(state, "", priority, self._now), rules=False)
+                for pod in reserving(state, priority, ()):
+                    usage.reserve_all({usage.columns.row[str(pod.nominated)]: 1}, pod.spec.shape)
+                reserve(
+                    usage,
+                    [share for each in against(state, "", priority, self._now) for share in each.shares],
+                )
+        return usage

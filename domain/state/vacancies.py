@@ -1,0 +1,172 @@
+"""What running gangs lack under the policy `gpu`: the members that they expect, and since when.
+
+A Pod that is gone leaves no trace in a State. So the reducer notes here what the rules for kept room and for
+the release of short gangs need to know of it. A gang that lacks nothing, or is on no node, has no entry.
+"""
+
+from collections import Counter
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.kube.messages import PREEMPTED
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.log import events as ev
+from ganger.domain.state.objects import Pod, Vacancies, Vacancy
+from ganger.domain.state.state import State
+
+
+class _Was(NamedTuple):
+    """A member on a node, before an event."""
+
+    pod: Pod
+    node: str
+    is_leaving: bool
+
+
+def reduce_noting_vacancies(
+    reduce: Callable[[State, Any, int, int], None], state: State, payload: ev.Payload, position: int, at: int
+) -> None:
+    """`reduce` for `payload`, and what that means for the gang that it is about."""
+    match payload:
+        case ev.PodAdded(group=str(group), key=key) | ev.PodUpdated(group=str(group), key=key):
+            pass
+        case ev.PodDeleted(group=str(group), key=key):
+            pass
+        case ev.PodBound(group=str(group), pod=key) | ev.PodAssumed(group=str(group), pod=key):
+            pass
+        case ev.PodPlaced(group=str(group), pod=key) | ev.BindingFailed(group=str(group), pod=key):
+            pass
+        case _:
+            reduce(state, payload, position, at)
+            if isinstance(payload, _OF_GROUPS):
+                for name in (*state.vacancies, state.forest.entity_name(payload.key, ev.kind_of(payload))):
+                    _note(state, name, at)
+            return
+    was = _on_node(state.pods.get(key))
+    reduce(state, payload, position, at)
+    pod = state.pods.get(key)
+    now = _on_node(pod)
+    if was is None and now is None:
+        return
+    name = state.forest.entity_name(group)
+    found = state.vacancies.get(name, _NONE)
+    if now is None:
+        assert was is not None
+        found = (
+            found if isinstance(payload, ev.BindingFailed) else _left(found, group, pod or was.pod, was, at)
+        )
+    elif was is None:
+        found = _joined(state, found, group, now, at)
+    elif now.is_leaving and not was.is_leaving and not _is_victim(now.pod):
+        # Its successor can be bound before it has ended.
+        found = replace(found, expected=(*found.expected, vacancy_of(now.pod, now.node, None)))
+    elif not isinstance(payload, ev.BindingCompleted | ev.PodPlaced):
+        return
+    _note(state, name, at, found, is_certain=not isinstance(payload, ev.PodAssumed))
+
+
+def note_all_vacancies(state: State, at: int) -> None:
+    """After a change of the policy."""
+    if state.policy is None:
+        state.vacancies.clear()
+        return
+    succeeded = Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
+    for name in sorted({state.forest.entity_name(group) for group in state.members} - state.vacancies.keys()):
+        leaves = state.leaves_of(*name.split("/", 1))
+        _note(
+            state, name, at, Vacancies(succeeded=_sorted(Counter({leaf: succeeded[leaf] for leaf in leaves})))
+        )
+
+
+_NONE = Vacancies()
+_OF_GROUPS = (
+    ev.PodGroupAdded,
+    ev.PodGroupUpdated,
+    ev.PodGroupDeleted,
+    ev.CompositePodGroupAdded,
+    ev.CompositePodGroupUpdated,
+    ev.CompositePodGroupDeleted,
+)
+
+
+def _on_node(pod: Pod | None) -> _Was | None:
+    if pod is None or pod.node is None or pod.terminal:
+        return None
+    return _Was(pod, pod.node, pod.deletion is not None)
+
+
+def _is_victim(pod: Pod) -> bool:
+    """Whether the scheduler has evicted it: then its room is for another."""
+    return pod.disruption is not None and pod.disruption.reason == PREEMPTED
+
+
+def vacancy_of(member: Pod, node: str, since: int | None) -> Vacancy:
+    return Vacancy(str(member.group), member.key, node, _plain(member.spec.shape), since)
+
+
+def _plain(shape: PodShape) -> PodShape:
+    return replace(shape, peer=None, spread=())
+
+
+def _left(found: Vacancies, group: str, pod: Pod, was: _Was, at: int) -> Vacancies:
+    if was.is_leaving:
+        expected = (
+            replace(each, since_us=at) if each.pod == pod.key and each.since_us is None else each
+            for each in found.expected
+        )
+        return replace(found, expected=tuple(expected))
+    if pod.phase == "Succeeded":
+        return replace(found, succeeded=_sorted(Counter(dict(found.succeeded)) + Counter([group])))
+    return replace(found, expected=(*found.expected, vacancy_of(pod, was.node, at)))
+
+
+def _joined(state: State, found: Vacancies, group: str, member: _Was, at: int) -> Vacancies:
+    """A new member fills the vacancy that is most like it, or else follows one that has succeeded."""
+    pod, expected = member.pod, list(found.expected)
+    if followers := list(_followers(state, group, member, at)):
+        return replace(found, expected=(*expected, *followers))
+    own = [each for each in reversed(expected) if each.group == group]
+    if own:
+        requests = pod.spec.shape.requests
+        expected.remove(
+            min(own, key=lambda each: (each.shape.requests != requests, each.node != member.node))
+        )
+        return replace(found, expected=tuple(expected))
+    if found.succeeded:
+        return replace(found, succeeded=_sorted(Counter(dict(found.succeeded)) - Counter([group])))
+    return found
+
+
+def _followers(state: State, group: str, leader: _Was, at: int) -> list[Vacancy]:
+    """The Pods that are made now that `leader` has its node. Their operator selects its domain for them."""
+    own, pod = state.groups.get(group), leader.pod
+    found = None if own is None else own.followers_of(pod)
+    if found is None or leader.node not in state.nodes:
+        return []
+    shape = _plain((found.spec or pod.spec).shape)
+    if (domain := state.nodes.facts(leader.node).labels.get(found.topology_key or "")) is not None:
+        selector = {**dict(shape.node_selector), str(found.topology_key): domain}
+        shape = replace(shape, node_selector=tuple(sorted(selector.items())))
+    return [Vacancy(group, pod.key, None, shape, at)] * found.count
+
+
+def _sorted(counts: Counter[str]) -> tuple[tuple[str, int], ...]:
+    return tuple(sorted((+counts).items()))
+
+
+def _note(
+    state: State, name: str, at: int, found: Vacancies | None = None, *, is_certain: bool = True
+) -> None:
+    """Store what the gang `name` lacks. Unless it `is_certain`, a gang that is short stays so."""
+    before, root = state.vacancies.pop(name, _NONE), state.group_of(name)
+    if root is None or root.parent is not None or root.policy != "gang" or not state.has_bound(root):
+        return
+    found = before if found is None else found
+    if is_certain:
+        is_short = not state.has_minimum(root, dict(found.succeeded))
+        since = at if found.short_us is None else found.short_us
+        found = replace(found, short_us=since if is_short else None)
+    if found != _NONE:
+        state.vacancies[name] = found

@@ -1,0 +1,103 @@
+"""Rule 4 of the policy gpu: a gang that has waited long holds nodes."""
+
+import pytest
+
+from ganger.domain.scheduling.cycle import next_due
+from ganger.domain.scheduling.gpu.draining import in_the_way
+from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.testing.manifests import pod, within
+from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
+
+
+def busy(count=4, **settings):
+    """Each node has a job of 1 GPU. That on n0 is the oldest."""
+    cluster = GpuCluster(*nodes(count, per_rack=2), **{"holdAfter": "1m", **settings})
+    for number in range(count):
+        cluster.submit(job(f"on-{number}", 1, node=f"n{number}")).run(10)
+    return cluster
+
+
+@pytest.mark.parametrize(("policy", "starts"), [("gpu", True), ("kube-scheduler", False)])
+def test_a_large_gang_starts_although_small_jobs_keep_coming(policy, starts):
+    settings = {"holdAfter": "20s"} if policy == "gpu" else {}
+    cluster = GpuCluster(*nodes(4), policy=policy, **settings)
+    for number in range(12):
+        big = [job("big", 8, 4)] if number == 1 else []
+        cluster.submit(job(f"small-{number}", 1, runs=15), *big).run(10)
+    assert bool(cluster.nodes_of("big")) is starts
+
+
+def test_it_holds_the_nodes_with_the_youngest_jobs_from_its_deadline_on():
+    cluster = busy().submit(job("big", 8, 2))
+    assert cluster.run(59).held() == {}
+    assert next_due(cluster.state, cluster.now) is None, "a cluster in which gangs only wait is at rest"
+    assert cluster.run(1).held() == {"big": ("n2", "n3")}
+    (hold,) = reservations(cluster.state, cluster.now)
+    left = {
+        node: [pod.name for pod in pods]
+        for node, pods in in_the_way(cluster.state, hold.entity, hold.shares).items()
+    }
+    assert left == {"n2": ["on-2"], "n3": ["on-3"]}
+    assert cluster.evicted() == []
+
+
+def test_only_a_higher_priority_and_what_takes_nothing_that_it_lacks_starts_there():
+    cluster = busy(2).submit(job("big", 8, 2, cpu=60_000)).run(60)
+    cluster.submit(
+        job("small", 1), job("light", 0, cpu=1000), job("heavy", 0, cpu=8000), job("vip", 1, **HIGH)
+    )
+    assert [name for name in ("small", "light", "heavy", "vip") if cluster.node_of(name)] == ["light", "vip"]
+
+
+def test_a_job_that_was_kept_off_starts_when_the_hold_moves_or_ends():
+    cluster = busy(2).submit(job("on-0-too", 6, node="n0")).run(1).submit(job("young", 1, node="n1"))
+    cluster.submit(job("big", 8)).run(60).submit(job("small", 2))
+    assert (cluster.held(), cluster.node_of("small")) == ({"big": ("n1",)}, None)
+    cluster.delete("Pod", "default/big")
+    assert cluster.run(0).node_of("small") == "n1"
+
+
+def test_the_holder_goes_before_smaller_gangs():
+    cluster = busy(1).submit(job("big", 8)).run(60).submit(job("small", 1))
+    cluster.end("on-0", "Succeeded")
+    assert (cluster.node_of("big"), cluster.node_of("small")) == ("n0", None)
+
+
+@pytest.mark.parametrize(
+    "stays", [{"restartPolicy": "Always"}, {"annotations": {"kubernetes.io/config.mirror": "x"}}]
+)
+def test_a_node_is_not_held_whose_pods_never_end(stays):
+    cluster = busy(2).submit(job("service", 1, node="n1", **stays))
+    assert cluster.submit(job("one", 8)).run(60).held() == {"one": ("n0",)}
+
+
+def test_a_gang_that_could_never_fit_passes_its_turn_on():
+    cluster = busy().submit(job("too-large", 8, 5)).run(1).submit(job("big", 8, 2)).run(1)
+    assert cluster.submit(job("next", 8)).run(60).held() == {"big": ("n2", "n3")}
+
+
+def test_a_wait_counts_from_when_the_gang_is_complete():
+    *most, last = job("big", 8, 2)
+    cluster = busy().submit(most).run(600)
+    assert cluster.submit([last]).run(59).held() == {}
+    assert list(cluster.run(1).held()) == ["big"]
+
+
+def test_a_second_gang_holds_in_a_pool_of_its_own():
+    cluster = busy()
+    for name, rack in (("a", "r0"), ("b", "r0"), ("c", "r1")):
+        cluster.submit(job(name, 8, nodeSelector={"rack": rack})).run(1)
+    assert cluster.run(60).held() == {"a": ("n1",), "c": ("n3",)}
+
+
+def test_a_hold_respects_a_required_rack():
+    cluster = busy().end("on-0", "Succeeded").submit(job("big", 8, 2, of_group=within("rack")))
+    assert cluster.run(60).held() == {"big": ("n2", "n3")}
+
+
+def test_a_gang_of_several_shapes_holds_where_it_would_be_placed():
+    gang, *workers = job("mpi", 8, 2, minimum=3)
+    launcher = pod("launcher", cpu=1000, group="mpi", nodeSelector={"rack": "r1"})
+    cluster = busy().submit([gang, launcher, *workers]).run(60)
+    assert cluster.held() == {"mpi": ("n2", "n3")}
+    assert len(cluster.end("on-2", "Succeeded").end("on-3", "Succeeded").nodes_of("mpi")) == 3

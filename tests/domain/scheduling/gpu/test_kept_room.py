@@ -1,0 +1,108 @@
+"""Rules 5 and 8 of the policy gpu: room for members that are expected, and one rack."""
+
+import pytest
+
+from ganger.domain.state.stored_manifests import FOLLOWERS, PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
+from ganger.testing.manifests import group, node, pod
+from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
+
+
+def running(count=2, **settings):
+    return (
+        GpuCluster(*nodes(count), **settings).submit(job("g", 8, 2)).run(1).submit(job("other", 8, runs=600))
+    )
+
+
+def successor(name="g-2"):
+    return [pod(name, gpu=8, group="g")]
+
+
+def test_the_room_of_a_failed_member_is_kept_for_its_successor():
+    cluster = running().end("g-1").run(119)
+    assert (cluster.held(), cluster.node_of("other")) == ({"g": ("n1",)}, None)
+    assert (cluster.submit(successor()).nodes_of("g"), cluster.held()) == (["n0", "n1"], {})
+    assert cluster.state.vacancies == {}
+
+
+def test_it_is_given_up_after_its_time():
+    assert running().end("g-1").run(120).node_of("other") == "n1"
+
+
+def test_a_higher_priority_takes_it():
+    assert running().end("g-1").submit(job("vip", 8, **HIGH)).node_of("vip") == "n1"
+
+
+def test_none_is_kept_for_a_member_that_succeeded():
+    assert running().end("g-1", "Succeeded").node_of("other") == "n1"
+
+
+def test_none_is_kept_for_a_job_that_is_being_deleted():
+    cluster = running().end("g-1")
+    cluster.delete("Pod", "default/g-0", grace=600)
+    assert cluster.run(0).node_of("other") == "n1"
+
+
+def test_none_is_kept_if_the_successor_came_before_the_member_had_ended():
+    cluster = GpuCluster(*nodes(3)).submit(job("g", 8, 2))
+    cluster.delete("Pod", "default/g-1", grace=10)
+    assert cluster.submit(successor()).submit(job("other", 8)).run(10).node_of("other") == "n1"
+
+
+def test_if_the_node_is_gone_another_is_held_at_once_and_until_the_member_has_it():
+    cluster = running(3).submit(job("next", 1))
+    cluster.delete("Node", "n1")
+    assert cluster.run(0).held() == {"g": ("n2",)}
+    cluster.delete("Pod", "default/g-1", grace=0)
+    cluster.submit(successor()).run(600)
+    assert (cluster.nodes_of("g"), cluster.node_of("next")) == (["n0", "n2"], None)
+
+
+def test_no_other_gang_holds_kept_room():
+    cluster = running(3, holdAfter="1s").submit(job("big", 8)).run(5)
+    assert cluster.end("g-1").held() == {"g": ("n1",), "big": ("n2",)}
+    assert cluster.submit(successor()).nodes_of("g") == ["n0", "n1"]
+
+
+def led(cluster, count, **term):
+    followers = [{"leader": "g-0", "count": count, "topologyKey": "rack", **term}]
+    return cluster.add(group("g", count + 1, **{FOLLOWERS: followers})).submit(successor("g-0"))
+
+
+def test_a_leader_is_bound_where_its_followers_fit_and_their_room_is_kept():
+    cluster = led(GpuCluster(*nodes(6, per_rack=3)).submit(job("a", 1)), 2)
+    assert (cluster.nodes_of("g"), cluster.held()) == (["n3"], {"g": ("n4", "n5")})
+    assert cluster.submit(job("three", 8, 3)).nodes_of("three") == []
+    cluster.submit(*([pod(f"g-{n}", gpu=8, group="g", nodeSelector={"rack": "r1"})] for n in (1, 2)))
+    assert (cluster.nodes_of("g"), cluster.held()) == (["n3", "n4", "n5"], {})
+
+
+def test_a_leader_waits_until_its_followers_would_fit():
+    cluster = led(GpuCluster(*nodes(3, per_rack=3)).submit(job("a", 1, runs=60)), 2)
+    assert (cluster.nodes_of("g"), cluster.state.pods["default/g-0"].condition.reason) == (
+        [],
+        "Unschedulable",
+    )
+    assert cluster.run(60).nodes_of("g") == ["n0"]
+
+
+def test_followers_can_have_a_spec_of_their_own():
+    cluster = GpuCluster(*nodes(1, per_rack=1), node("plain", labels={"rack": "r0"}))
+    assert led(cluster, 1, spec=pod("x", cpu=1000)["spec"]).held() == {"g": ("n0",)}
+
+
+def test_under_kube_scheduler_a_leader_waits_for_its_gang():
+    assert led(GpuCluster(*nodes(3, per_rack=3), policy="kube-scheduler"), 2).nodes_of("g") == []
+
+
+@pytest.mark.parametrize(
+    ("annotation", "pods", "expected"),
+    [
+        (REQUIRED_TOPOLOGY, 2, ["n2", "n3"]),
+        (PREFERRED_TOPOLOGY, 2, ["n2", "n3"]),
+        (REQUIRED_TOPOLOGY, 3, []),
+        (PREFERRED_TOPOLOGY, 3, ["n1", "n2", "n3"]),
+    ],
+)
+def test_one_rack(annotation, pods, expected):
+    cluster = GpuCluster(*nodes(4, per_rack=2)).submit(job("a", 1))
+    assert cluster.submit(job("g", 8, pods, annotations={annotation: "rack"})).nodes_of("g") == expected

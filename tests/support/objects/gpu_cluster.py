@@ -1,0 +1,82 @@
+"""Clusters in memory under the policy gpu, with nodes of 8 GPUs."""
+
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log import events as ev
+from ganger.domain.scheduling.cycle import next_due
+from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
+from ganger.domain.state.stored_manifests import RUN_SECONDS, SYSTEM
+from ganger.testing.manifests import configuration, group, node, pod, priority_class
+from ganger.testing.memory_cluster import MemoryCluster, missed_retries
+from ganger.testing.policy import assert_policy_holds
+
+HIGH = {"priorityClassName": "high"}
+
+
+def nodes(count, *, per_rack=None, prefix="n", **labels):
+    racks = [{"rack": f"r{number // per_rack}"} if per_rack else {} for number in range(count)]
+    return [node(f"{prefix}{n}", cpu="64", gpu=8, labels={**labels, **racks[n]}) for n in range(count)]
+
+
+def job(name, gpus, pods=1, *, runs=None, minimum=None, foreign=False, of_group=None, **spec):
+    """A lone Pod, or a gang. Without `runs`, its Pods would end by themselves, but do not."""
+    annotations = {**spec.pop("annotations", {}), **({} if runs is None else {RUN_SECONDS: str(runs)})}
+    spec = {"restartPolicy": "Never", "annotations": annotations, "gpu": gpus or None, **spec}
+    if pods == 1:
+        return [pod(name, **spec)]
+    gang = group(name, minimum or pods, **(of_group or {}), **(HIGH if "priorityClassName" in spec else {}))
+    if foreign:
+        gang["metadata"]["annotations"] = {SYSTEM: "labels"}
+    return [gang, *(pod(f"{name}-{number}", group=name, **spec) for number in range(pods))]
+
+
+class GpuCluster(MemoryCluster):
+    def __init__(self, *manifests, policy="gpu", **settings):
+        super().__init__(priority_class("high", 100), *manifests)
+        self.configure(configuration(ganger={"policy": policy, **settings}))
+
+    def submit(self, *jobs):
+        for manifests in jobs:
+            self.apply(manifests)
+        return self.run(0)
+
+    def run(self, seconds):
+        """All that is due within so many seconds, each thing at its time."""
+        end = self.now + seconds * SECOND
+        while True:
+            self.let_nodes_act().decide()
+            moments = (self.kubelet.next_due(self.state), next_due(self.state, self.now))
+            due = min((each for each in moments if each is not None), default=None)
+            if due is None or due > end:
+                break
+            self.now = max(self.now, due)
+        self.now = end
+        assert missed_retries(self.state, self.now) == []
+        restored = decode_state(encode_state(self.state))
+        assert reservations(restored, self.now) == reservations(self.state, self.now)
+        assert_policy_holds(self.events)
+        return self
+
+    def end(self, name, phase="Failed"):
+        batch = self._batch()
+        batch.observe_pod(f"default/{name}", {"phase": phase})
+        self.append(*batch.payloads)
+        return self.run(0)
+
+    def node_of(self, name):
+        return self.state.pods[f"default/{name}"].node
+
+    def nodes_of(self, name):
+        return sorted(str(pod.node) for pod in self.state.bound_below("PodGroup", f"default/{name}"))
+
+    def held(self):
+        return {each.entity.rpartition("/")[2]: each.nodes for each in reservations(self.state, self.now)}
+
+    def told(self, kind):
+        return [event.payload for event in self.events if isinstance(event.payload, kind)]
+
+    def evicted(self):
+        return sorted(each.pod.partition("/")[2] for each in self.told(ev.PodEvicted))
+
+    def attempts(self, name):
+        return sum(each.entity.endswith(f"/{name}") for each in self.told(ev.GroupAttempted))
