@@ -9,7 +9,7 @@ from threading import Event as Flag
 from typing import Final
 
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event, Keep, Payload
+from ganger.domain.log.events import Event, Keep, Payload, SchedulerConfigured
 from ganger.domain.state.state import State
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.identity import uid_of_cluster
@@ -21,6 +21,7 @@ from ganger.live.recording.writer import Reconciler, check_same_record
 from ganger.live.scheduling.binder import Binder
 from ganger.live.scheduling.carrier import Carrier, Scene
 from ganger.live.scheduling.claims.claim_carrier import ClaimCarrier
+from ganger.live.scheduling.configuring import Configuring
 from ganger.live.scheduling.evictor import Evictor
 from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.live.scheduling.leading import Candidate, Lead
@@ -62,6 +63,8 @@ class Term:
         requests: Requests,
         name: NameLease,
         teller: Teller,
+        *,
+        configuring: Configuring,
     ) -> None:
         self.role = role
         self.epoch = lead.lease.epoch
@@ -71,6 +74,7 @@ class Term:
         self._requests = requests
         self._name = name
         self._has_name = False
+        self._configuring = configuring
         self._decider = Decider(cluster, epoch=self.epoch, limits=LIVE, timed=teller.figures.timed)
         self._versions = ResourceVersions()
         self._carriers = carriers(teller)
@@ -95,6 +99,10 @@ class Term:
         if not (self._has_name and self._lead.holds()):
             return math.inf
         cluster = self._cluster
+        with cluster.lock:
+            configured = self._configuring.due()
+        if configured:
+            commit(configured)
         with cluster.lock:
             began = cluster.position
             self._decider.decide_due()
@@ -122,6 +130,7 @@ class Replica:
     """Schedules the cluster that `client` asks whenever it leads, and waits in between.
 
     Raises a GangerError if a right is missing, or the log is not of that cluster.
+    `config` is applied when it first leads, unless that of the log has changed by then.
     `because` gives the cause for the Events of a refused gang. `steady` is a clock in seconds.
     """
 
@@ -132,6 +141,7 @@ class Replica:
         role: SchedulerRole,
         *,
         keep: Keep = "scheduling",
+        config: SchedulerConfigured | None = None,
         because: Because | None = None,
         steady: Callable[[], float] = time.monotonic,
     ) -> None:
@@ -141,6 +151,7 @@ class Replica:
         self.progress = RecorderProgress()
         self.figures = SchedulerFigures(cluster)
         self._teller = Teller(self.figures, because)
+        self._configuring = Configuring(cluster, config and config.for_scheduler(role.name))
         self._cluster = cluster
         self._client = client
         self._role = role
@@ -191,9 +202,10 @@ class Replica:
             )
             name = NameLease(self._role.name, lead, requests, self._steady)
             stack.callback(name.release)
-            term = stack.enter_context(
-                closing(Term(self._cluster, self._role, lead, requests, name, self._teller))
+            term = Term(
+                self._cluster, self._role, lead, requests, name, self._teller, configuring=self._configuring
             )
+            stack.callback(term.close)
             self.figures.leads = lead.holds
             with self.progress.changing() as figures:
                 figures.stands_by = False

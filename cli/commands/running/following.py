@@ -78,7 +78,7 @@ def following_options(command: Command) -> Command:
 
 def follow_cluster(
     settings: Settings,
-    doing: str,
+    doing: "Callable[[Cluster], str]",
     begin: "Callable[[Cluster, ApiClient, Keep], Follower]",
     *,
     context: str | None,
@@ -112,7 +112,8 @@ def follow_cluster(
             open_for_writing(Settings(settings.store, settings.cluster)) as cluster,
         ):
             recorder = begin(cluster, client, keep)
-            note(f"{doing} {client.who} into cluster {settings.cluster!r} of {cluster.log.store.where}")
+            where = cluster.log.store.where
+            note(f"{doing(cluster)} {client.who} into cluster {settings.cluster!r} of {where}")
             if keep == "all":
                 note(KEEPS_ALL)
             with (

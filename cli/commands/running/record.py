@@ -40,4 +40,4 @@ def command(settings: Settings, /, namespaces: tuple[str, ...], **given: Any) ->
 
         return Recorder(cluster, client, namespaces=namespaces, keep=keep)
 
-    follow_cluster(settings, "recording", begin, **given)
+    follow_cluster(settings, lambda _: "recording", begin, **given)

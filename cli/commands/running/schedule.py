@@ -8,10 +8,11 @@ import click
 from ganger.cli import options
 from ganger.cli.commands.running.following import follow_cluster, following_options
 from ganger.cli.errors import CannotDo
+from ganger.cli.policies import policy_options
 from ganger.cli.settings import Settings, pass_settings
 
 if TYPE_CHECKING:
-    from ganger.domain.log.events import Keep
+    from ganger.domain.log.events import Keep, SchedulerConfigured
     from ganger.live.api_server.client import ApiClient
     from ganger.live.scheduling.scheduler import Replica
     from ganger.worker.cluster import Cluster
@@ -30,15 +31,23 @@ _LONGEST_NAME = 253
     "--preempt-others", is_flag=True, help="Allow Pods of other schedulers as victims of preemption."
 )
 @click.option("-n", "--namespace", "namespaces", multiple=True, hidden=True, help="Refused, with the reason.")
+@policy_options
 @following_options
 @pass_settings
 def command(
-    settings: Settings, /, name: str, preempt_others: bool, namespaces: tuple[str, ...], **given: Any
+    settings: Settings,
+    /,
+    name: str,
+    preempt_others: bool,
+    namespaces: tuple[str, ...],
+    config: "SchedulerConfigured | None",
+    **given: Any,
 ) -> None:
     """Schedule the gangs of a running cluster, and record it.
 
     Pods with `schedulerName: ganger` are bound all or nothing. Each decision is in the log before it is
-    carried out. Of several replicas with one store, one leads and the others wait.
+    carried out. Of several replicas with one store, one leads and the others wait. Without --policy and
+    --config, the configuration stays what the log has.
     """
     if namespaces:
         raise CannotDo("a scheduler must see the Pods of all namespaces, since they share the nodes: drop -n")
@@ -50,6 +59,12 @@ def command(
         from ganger.live.scheduling.scheduler import Replica
         from ganger.queries.why.because import because
 
-        return Replica(cluster, client, SchedulerRole(name, preempt_others), keep=keep, because=because)
+        role = SchedulerRole(name, preempt_others)
+        return Replica(cluster, client, role, keep=keep, config=config, because=because)
 
-    follow_cluster(settings, f"scheduling as {name!r}, and recording", begin, **given)
+    def doing(cluster: "Cluster") -> str:
+        return (
+            f"scheduling as {name!r} with the policy {(config or cluster.state.config).policy}, and recording"
+        )
+
+    follow_cluster(settings, doing, begin, **given)

@@ -9,7 +9,8 @@ import pytest
 from ganger.api.monitoring.recorder_probes import why_not_ready
 from ganger.domain.errors import Forbidden
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP
-from ganger.domain.log.events import KindListed
+from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.log.events import KindListed, SchedulerConfigured
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.opening import find_access
 from ganger.live.recording.handover import SchedulerRole
@@ -20,7 +21,7 @@ from ganger.live.scheduling.name_lease import NameTaken
 from ganger.live.scheduling.scheduler import Replica
 from ganger.store.engine import open_store
 from ganger.store.errors import StaleEpoch, StoreUnavailable
-from ganger.store.leases import acquire, unsettled
+from ganger.store.leases import UNSETTLED, acquire, release, unsettled
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.peers import TTL_S
@@ -73,7 +74,7 @@ class World:
             self.server.put(POD, {**member, "spec": {**member["spec"], "schedulerName": scheduler}})
 
     @contextmanager
-    def running(self, location, *, schedules=True):
+    def running(self, location, *, schedules=True, config=None):
         with (
             closing(open_store(str(location), create=True)) as store,
             closing(ApiClient(find_access(None, self.kubeconfig))) as client,
@@ -81,7 +82,9 @@ class World:
         ):
             process = Process(Cluster.open(store, "default", clock=SystemClock()))
             process.follower = (
-                Replica(process.cluster, client, SchedulerRole("ganger"), steady=process.steady)
+                Replica(
+                    process.cluster, client, SchedulerRole("ganger"), config=config, steady=process.steady
+                )
                 if schedules
                 else Recorder(process.cluster, client)
             )
@@ -240,3 +243,60 @@ def test_bad_input_gets_one_line(world, sqlite_store, sqlite_path, capsys, monke
     )
     assert told in error
     assert len(error.splitlines()) == 1
+
+
+GPU = SchedulerConfigured(gpu=GpuPolicy())
+OLDEST = SchedulerConfigured(gpu=GpuPolicy(order="oldest"))
+
+
+@pytest.mark.parametrize(
+    ("configs", "changes"),
+    [([GPU, None, GPU], 1), ([SchedulerConfigured(), GPU], 1), ([GPU, OLDEST], 2)],
+    ids=["the same or none", "the default", "another"],
+)
+def test_a_configuration_is_logged_before_the_next_decision_if_it_differs(
+    world, sqlite_path, configs, changes
+):
+    for number, config in enumerate(configs):
+        world.server.put(
+            POD, {**(one := pod(f"p{number}")), "spec": {**one["spec"], "schedulerName": "ganger"}}
+        )
+        with world.running(sqlite_path, config=config) as replica:
+            replica.until_bound(f"p{number}")
+            types = replica.types()
+    assert types.count("SchedulerConfigured") == changes
+    assert "SchedulerConfigured" not in types[len(types) - types[::-1].index("GroupAttempted") :]
+    assert replica.cluster.state.config == configs[-1].for_scheduler("ganger")
+
+
+def test_replicas_with_different_files_do_not_take_turns(world, sqlite_store, sqlite_path, caplog):
+    lease = acquire(sqlite_store, "default", "one that goes")
+    with world.running(sqlite_path, config=GPU) as one, world.running(sqlite_path, config=OLDEST) as other:
+        release(sqlite_store, {lease: UNSETTLED})
+        one.until(lambda state: state.policy)
+        first, second = (one, other) if one.cluster.state.policy == GPU.gpu else (other, one)
+        first.follower.stop()
+        world.add_gang("a")
+        second.until_bound("a0", "a1")
+        wait_for(lambda: "has changed since this replica started" in caplog.text)
+        assert second.types().count("SchedulerConfigured") == 1
+
+
+@pytest.mark.parametrize(
+    ("text", "told"),
+    [
+        ("ganger: {policy: fair}", 'ganger.policy: Unsupported value: "fair"'),
+        ("ganger: {policy: gpu, holdAfter: -1h}", "must not be negative"),
+        ("ganger: {policy: gpu, holdFor: 1h}", "holdFor"),
+        ("profiles: [{plugins: {filter: {enabled: [{name: Mine}]}}}]", "no installed package has it"),
+    ],
+)
+def test_a_bad_file_gets_one_line_and_makes_no_store(world, tmp_path, capsys, monkeypatch, text, told):
+    file, store = tmp_path / "config.yaml", tmp_path / "new.db"
+    file.write_text(f"apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n{text}\n")
+    error = Ganger(capsys, monkeypatch).error(
+        "--store", str(store), "schedule", "--kubeconfig", str(world.kubeconfig), "--config", str(file)
+    )
+    assert told in error
+    assert len(error.splitlines()) == 1
+    assert not store.exists()
