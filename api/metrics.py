@@ -17,7 +17,8 @@ from prometheus_client.registry import Collector
 
 from ganger.api.errors import ServiceUnavailable
 from ganger.api.monitoring.job_metrics import JobMetrics
-from ganger.domain.log.events import Event, GroupAttempted
+from ganger.api.monitoring.policy_metrics import PolicyMetrics
+from ganger.domain.log.events import Event, GroupAttempted, PodEvicted
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
@@ -59,6 +60,13 @@ class Metrics:
         self.jobs = JobMetrics(self._clusters)
         # It is collected first, since the counters count the attempts which it reads from the logs.
         self.registry.register(_Waiting(self._clusters, refresh=refresh))
+        self.registry.register(PolicyMetrics(self._clusters))
+        self._released = Counter(
+            "ganger_released_pods",
+            "Pods of short gangs that were released",
+            ["cluster"],
+            registry=self.registry,
+        )
         counter, histogram = _attempts, _durations
         self._group_attempts = counter("podgroup_schedule_attempts", "pod groups", self.registry)
         self._pod_attempts = counter("schedule_attempts", "single Pods", self.registry)
@@ -83,8 +91,9 @@ class Metrics:
         self._measured_at = asyncio.get_running_loop().time()
 
     def watch(self, cluster: Cluster) -> None:
-        """Count the attempts in `cluster` from now on."""
+        """Count the attempts and releases in `cluster` from now on."""
         name = cluster.log.stream
+        released = self._released.labels(name)
         for counter, results in ((self._group_attempts, RESULTS), (self._pod_attempts, OF_PODS)):
             for result in results.values():
                 counter.labels(name, result, _profile(cluster.state))
@@ -95,6 +104,8 @@ class Metrics:
                     attempt = event.payload
                     counter = self._pod_attempts if _of_pod(attempt) else self._group_attempts
                     counter.labels(name, _result(attempt), _profile(state)).inc()
+                elif isinstance(event.payload, PodEvicted) and event.payload.released:
+                    released.inc()
 
         cluster.listen(count)
         self._clusters.append(cluster)

@@ -1,4 +1,4 @@
-"""Kubernetes Events, computed from the log: FailedScheduling, Scheduled and Preempted.
+"""Kubernetes Events, computed from the log: FailedScheduling, Scheduled, Preempted and Released.
 
 They are not stored. Each follows from an event of the log and from the Pod as it was before. Sources:
 kube-scheduler 1.37, failure handler, binding and preemption; client-go, tools/events.
@@ -12,7 +12,13 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.kube.messages import GATED_MESSAGE, preempted_by, skipped, successfully_assigned
+from ganger.domain.kube.messages import (
+    GATED_MESSAGE,
+    RELEASED_MESSAGE,
+    preempted_by,
+    skipped,
+    successfully_assigned,
+)
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import (
     Added,
@@ -58,6 +64,7 @@ class What(NamedTuple):
 FAILED: Final = What("FailedScheduling", "Warning", "Scheduling")
 SCHEDULED: Final = What("Scheduled", "Normal", "Binding")
 PREEMPTED: Final = What("Preempted", "Normal", "Preempting")
+RELEASED: Final = What("Released", "Normal", "Releasing")
 
 
 class Regarding(NamedTuple):
@@ -141,6 +148,9 @@ def occurrences(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
         case BindingFailed(pod=key, message=message):
             if (pod := world.pod(key)) is not None:
                 yield Occurrence(position, at, pod, FAILED, cut(message))
+        case PodEvicted(pod=key, released=True):
+            if (pod := world.pod(key)) is not None:
+                yield Occurrence(position, at, pod, RELEASED, RELEASED_MESSAGE)
         case PodEvicted(pod=key) as evicted:
             if (pod := world.pod(key)) is not None:
                 by = world.preemptor(evicted, position)

@@ -50,6 +50,10 @@ def disruption(scheduler: str, kind: str) -> str:
     return f"{scheduler}: preempting to accommodate a higher priority {kind}"
 
 
+RELEASED_MESSAGE = "Released, since its gang has stayed below its minimum and another can use its room"
+"""The Event on such a Pod, in place of `preempted_by`."""
+
+
 def release(scheduler: str) -> str:
     """The message on a member of a gang that is released. kube-scheduler has no such rule."""
     return f"{scheduler}: releasing a gang that stays below its minimum, since another can use its room"

@@ -42,9 +42,13 @@ class Tree(msgspec.Struct, frozen=True):
 
     def has_minimum(self, members: Callable[[str], int]) -> bool:
         """Whether it has its minimum if each PodGroup, by its key, has so many `members`."""
+        return self.toward_minimum(members) >= self.group.min_count
+
+    def toward_minimum(self, members: Callable[[str], int]) -> int:
+        """How many of these `members`, or of the groups right below, count toward its minimum."""
         if self.group.kind == POD_GROUP:
-            return members(self.group.key) >= self.group.min_count
-        return sum(child.has_minimum(members) for child in self.children) >= self.group.min_count
+            return members(self.group.key)
+        return sum(child.has_minimum(members) for child in self.children)
 
     def leaves(self) -> "Iterator[Tree]":
         """The PodGroups in it, in order."""

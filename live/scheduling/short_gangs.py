@@ -61,7 +61,4 @@ class ShortGangs:
 
 
 def _count(state: State, tree: Tree, succeeded: Counter[str | None]) -> int:
-    """How many members, or groups right below, count toward the minimum of `tree`."""
-    if tree.group.kind == POD_GROUP:
-        return len(state.members_of(tree.group.key).bound) + succeeded[tree.group.key]
-    return sum(_count(state, child, succeeded) >= child.group.min_count for child in tree.children)
+    return tree.toward_minimum(lambda leaf: len(state.members_of(leaf).bound) + succeeded[leaf])

@@ -9,8 +9,8 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, TypeAlias
 
-from ganger.domain.explaining.kube_events import FAILED, NOTE_BYTES, PREEMPTED, SCHEDULED, What, cut
-from ganger.domain.kube.messages import preempted_by, successfully_assigned
+from ganger.domain.explaining.kube_events import FAILED, NOTE_BYTES, PREEMPTED, RELEASED, SCHEDULED, What, cut
+from ganger.domain.kube.messages import RELEASED_MESSAGE, preempted_by, successfully_assigned
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
@@ -20,6 +20,7 @@ from ganger.live.scheduling.carrier import Scene
 from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.live.scheduling.group_status import wanted_of_group
 from ganger.live.scheduling.kube_events import EventWriter
+from ganger.live.scheduling.new_reservations import NewReservations
 from ganger.live.scheduling.pod_status import wanted_of
 from ganger.live.scheduling.short_gangs import ShortGangs
 from ganger.live.scheduling.status_patches import StatusPatches
@@ -46,7 +47,7 @@ class Teller:
         self.figures, self._because = figures, because
         self._pods, self._groups = StatusPatches("Pods"), StatusPatches("groups")
         self._events = EventWriter()
-        self._short = ShortGangs()
+        self._short, self._reserved = ShortGangs(), NewReservations()
         self._seen: dict[str, object] = {}
         """What each entity was like when it was last looked at."""
         self._due_us: dict[str, int] = {}
@@ -76,6 +77,8 @@ class Teller:
             del self._due_us[name]
             self._tell_pods(state, state.queue.entities[name], now)
         self._tell_refusals(scene)
+        for pod, what, note in self._reserved.notes(state, now):
+            self._events.add(pod, what, note, now)
         for writer in (self._pods, self._groups, self._events):
             writer.advance(scene.requests, now)
         self.figures.short_gangs = len(self._short.sentences)
@@ -126,6 +129,8 @@ class Teller:
                 self._events.add(pod, SCHEDULED, successfully_assigned(pod.key, node), now)
             case ev.BindingFailed(message=message) if pod.node is None:
                 self._events.add(pod, FAILED, message, now)
+            case ev.PodEvicted(released=True):
+                self._events.add(pod, RELEASED, RELEASED_MESSAGE, now, by=state.schedules[0])
             case ev.PodEvicted(node=node, preemptor=subject):
                 kind, _, key = subject.partition("/")
                 if (by := state.pods.get(key) if kind == "Pod" else state.group_of(subject)) is not None:

@@ -8,10 +8,14 @@ from prometheus_client.parser import text_string_to_metric_families
 from starlette.testclient import TestClient
 
 from ganger.api.monitoring.metrics_port import metrics_app
+from ganger.api.monitoring.scheduler_metrics import metrics_of
 from ganger.domain.explaining.kube_events import NOTE_BYTES, SCHEDULED
+from ganger.domain.kube.messages import RELEASED_MESSAGE
+from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import BindingCompleted, BindingFailed
+from ganger.domain.log.events import BindingCompleted, BindingFailed, SchedulerConfigured
 from ganger.domain.scheduling.cycle import decide
+from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.live.recording.progress import RecorderProgress
 from ganger.live.recording.writer import RecordWriter
 from ganger.live.scheduling.carrier import Scene
@@ -361,3 +365,59 @@ def test_a_long_message_leaves_room_for_the_cause():
     note = with_cause("ä" * 2000, "it needs 9 cpu")
     assert len(note.encode()) <= NOTE_BYTES
     assert note.endswith(" ... Because: it needs 9 cpu")
+
+
+def _under_gpu(world, **settings):
+    """Returns what reads a metric by its name and its labels, but for the cluster."""
+    world.commit([SchedulerConfigured(gpu=GpuPolicy(**settings))])
+    registry = metrics_of(world.figures).registry
+
+    def measured(name, **labels):
+        world.cluster.clock.advance_to(world.now)
+        return registry.get_sample_value(name, {"cluster": "prod", **labels})
+
+    return measured
+
+
+def test_a_hold_is_told_when_its_time_has_come_and_not_again_when_it_moves(world):
+    measured = _under_gpu(world, hold_after_us=60 * SECOND)
+    other = {**NODE, "metadata": {**NODE["metadata"], "name": "m", "uid": "uid-m"}}
+    hoarders = [_pod(f"secret/on-{name}", 5, nodeName=name, restartPolicy="Never") for name in "nm"]
+    world.put(other, *hoarders, *_gang(1, 8))
+    world.decide()
+    world.settle()
+    assert (world.notes("g0", "NodesHeld"), measured("ganger_held_nodes", purpose="longWait")) == ([], 0)
+    world.now += 60 * SECOND
+    world.settle()
+    (note,) = world.notes("g0", "NodesHeld")
+    assert note.startswith("Holding 1 node for this job, which has waited since ")
+    (before,) = reservations(world.cluster.state, world.now)
+    world.put({**{"n": NODE, "m": other}[before.nodes[0]], "spec": {"unschedulable": True}})
+    world.settle()
+    assert reservations(world.cluster.state, world.now)[0].nodes != before.nodes
+    assert ["series" in each for each in world.server.events.values() if each["reason"] == "NodesHeld"] == [
+        False
+    ]
+    assert measured("ganger_held_nodes", purpose="longWait") == 1
+    assert measured("ganger_holding_gangs", purpose="longWait") == 1
+    assert measured("ganger_holding_gangs", purpose="lostMember") == 0
+    assert measured("ganger_policy_info", policy="gpu") == 1
+
+
+def test_kept_room_and_a_release_are_told_and_counted(world):
+    measured = _under_gpu(world, release_short_gang_after_us=30 * SECOND)
+    first, second = _gang(2, 4, nodeName="n")
+    world.put(first, second)
+    world.put({**first, "status": {"phase": "Failed"}})
+    world.settle()
+    (note,) = world.notes("g1", "RoomKept")
+    assert note.startswith("Keeping room on 1 node for the gang to replace what it has lost, until ")
+    assert measured("ganger_held_nodes", purpose="lostMember") == 1
+    world.now += 120 * SECOND
+    world.put(_pod("secret/next", 8))
+    world.decide()
+    world.settle()
+    assert world.notes("g1", "Released") == [RELEASED_MESSAGE]
+    assert world.notes("g1", "Preempted") == []
+    assert measured("ganger_released_pods_total") == 1
+    assert measured("ganger_held_nodes", purpose="lostMember") == 0
