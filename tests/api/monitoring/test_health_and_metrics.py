@@ -97,6 +97,7 @@ def test_attempts_are_counted_and_what_waits_is_measured(api: Api) -> None:
         "scheduler_cache_size pods": 6,
         "ganger_log_position": api.served.cluster.log.head().position,
         "ganger_build_info 0.2.0": 1,
+        "ganger_policy_info kube-scheduler": 1,
     }
 
 
