@@ -20,7 +20,7 @@ from ganger.domain.state.state import State
 def assert_policy_holds(events: Sequence[ev.Event]) -> None:
     """No Pod takes room that is reserved against it, none is evicted without a rule, and no hold is idle."""
     state = State()
-    attempt, priority, against = None, 0, list[Reservation]()
+    priority, against = 0, list[Reservation]()
     for event in events:
         match event.payload:
             case ev.GroupAttempted() as attempt if state.policy is not None:
@@ -39,7 +39,7 @@ def assert_policy_holds(events: Sequence[ev.Event]) -> None:
             case ev.PodBound() | ev.PodAssumed() as bound if state.policy is not None:
                 if not isinstance(bound, ev.BindingCompleted):
                     _assert_leaves_room(state, bound.pod, bound.node, against)
-            case ev.PodEvicted() as evicted if state.policy is not None and attempt is not None:
+            case ev.PodEvicted() as evicted if state.policy is not None:
                 _assert_may_go(state, evicted, priority)
             case _:
                 pass

@@ -173,8 +173,8 @@ class NodeColumns:
 
     @cached_property
     def has_gpus(self) -> Mask:
-        found: Mask = (self.allocatable[[is_gpu(each) for each in self.resources]] > 0).any(axis=0)
-        return found.astype(np.bool_)
+        gpus = self.allocatable[[is_gpu(each) for each in self.resources]]
+        return np.asarray((gpus > 0).any(axis=0), dtype=np.bool_)
 
     def labels(self, key: str) -> Labels:
         """The label `key` of every node."""

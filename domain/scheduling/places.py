@@ -27,11 +27,11 @@ _MOST_ON_A_NODE: Final = 2**31
 class Places:
     """Those of one State as it is. With the time `now`, room that is nominated or reserved counts as taken.
 
-    That is wrong for an entity which has such room itself.
+    That is wrong for an entity which has such room itself, unless it is `holder` and only holds nodes.
     """
 
-    def __init__(self, state: State, now: int | None = None) -> None:
-        self._state, self._now = state, now
+    def __init__(self, state: State, now: int | None = None, holder: str = "") -> None:
+        self._state, self._now, self._holder = state, now, holder
         self._usages: dict[tuple[str, int], NodeUsage] = {}
         self._known: dict[tuple[PodShape, str, int], Numbers] = {}
 
@@ -75,11 +75,17 @@ class Places:
             if self._now is None:
                 remove_units(state, usage, units_below(state, priority), rules=False)
             else:
-                remove_units(state, usage, evictable_units(state, "", priority, self._now), rules=False)
+                remove_units(
+                    state, usage, evictable_units(state, self._holder, priority, self._now), rules=False
+                )
                 for pod in reserving(state, priority, ()):
                     usage.reserve_all({usage.columns.row[str(pod.nominated)]: 1}, pod.spec.shape)
                 reserve(
                     usage,
-                    [share for each in against(state, "", priority, self._now) for share in each.shares],
+                    [
+                        share
+                        for each in against(state, self._holder, priority, self._now)
+                        for share in each.shares
+                    ],
                 )
         return usage

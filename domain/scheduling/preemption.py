@@ -149,7 +149,7 @@ def preempt_for_pod(state: State, entity: Entity, diagnosis: Diagnosis, now: int
     units = evictable_units(state, entity.name, spec.priority, now, may_preempt=not never)
     while True:
         on_node = units_by_node(units, diagnosis.resolvable)
-        candidates, refusals = candidates_for_pod(state, entity, on_node, now)
+        candidates, refusals = candidates_for_pod(state, entity, on_node, now) if on_node else ([], Counter())
         if not candidates:
             return PreemptionResult(_no_candidate(refusals, diagnosis, len(on_node)))
         best = min(candidates, key=NodeWithVictims.order)

@@ -40,6 +40,9 @@ class Refused:
         other._places = self._places.copy()
         return other
 
+    def demand_of(self, name: str) -> Demand | None:
+        return self._places[name][0]
+
     def add(self, name: str, order: SortKey, demand: Demand | None) -> None:
         self._places[name] = demand, order
         insort(self.lines.setdefault(demand, []), (order, name))

@@ -5,13 +5,15 @@ from typing import Any
 
 from ganger.domain.state.objects import Pod
 
+_CACHES = 8
+
 
 class Residents:
     """The keys of the Pods that are on nodes and have not ended. A node need not exist."""
 
     def __init__(self, pods: Iterable[Pod]) -> None:
         self._keys: dict[str, dict[str, None]] = {}
-        self._derived: dict[str, dict[Hashable, Any]] = {}
+        self._derived: dict[Hashable, tuple[dict[str, Any], set[str]]] = {}
         for pod in pods:
             if pod.node is not None and not pod.terminal:
                 self.add(pod.node, pod.key)
@@ -20,15 +22,22 @@ class Residents:
         """In no certain order."""
         return self._keys.get(node, ())
 
-    def derived_from(self, node: str) -> dict[Hashable, Any]:
-        """A cache for what follows from the Pods on `node`. It is emptied when one of them changes."""
-        return self._derived.setdefault(node, {})
+    def derived(self, about: Hashable) -> tuple[dict[str, Any], set[str]]:
+        """A cache, and a set that gets each node on which a Pod changes. A few are kept, the newest last."""
+        self._derived[about] = found = self._derived.pop(about, ({}, set()))
+        if len(self._derived) > _CACHES:
+            del self._derived[next(iter(self._derived))]
+        return found
 
     def add(self, node: str, key: str) -> None:
         """Also to be called when a Pod that is there has started."""
         self._keys.setdefault(node, {})[key] = None
-        self._derived.pop(node, None)
+        self._note(node)
 
     def remove(self, node: str, key: str) -> None:
         del self._keys[node][key]
-        self._derived.pop(node, None)
+        self._note(node)
+
+    def _note(self, node: str) -> None:
+        for _, changed in self._derived.values():
+            changed.add(node)

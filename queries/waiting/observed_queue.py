@@ -19,7 +19,8 @@ from ganger.domain.findings.headline import headline_first
 from ganger.domain.findings.phrase import Audience, Ref, joined
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.pre_bind import not_ready
-from ganger.domain.state.queue import Lane, SortKey
+from ganger.domain.state.queue import Lane
+from ganger.domain.state.refused import SortKey
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import is_list
 from ganger.queries.past.gaps import not_watched_at

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
@@ -88,7 +89,7 @@ def simulate(
         cluster.append([config], actor=ACTOR)
     cluster.apply(kept, actor=ACTOR)
     for number, job in enumerate(jobs, 1):
-        worker.advance(clock, START + job.submit_s * SECOND // speedup)
+        await_arrival(partial(worker.advance, clock), cluster, START + job.submit_s * SECOND // speedup)
         cluster.apply(job.manifests(), actor=ACTOR)
         if progress is not None:
             progress(number, len(jobs))
@@ -97,6 +98,19 @@ def simulate(
     return tally.summary(
         nodes=len(kept), skipped=len(trace.jobs) - len(jobs), gpus=gpus, started=START, ended=clock.now()
     )
+
+
+def await_arrival(advance: Callable[[int], None], cluster: Cluster, at: int) -> None:
+    """Let time pass until a job arrives `at` that moment. `advance` does all that is due up to a time.
+
+    Under the policy `gpu` nothing is decided before all jobs of a moment are there, so that its order counts
+    among them, and not that of the trace's rows.
+    """
+    if cluster.state.policy is None:
+        advance(at)
+    elif at > cluster.clock.now():
+        advance(at - 1)
+        cluster.clock.advance_to(at)
 
 
 class _Tally:

@@ -6,7 +6,7 @@ youngest first, until the share of the waiting Pods fits. The node is as old as 
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from itertools import groupby
 from typing import Final, NamedTuple
 
@@ -14,10 +14,12 @@ import numpy as np
 from msgspec.structs import replace
 
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.kube.resources import PODS
-from ganger.domain.kube.times import LATEST
+from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.nodes.eligibility import eligibility
-from ganger.domain.nodes.node_columns import Mask
+from ganger.domain.nodes.greedy import Numbers
+from ganger.domain.nodes.node_columns import Rows, Whole
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import Placed, give_up, run_tree
@@ -38,13 +40,13 @@ class Share(NamedTuple):
     pods: int
 
 
-class _Node(NamedTuple):
-    """`pods` fit in `row` once the Pods have ended that started at `started_us` or later."""
+class Wanted(NamedTuple):
+    """The entity `gang` has needed room for so many `pods` of `shape` since `since_us`."""
 
-    row: int
+    gang: str
+    shape: PodShape
     pods: int
-    started_us: int
-    free_gpus: int
+    since_us: int
 
 
 def ends_by_itself(pod: Pod) -> bool:
@@ -64,58 +66,69 @@ def _youngest_first(state: State, nodes: Iterable[str], gang: str) -> list[Pod]:
 
 
 def soonest_for_shape(
-    state: State,
-    usage: NodeUsage,
-    gang: str,
-    shape: PodShape,
-    count: int,
-    *,
-    domains: Iterable[Mask] | None = None,
+    state: State, usage: NodeUsage, wanted: Wanted, domains: Iterable[Rows] | None = None
 ) -> list[Share]:
-    """Room for `count` Pods of `shape`, all in one of `domains`; empty if there would never be enough.
+    """Room for what is `wanted`, all in one of `domains`; empty if there would never be enough.
 
     Of the nodes that are no older than the oldest one needed, it takes those with the fewest free GPUs.
     """
-    nodes = list(_nodes_for(state, usage, gang, shape, count))
-    parts = [nodes] if domains is None else [[each for each in nodes if mask[each.row]] for mask in domains]
+    ask = usage.ask(wanted.shape)
+    if ask.unknown or not len(usage):
+        return []
+    pods, started = _ages(state, usage, wanted)
+    usable = eligibility(usage, wanted.shape).allowed & (pods > 0)
+    # Pods without GPUs keep off the nodes that have some, as when they are placed.
+    otherwise = np.zeros_like(pods) if ask.gpus else usage.columns.has_gpus.astype(np.int64)
+    free = sum((usage.free(column) for column, _ in ask.gpus), otherwise)
+
+    def first_for_all(rows: Rows, key: Whole) -> Rows:
+        ranked = rows[key.argsort(kind="stable")]
+        return ranked[: pods[ranked].cumsum().searchsorted(wanted.pods) + 1]
+
     choices = []
-    for part in parts:
-        if needed := _first_for(count, sorted(part, key=lambda each: -each.started_us)):
-            young = (each for each in part if each.started_us >= needed[-1].started_us)
-            chosen = _first_for(count, sorted(young, key=lambda each: each.free_gpus))
-            choices.append((-needed[-1].started_us, sum(each.free_gpus for each in chosen), chosen))
-    return [Share(usage.names[each.row], shape, each.pods) for each in min(choices)[2]] if choices else []
+    for rows in [np.flatnonzero(usable)] if domains is None else (each[usable[each]] for each in domains):
+        if pods[rows].sum() >= wanted.pods:
+            oldest = int(started[first_for_all(rows, -started[rows])[-1]])
+            young = rows[started[rows] >= oldest]
+            were_free = free[young] + [_just_taken(state, usage.names[row], wanted) for row in young.tolist()]
+            chosen = first_for_all(young, were_free)
+            choices.append((-oldest, int(free[chosen].sum()), chosen.tolist()))
+    best = min(choices)[2] if choices else []
+    return [Share(usage.names[row], wanted.shape, int(pods[row])) for row in best]
 
 
-def _first_for(count: int, nodes: Sequence[_Node]) -> Sequence[_Node]:
-    """The fewest first of `nodes` that take `count` Pods; none if all do not."""
-    for number, node in enumerate(nodes, 1):
-        count -= node.pods
-        if count <= 0:
-            return nodes[:number]
-    return ()
+def _just_taken(state: State, node: str, wanted: Wanted) -> int:
+    """The GPUs of the Pods that have only just overtaken the gang on `node`.
+
+    If these drew the hold to their node, it would give up an empty one for the next, and so all at once.
+    """
+    pods, moment = map(state.pods.__getitem__, state.residents.on(node)), state.at - state.at % SECOND
+    new = (pod for pod in pods if pod.started_us is None or pod.started_us >= moment)
+    return sum(gpus_in(pod.spec.shape.requests) for pod in new if pod.queued_us >= wanted.since_us)
 
 
-def _nodes_for(state: State, usage: NodeUsage, gang: str, shape: PodShape, count: int) -> Iterator[_Node]:
-    ask, columns = usage.ask(shape), usage.columns
-    if ask.unknown:
-        return
-    rows = np.flatnonzero(eligibility(usage, shape).allowed)
-    asked = ((PODS, 1), *((columns.resources[column], amount) for column, amount in ask.columns))
-    free = zip(*(usage.free(columns.column[name], rows).tolist() for name, _ in asked), strict=True)
-    gpus = sum((usage.free(column, rows) for column, _ in ask.gpus), np.zeros_like(rows)).tolist()
-    most, (kind, key) = 1 if shape.host_ports else count, gang.split("/", 1)
-    own = set() if kind == "Pod" else {pod.node for pod in state.bound_below(kind, key)}
-    for row, room, free_gpus in zip(rows.tolist(), free, gpus, strict=True):
-        name = columns.names[row]
-        known = state.residents.derived_from(name)
-        question = asked, room, most
-        if name in own or (found := known.get(question)) is None:
-            found = _share_of(_youngest_first(state, [name], gang), asked, room, most)
-            if name not in own:
-                known[question] = found
-        if found[0]:
-            yield _Node(row, *found, free_gpus)
+def _ages(state: State, usage: NodeUsage, wanted: Wanted) -> tuple[Numbers, Numbers]:
+    """For each node, the share of the gang, and when the oldest Pod in its way started. Not to be changed.
+
+    They are kept from one call to the next, which looks only at the nodes that have changed.
+    """
+    gang, shape, count, _ = wanted
+    columns = usage.columns
+    asked = [(columns.column[PODS], 1), *usage.ask(shape).columns]
+    named = [(columns.resources[column], amount) for column, amount in asked]
+    free = np.array([usage.free(column) for column, _ in asked])
+    known, changed = state.residents.derived((gang, shape, count))
+    if known.get("columns") is not columns:
+        known.update(columns=columns, free=free, ages=np.zeros((2, len(usage)), dtype=np.int64))
+        changed.update(columns.names)
+    rows = {columns.row[node] for node in changed if node in columns.row}
+    ages: Numbers = known["ages"]
+    for row in rows.union(np.flatnonzero((free != known["free"]).any(axis=0)).tolist()):
+        others = _youngest_first(state, [columns.names[row]], gang)
+        ages[:, row] = _share_of(others, named, free[:, row].tolist(), 1 if shape.host_ports else count)
+    changed.clear()
+    known["free"] = free
+    return ages[0], ages[1]
 
 
 def _share_of(

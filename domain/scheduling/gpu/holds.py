@@ -15,7 +15,7 @@ from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.topology_counts import topology_counts
 from ganger.domain.scheduling.branches import branch_of, members_of
-from ganger.domain.scheduling.gpu.draining import Share, soonest_for_shape, soonest_for_tree
+from ganger.domain.scheduling.gpu.draining import Share, Wanted, soonest_for_shape, soonest_for_tree
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation, reserve
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
@@ -104,6 +104,9 @@ def _soonest(state: State, usage: NodeUsage, entity: Entity, pods: Sequence[Pod]
     ):
         return soonest_for_tree(state, usage, entity.name, root, rules=pod_rules_apply(state, pods))
     domains = None if key is None else usage.columns.domains(key)
-    masks = None if domains is None else (domains.of == number for number in range(len(domains)))
-    shape, needed = replace(plain.pop(), peer=None), root.group.min_count - root.bound
-    return soonest_for_shape(state, usage, entity.name, shape, needed, domains=masks)
+    wanted = Wanted(
+        entity.name, replace(plain.pop(), peer=None), root.group.min_count - root.bound, entity.timestamp
+    )
+    return soonest_for_shape(
+        state, usage, wanted, None if domains is None else map(domains.rows_of, range(len(domains)))
+    )

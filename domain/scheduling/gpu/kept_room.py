@@ -7,12 +7,14 @@ That hold outlasts `holdForLostMember` while a member is pending, since the othe
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+import numpy as np
+
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.nodes.eligibility import could_have
-from ganger.domain.nodes.node_columns import Mask
+from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.gpu.draining import Share, soonest_for_shape
+from ganger.domain.scheduling.gpu.draining import Share, Wanted, soonest_for_shape
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation, reserve
 from ganger.domain.scheduling.nominated_nodes import reserving
 from ganger.domain.state.objects import Group, Pod, Vacancy
@@ -36,12 +38,13 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
         kept: list[tuple[int, int | None, Purpose]] = []
         for each in vacancies:
             assert each.since_us is not None
-            is_there = each.node in state.nodes and could_have(state.nodes.facts(str(each.node)), each.shape)
+            node = each.node or ""
+            is_there = node in state.nodes and could_have(state.nodes.facts(node), each.shape)
             until = None if waits and not is_there else each.since_us + policy.hold_for_lost_member_us
             if until is None or now < until:
                 kept.append((each.since_us, until, Purpose.LOST_MEMBER if each.node else Purpose.FOLLOWERS))
                 if is_there:
-                    shares.append(Share(str(each.node), each.shape, 1))
+                    shares.append(Share(node, each.shape, 1))
                 else:
                     elsewhere[each.shape] += 1
         if elsewhere:
@@ -92,16 +95,16 @@ def _elsewhere(
     domains = _own_domain(state, usage, root, running[0])
     shares: list[Share] = []
     for shape, count in wanted.items():
-        found = soonest_for_shape(state, usage, root.subject, shape, count, domains=domains)
+        found = soonest_for_shape(state, usage, Wanted(root.subject, shape, count, 0), domains)
         reserve(usage, found)
         shares += found
     return shares
 
 
-def _own_domain(state: State, usage: NodeUsage, root: Group, member: Pod) -> list[Mask] | None:
+def _own_domain(state: State, usage: NodeUsage, root: Group, member: Pod) -> list[Rows] | None:
     rack = member.rack
     key = root.topology_key or (rack.key if rack is not None and rack.is_required else None)
     if key is None:
         return None
     of = usage.columns.domains(key).of
-    return [of == of[usage.columns.row[str(member.node)]]]
+    return [np.flatnonzero(of == of[usage.columns.row[str(member.node)]])]

@@ -10,10 +10,11 @@ changed. A refusal that only repeats is not logged. All else here finds that dec
 
 from collections.abc import Callable, Hashable, Iterator
 from heapq import merge
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeAlias
 
 from ganger.domain.scheduling.gpu.order import WITHOUT_ROOM, Turn, turn_at
 from ganger.domain.scheduling.gpu.release import releasable
+from ganger.domain.scheduling.gpu.reservation import Purpose
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.scheduling.places import Places
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
@@ -22,6 +23,9 @@ from ganger.domain.state.state import State
 
 if TYPE_CHECKING:
     from ganger.domain.scheduling.cycle import Decision
+
+_InTurn: TypeAlias = tuple[Turn, str, Demand | None]
+"""An entity by its name, with the demand that there must be places for; None if only an attempt can tell."""
 
 
 def next_decision(state: State, now: int, attempt: "Callable[[Entity], Decision]") -> "Decision | None":
@@ -55,37 +59,40 @@ def next_decision(state: State, now: int, attempt: "Callable[[Entity], Decision]
 def _in_turn(state: State, now: int, due: Entity | None, rules: object) -> Iterator[Entity]:
     """The entity that is `due`, and the refused ones for which there may be room."""
     queue, turn = state.queue, turn_at(state, now)
-    names = {each.entity for each in reservations(state, now)}
+    too_few: set[tuple[str, Demand]] = state.remembered(
+        _in_turn, (queue.last_changes[ChangeKind.FREED], rules), set
+    )
+    holders = {each.entity for each in reservations(state, now) if each.purpose is Purpose.LONG_WAIT}
+    names = {each.entity for each in reservations(state, now)} - holders
     names.update(state.entity_name(state.pods[key]) for key in state.nominated)
-    names.update(name for _, name in queue.refused.lines.get(None, ()) if not _is_due(queue.entities[name]))
+    waiting = (queue.entities[name] for _, name in queue.refused.lines.get(None, ()))
+    names.update(each.name for each in waiting if each.name in holders or each.verdict is LastOutcome.WAITING)
     names.update(() if due is None else (due.name,))
-    apart = sorted((turn(queue.entities[name]), name) for name in names if name in queue.entities)
-    stamp = queue.last_changes[ChangeKind.FREED], rules
-    too_few: set[Demand] = state.remembered(_in_turn, stamp, set)
-    lines = {
-        demand: line
-        for demand, line in queue.refused.lines.items()
-        if demand is not None and demand not in too_few
-    }
-    places, passed = Places(state, now), set[Demand]()
+    apart: list[_InTurn] = [
+        (turn(queue.entities[name]), name, None) for name in names if name in queue.entities
+    ]
+    apart += ((turn(queue.entities[name]), name, queue.refused.demand_of(name)) for name in holders - names)
 
-    def turns(demand: Demand, line: Line) -> Iterator[tuple[Turn, str, Demand]]:
+    def turns(demand: Demand, line: Line) -> Iterator[_InTurn]:
         for order, name in line:
-            if demand in too_few:
+            if ("", demand) in too_few:
                 return
-            if name not in names:
+            if name not in names and name not in holders:
                 yield (order[0], WITHOUT_ROOM, order), name, demand
 
-    for _, name, *of_line in merge(apart, *(turns(demand, line) for demand, line in lines.items())):
-        for demand in set(of_line) - passed:
-            (passed if places.may_fit(demand) else too_few).add(demand)
-        if too_few.isdisjoint(of_line):
-            yield queue.entities[name]
-
-
-def _is_due(entity: Entity) -> bool:
-    """Of the refused entities that are in no line, these have changed themselves."""
-    return entity.verdict is LastOutcome.REJECTED
+    lines = [
+        turns(key, line) for key, line in queue.refused.lines.items() if key and ("", key) not in too_few
+    ]
+    places, passed = Places(state, now), set[tuple[str, Demand]]()
+    for _, name, demand in merge(sorted(apart), *lines):
+        if demand is not None and (asker := (name if name in holders else "", demand)) not in passed:
+            if asker in too_few or not (Places(state, now, name) if name in holders else places).may_fit(
+                demand
+            ):
+                too_few.add(asker)
+                continue
+            passed.add(asker)
+        yield queue.entities[name]
 
 
 def _likeness(state: State, entity: Entity, now: int) -> Hashable:

@@ -57,6 +57,12 @@ def test_a_job_that_was_kept_off_starts_when_the_hold_moves_or_ends():
     assert cluster.run(0).node_of("small") == "n1"
 
 
+def test_jobs_that_start_beside_a_hold_do_not_take_its_empty_nodes_one_after_the_other():
+    cluster = GpuCluster(*nodes(5), holdAfter="1m").submit(job("old", 8, 2), job("ends", 8, 3, runs=100))
+    cluster.submit(job("big", 8, 4)).run(70).submit(*(job(f"small-{n}", 8) for n in range(3))).run(30)
+    assert [cluster.node_of(f"small-{n}") for n in range(3)] == ["n4", None, None]
+
+
 def test_the_holder_goes_before_smaller_gangs():
     cluster = busy(1).submit(job("big", 8)).run(60).submit(job("small", 1))
     cluster.end("on-0", "Succeeded")

@@ -87,7 +87,7 @@ def test_a_leader_waits_until_its_followers_would_fit():
 
 def test_followers_can_have_a_spec_of_their_own():
     cluster = GpuCluster(*nodes(1, per_rack=1), node("plain", labels={"rack": "r0"}))
-    assert led(cluster, 1, spec=pod("x", cpu=1000)["spec"]).held() == {"g": ("n0",)}
+    assert led(cluster, 1, spec=pod("x", cpu=1000)["spec"]).held() == {"g": ("plain",)}
 
 
 def test_under_kube_scheduler_a_leader_waits_for_its_gang():
