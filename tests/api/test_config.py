@@ -28,7 +28,7 @@ def test_what_is_shown_is_taken(api_on_both: Api) -> None:
     shown = api.get(CONFIG)
     assert (shown["podMaxBackoffSeconds"], shown["ganger"]) == (
         10,
-        {"retry": "onChange", "siblings": "greedy"},
+        {"policy": "kube-scheduler", "retry": "onChange", "siblings": "greedy"},
     )
     changed = shown | {"podMaxBackoffSeconds": 60}
     assert api.client.put(CONFIG, json=changed).json() == changed

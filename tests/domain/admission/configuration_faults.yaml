@@ -59,6 +59,42 @@
     - 'ganger.retry: Unsupported value: "never": supported values: "onChange", "byClock"'
     - 'ganger.siblings: Unsupported value: "fair": supported values: "greedy", "lean"'
 
+- name: unknown policy and order
+  configuration:
+    ganger: {policy: fifo, order: largest}
+  faults:
+    - 'ganger.policy: Unsupported value: "fifo": supported values: "gpu", "kube-scheduler"'
+    - 'ganger.order: Unsupported value: "largest": supported values: "smallest", "oldest"'
+
+- name: unknown setting of a policy
+  configuration:
+    ganger: {policy: gpu, holdFor: 1h}
+  faults:
+    - 'ganger.holdFor: Forbidden: unknown field'
+
+- name: durations of the policy gpu
+  configuration:
+    ganger: {policy: gpu, holdAfter: -1h, holdForLostMember: 2d, releaseShortGangAfter: ''}
+  faults:
+    - 'ganger.holdAfter: Invalid value: "-1h": must not be negative'
+    - 'ganger.holdForLostMember: Invalid value: "2d": must be a duration such as 90s or 12h, or never'
+    - 'ganger.releaseShortGangAfter: Invalid value: "": must be a duration such as 90s or 12h, or never'
+
+- name: a duration without a unit
+  configuration:
+    ganger: {policy: gpu, holdAfter: 60}
+  faults:
+    - 'ganger.holdAfter: Invalid value: 60: must be a string'
+
+- name: what the policy gpu cannot do
+  configuration:
+    ganger: {policy: gpu, retry: byClock}
+    profiles:
+      - plugins: {score: {enabled: [{name: ImageLocality, weight: 10001}]}}
+  faults:
+    - 'ganger.retry: Invalid value: "byClock": must be onChange under the policy gpu'
+    - 'profiles[0].plugins: Invalid value: 10001: a weight must be at most 10000 under the policy gpu'
+
 - name: names of schedulers
   configuration:
     profiles:
