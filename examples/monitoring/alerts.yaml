@@ -32,6 +32,21 @@ groups:
         annotations:
           summary: '{{ $value }} gang(s) in {{ $labels.cluster }} hold nodes with fewer Pods than their minimum.'
           page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why
+      - alert: GangerNoLeader
+        # If no replica answers at all, GangerRecorderDown fires.
+        expr: max by (cluster) (leader_election_master_status{name="ganger"}) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No scheduler of {{ $labels.cluster }} leads, so no Pod is bound.
+      - alert: GangerBindingsFail
+        # Longer than the range, so that one failure is not enough.
+        expr: sum by (cluster) (increase(ganger_scheduler_bindings_total{result="failed"}[15m])) > 0
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: Bindings in {{ $labels.cluster }} keep failing.
+          page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why
       - alert: GangerJobsNotChecked
         expr: time() - max by (cluster) (ganger_unstarted_checked_timestamp_seconds) > 600
         for: 5m

@@ -59,6 +59,35 @@ tests:
             exp_annotations:
               summary: 1 gang(s) in prod hold nodes with fewer Pods than their minimum.
               page: https://ganger.example.com/clusters/prod/ui/why
+  - name: a takeover is no alert, and another program's leader is no help
+    interval: 1m
+    input_series:
+      - {series: 'leader_election_master_status{instance="a", cluster="prod", name="ganger"}', values: 1 0x12}
+      - {series: 'leader_election_master_status{instance="b", cluster="prod", name="ganger"}', values: 0 0 1x3 0x7}
+      - {series: 'leader_election_master_status{cluster="prod", name="kube-scheduler"}', values: 1x13}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: GangerNoLeader, exp_alerts: []}
+      - {eval_time: 7m, alertname: GangerNoLeader, exp_alerts: []}
+      - eval_time: 8m
+        alertname: GangerNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: prod}
+            exp_annotations: {summary: "No scheduler of prod leads, so no Pod is bound."}
+  - name: bindings that fail every ten minutes alert, and one that fails does not
+    interval: 1m
+    input_series:
+      - {series: 'ganger_scheduler_bindings_total{cluster="prod", result="failed"}', values: 0 1x9 2x9 3x9}
+      - {series: 'ganger_scheduler_bindings_total{cluster="test", result="failed"}', values: 0 1x30}
+      - {series: 'ganger_scheduler_bindings_total{cluster="test", result="bound"}', values: 0+5x30}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: GangerBindingsFail, exp_alerts: []}
+      - eval_time: 21m
+        alertname: GangerBindingsFail
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: prod}
+            exp_annotations:
+              summary: Bindings in prod keep failing.
+              page: https://ganger.example.com/clusters/prod/ui/why
   - name: the recorder falls behind, and the jobs are not checked any more
     interval: 1m
     input_series:

@@ -5,8 +5,10 @@ import re
 import shutil
 import subprocess
 import sys
+from contextlib import closing
 from functools import cache
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import pytest
 import yaml
@@ -19,8 +21,11 @@ from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.live.recording.progress import KindFigures, RecorderProgress
 from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.queries.why.checks.outlook import Outlook
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
 from support.paths import REPO
 from support.questions.asking import case_of, report
+from support.stores.empty_store import open_new_store
 
 DASHBOARD = json.loads((REPO / "examples/monitoring/dashboard.json").read_text())
 ALERTS = yaml.safe_load((REPO / "examples/monitoring/alerts.yaml").read_text())["groups"][0]["rules"]
@@ -38,6 +43,7 @@ QUERIES = {
     },
 }
 """Each query, with the text that shows its labels."""
+OF_THE_LEADER = ' and on (job, instance) leader_election_master_status{cluster="$cluster"} == 1'
 PODS = KindFigures(objects=2, behind_s=3, watched=True, lists=4, expired=5, silent_connections=6)
 
 
@@ -117,9 +123,19 @@ def _about_jobs() -> list[Sample]:
     return [each for family in families for each in family.samples if re.search("unstarted|short", each.name)]
 
 
+@cache
+def _of_a_scheduler() -> list[Sample]:
+    """All that it exports for a cluster in which it decides."""
+    with TemporaryDirectory() as folder, closing(open_new_store(Path(folder, "log.db"))) as store:
+        figures = SchedulerFigures(Cluster.open(store, "prod", clock=VirtualClock(0)))
+        text = TestClient(metrics_app("prod", RecorderProgress(), scheduler=figures)).get("/metrics").text
+    return [each for family in text_string_to_metric_families(text) for each in family.samples]
+
+
 def _not_exported(query: str, text: str) -> set[str]:
     """The metrics, labels and values of labels that `query` and `text` use, and a scheduler lacks."""
-    samples = _samples() + _about_jobs()
+    samples = _samples() + _about_jobs() + _of_a_scheduler()
+    query = query.replace(OF_THE_LEADER, "")
     bare = re.sub(r'"[^"]*"|\[.*?\]', "", query)
     words = set(re.findall(r"\b[a-z_]\w*\b(?! ?\()", bare)) - {"and", "or", "unless", "offset"}
     metrics = words & {each.name for each in samples}
