@@ -47,6 +47,7 @@ spec:
           image: ganger
           args:
             - schedule
+            - --policy=gpu
             - --retain=30d
             - --metrics-host=0.0.0.0
             - --metrics-port=8471

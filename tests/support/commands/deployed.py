@@ -18,7 +18,7 @@ SCHEDULER = REPO / "deploy" / "scheduler"
 
 
 @cache
-def _kustomized(folder: Path) -> list[Any]:
+def kustomized(folder: Path) -> list[Any]:
     command = [Path(sys.executable).with_name("kubectl"), "kustomize", folder]
     run = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (run.returncode, run.stderr) == (0, "")
@@ -27,7 +27,7 @@ def _kustomized(folder: Path) -> list[Any]:
 
 def deployed(kind: str, folder: Path = POSTGRESQL) -> dict[str, Any]:
     """The manifests of `kind`, by name."""
-    return {each["metadata"]["name"]: each for each in _kustomized(folder) if each["kind"] == kind}
+    return {each["metadata"]["name"]: each for each in kustomized(folder) if each["kind"] == kind}
 
 
 def containers(folder: Path) -> list[tuple[Any, Any]]:

@@ -1,5 +1,5 @@
-"""What every run of the tests has: Hypothesis profiles, and no test of PostgreSQL, in a browser or of a real
-kube-apiserver skipped unseen in CI.
+"""What every run of the tests has: Hypothesis profiles, and no test of PostgreSQL, in a browser, of a real
+kube-apiserver or with helm skipped unseen in CI.
 
 Loaded by `-p support.suite.plugins` (pyproject.toml). The profile is `ci` where the variable CI is set, else
 `dev`; HYPOTHESIS_PROFILE names another one.
@@ -35,12 +35,12 @@ settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE") or ("ci" if IN_CI els
 
 MEMORY = "/dev/shm"
 
-NEEDED = ("postgres", "browser", "kube-apiserver")
+NEEDED = ("postgres", "browser", "kube-apiserver", "helm")
 """Words in the name of a test that CI must run, or in the reason why it was skipped."""
 
 
 class NeededMustRun:
-    """Fails the session if a test of PostgreSQL, in a browser or of a real kube-apiserver was skipped."""
+    """Fails the session if a test was skipped that has one of the words of `NEEDED`."""
 
     def __init__(self) -> None:
         self.skipped: list[str] = []

@@ -1,0 +1,1 @@
+../../base/reader-roles.yaml

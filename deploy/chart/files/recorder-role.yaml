@@ -1,0 +1,1 @@
+../../base/recorder-role.yaml

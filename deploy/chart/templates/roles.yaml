@@ -1,0 +1,17 @@
+{{- /* The roles and accounts of kustomize, in this namespace. A scheduler needs only the role of the recorder. */}}
+{{- $files := list "recorder-role.yaml" }}
+{{- if eq .Values.mode "scheduler" }}{{ $files = append $files "scheduler-role.yaml" }}{{ end }}
+{{- if .Values.server.enabled }}{{ $files = append $files "reader-roles.yaml" }}{{ end }}
+{{- range $file := $files }}
+{{- range include "ganger.file" (list $ $file) | splitList "\n---" }}
+{{- $object := fromYaml . }}
+{{- $_ := set $object.metadata "labels" (dict "app.kubernetes.io/name" "ganger") }}
+{{- range ternary (list $object.metadata) $object.subjects (eq $object.kind "ServiceAccount") }}
+{{- $_ := set . "namespace" $.Release.Namespace }}
+{{- end }}
+{{- if or (eq $object.kind "ClusterRole") (hasPrefix $.Values.mode $file) }}
+---
+{{ toYaml $object }}
+{{- end }}
+{{- end }}
+{{- end }}

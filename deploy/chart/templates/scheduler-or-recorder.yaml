@@ -1,0 +1,80 @@
+{{- $mode := .Values.mode }}
+{{- $own := get .Values $mode }}
+{{- $schedules := eq $mode "scheduler" }}
+{{- $config := include "ganger.config" . }}
+apiVersion: apps/v1
+kind: Deployment
+metadata: {{ include "ganger.metadata" (list . (printf "ganger-%s" $mode)) }}
+spec:
+  # A log has one recorder, or schedulers of which one leads. The old Pods stop before a new one upgrades the schema.
+  replicas: {{ ternary .Values.scheduler.replicas 1 $schedules }}
+  strategy: {type: Recreate}
+  selector:
+    matchLabels: {{ include "ganger.selector" $mode }}
+  template:
+    metadata:
+      labels: {{ include "ganger.selector" $mode }}
+      annotations:
+        kubectl.kubernetes.io/default-container: {{ $mode }}
+        {{- if $config }}
+        checksum/config: {{ sha256sum $config | quote }} # the file is read at the start
+        {{- end }}
+    spec:
+      serviceAccountName: ganger-{{ $mode }}
+      {{- include "ganger.pod" . | nindent 6 }}
+      {{- if $schedules }}
+      {{- include "ganger.spread" $mode | nindent 6 }}
+      {{- end }}
+      initContainers:
+        - name: upgrade
+          args: [db, upgrade]
+          {{- include "ganger.container" . | nindent 10 }}
+          resources:
+            requests: {cpu: 100m, memory: 256Mi}
+            limits: {memory: 1Gi}
+          volumeMounts:
+            - {name: tmp, mountPath: /tmp}
+      containers:
+        - name: {{ $mode }}
+          args:
+            - {{ ternary "schedule" "record" $schedules }}
+            {{- if $config }}
+            - --config=/etc/ganger/config/scheduler.yaml
+            {{- else if $schedules }}
+            - --policy={{ .Values.policy.name }}
+            {{- end }}
+            {{- with .Values.retain }}
+            - --retain={{ . }}
+            {{- end }}
+            - --metrics-host=0.0.0.0
+            - --metrics-port=8471
+            {{- range $own.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          {{- include "ganger.container" . | nindent 10 }}
+          ports:
+            - {name: metrics, containerPort: 8471}
+          {{- include "ganger.probes" "port: metrics" | nindent 10 }}
+          resources: {{ toJson $own.resources }}
+          volumeMounts:
+            - {name: tmp, mountPath: /tmp}
+            {{- if $config }}
+            - {name: config, mountPath: /etc/ganger/config, readOnly: true}
+            {{- end }}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+        {{- if $config }}
+        - {name: config, configMap: {name: ganger-scheduler}}
+        {{- end }}
+{{- if $schedules }}
+---
+{{ include "ganger.budget" (list . $mode) }}
+{{- end }}
+{{- if $config }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {{ include "ganger.metadata" (list . "ganger-scheduler") }}
+data:
+  scheduler.yaml: | {{- $config | nindent 4 }}
+{{- end }}

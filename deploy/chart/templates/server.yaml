@@ -1,0 +1,68 @@
+{{- if .Values.server.enabled }}
+apiVersion: apps/v1
+kind: Deployment
+metadata: {{ include "ganger.metadata" (list . "ganger-server") }}
+spec:
+  replicas: {{ .Values.server.replicas }}
+  selector:
+    matchLabels: {{ include "ganger.selector" "server" }}
+  template:
+    metadata:
+      labels: {{ include "ganger.selector" "server" }}
+    spec:
+      serviceAccountName: ganger-server
+      {{- include "ganger.pod" . | nindent 6 }}
+      {{- include "ganger.spread" "server" | nindent 6 }}
+      containers:
+        - name: server
+          args:
+            - serve
+            - --host=0.0.0.0
+            - --port=8470
+            - --allowed-host=ganger.$(NAMESPACE).svc
+            - --read-only
+            - --auth=kubernetes
+            - --tls-cert=/etc/ganger/tls/tls.crt
+            - --tls-key=/etc/ganger/tls/tls.key
+            {{- range .Values.server.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          {{- include "ganger.container" . | nindent 10 }}
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef: {fieldPath: metadata.namespace}
+          ports:
+            - {name: https, containerPort: 8470}
+          {{- include "ganger.probes" "port: https, scheme: HTTPS" | nindent 10 }}
+          lifecycle:
+            preStop: # answer until the Service has stopped sending requests
+              exec: {command: [sleep, "5"]}
+          resources: {{ toJson .Values.server.resources }}
+          volumeMounts:
+            - {name: tmp, mountPath: /tmp}
+            - {name: tls, mountPath: /etc/ganger/tls, readOnly: true}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+        - {name: tls, secret: {secretName: {{ quote .Values.server.tlsSecret }}}}
+---
+apiVersion: v1
+kind: Service
+metadata: {{ include "ganger.metadata" (list . "ganger") }}
+spec:
+  selector: {{ include "ganger.selector" "server" }}
+  ports:
+    - {name: https, port: 443, targetPort: https}
+---
+{{ include "ganger.budget" (list . "server") }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{ include "ganger.metadata" (list . "ganger-server") }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: ganger-reviews, labels: {app.kubernetes.io/name: ganger}}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: "system:auth-delegator"}
+subjects:
+  - {kind: ServiceAccount, name: ganger-server, namespace: {{ quote .Release.Namespace }}}
+{{- end }}

@@ -1,0 +1,59 @@
+# scheduler: binds the Pods with `schedulerName: ganger`, and records. recorder: only records, and changes nothing.
+mode: scheduler
+
+image:
+  repository: ganger # build it with deploy/Containerfile, and name your registry here
+  tag: "" # default: the version of the chart
+  pullSecrets: [] # names
+
+# The PostgreSQL database. Give one of the two. With neither, the Pods wait for a Secret ganger-store.
+store:
+  existingSecret: "" # the name of a Secret with the key `url`
+  url: "" # the chart makes the Secret ganger-store of it; restart the Pods after a change
+
+retain: 30d # older events are deleted; "" keeps all
+
+# How the scheduler decides. docs/schedule.md has the rules.
+policy:
+  name: gpu # or kube-scheduler
+  # order: smallest
+  # holdAfter: 12h
+  # holdForLostMember: 2m
+  # releaseShortGangAfter: never
+
+scheduler:
+  replicas: 2 # one leads
+  extraArgs: [] # such as --preempt-others
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+    limits: {memory: 2Gi}
+
+recorder:
+  extraArgs: [] # such as --metrics-namespaces
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+    limits: {memory: 2Gi}
+
+# The web page and the HTTP API.
+server:
+  enabled: true
+  replicas: 2
+  tlsSecret: ganger-tls # you make it, with a certificate for ganger.NAMESPACE.svc
+  extraArgs: [] # such as --allowed-host=ganger.example.com
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+    limits: {memory: 2Gi}
+
+# For all Pods.
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+
+# These two need the Prometheus Operator. `labels` are those by which your Prometheus selects them.
+podMonitor:
+  enabled: false
+  labels: {}
+alerts:
+  enabled: false
+  labels: {}
+  serverURL: https://ganger.example.com # alerts link to its pages

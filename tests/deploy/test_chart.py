@@ -1,0 +1,194 @@
+"""The Helm chart makes what kustomize makes, takes its values, and is installed on a real API server."""
+
+import json
+import shutil
+import subprocess
+from base64 import b64decode
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from ganger.cli.policies import config_in_file
+from ganger.domain.admission.configuration.policy import written_policy
+from ganger.domain.kube.policy import ORDERS, POLICIES, GpuPolicy
+from ganger.domain.log.scheduler_version import VERSION
+from support.api_servers.real_api_server import needs_assets, real_api_server
+from support.commands.deployed import POSTGRESQL, REPO, SCHEDULER, deployed, kustomized
+
+pytestmark = [
+    pytest.mark.processes,
+    pytest.mark.skipif(shutil.which("helm") is None, reason="helm is not installed"),
+]
+
+CHART = REPO / "deploy" / "chart"
+URL = "postgresql://ganger:a%40b@db.example.com/ganger?sslmode=require"
+SETTINGS = {
+    "order": "oldest",
+    "holdAfter": "1h30m",
+    "holdForLostMember": "never",
+    "releaseShortGangAfter": "1m",
+}
+PLACE = {
+    "nodeSelector": {"pool": "system"},
+    "tolerations": [{"operator": "Exists"}],
+    "priorityClassName": "high",
+}
+CHANGED = {
+    "image": {"repository": "registry.example.com/ganger", "tag": "1", "pullSecrets": ["pull"]},
+    "store": {"url": URL},
+    "retain": "",
+    "policy": SETTINGS,
+    "scheduler": {"replicas": 3, "extraArgs": ["--preempt-others"]},
+    "server": {"tlsSecret": "page", "extraArgs": ["--allowed-host=ganger.example.com"]},
+    **PLACE,
+}
+
+
+def _helm(verb: str, values: Any, *options: str, chart: Path = CHART) -> subprocess.CompletedProcess[str]:
+    command = ["helm", verb, "any", chart, "--values=-", *options]
+    return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=False)
+
+
+def _by_name(objects: Any) -> dict[str, Any]:
+    return {f"{each['kind']}/{each['metadata']['name']}": each for each in objects if each}
+
+
+def _rendered(values: Any, namespace: str = "ganger") -> dict[str, Any]:
+    run = _helm("template", values, f"--namespace={namespace}")
+    assert run.returncode == 0, run.stderr
+    return _by_name(yaml.safe_load_all(run.stdout))
+
+
+def _pod(objects: dict[str, Any], component: str) -> Any:
+    return objects[f"Deployment/ganger-{component}"]["spec"]["template"]
+
+
+@pytest.mark.parametrize(
+    ("values", "folder"),
+    [
+        pytest.param({}, SCHEDULER, id="scheduler"),
+        pytest.param({"mode": "recorder"}, POSTGRESQL, id="recorder"),
+    ],
+)
+def test_it_renders_what_kustomize_does(values: Any, folder: Path) -> None:
+    """But for the Namespace, in which helm keeps its release."""
+    assert _rendered(values) == _by_name(each for each in kustomized(folder) if each["kind"] != "Namespace")
+
+
+def test_it_knows_this_version_and_its_policies() -> None:
+    chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
+    assert (chart["version"], chart["appVersion"]) == (VERSION, VERSION)
+    known = json.loads((CHART / "values.schema.json").read_text())["properties"]["policy"]["properties"]
+    assert (known.pop("name")["enum"], known["order"]["enum"]) == (list(POLICIES), list(ORDERS))
+    assert {"policy", *known} == written_policy(GpuPolicy()).keys()
+
+
+def test_values_reach_the_objects() -> None:
+    objects = _rendered(CHANGED, "ml")
+    named = [each for one in objects.values() for each in (one["metadata"], *one.get("subjects", ()))]
+    assert {each.get("namespace") for each in named} == {"ml", None}
+    assert b64decode(objects["Secret/ganger-store"]["data"]["url"]).decode() == URL
+    assert objects["Deployment/ganger-scheduler"]["spec"]["replicas"] == 3
+    scheduler, server = pods = [_pod(objects, each)["spec"] for each in ("scheduler", "server")]
+    for pod in pods:
+        assert pod.items() >= {**PLACE, "imagePullSecrets": [{"name": "pull"}]}.items()
+        assert pod["containers"][0]["image"] == "registry.example.com/ganger:1"
+    assert "--preempt-others" in (words := scheduler["containers"][0]["args"])
+    assert not any(word.startswith(("--retain", "--policy")) for word in words)
+    assert "--allowed-host=ganger.example.com" in server["containers"][0]["args"]
+    assert {"name": "tls", "secret": {"secretName": "page"}} in server["volumes"]
+
+
+def test_the_scheduler_reads_its_settings_and_starts_again_for_others(tmp_path: Path) -> None:
+    objects = _rendered({"policy": SETTINGS})
+    pod = _pod(objects, "scheduler")
+    (container,) = pod["spec"]["containers"]
+    (volume,) = [each for each in pod["spec"]["volumes"] if "configMap" in each]
+    (folder,) = [each["mountPath"] for each in container["volumeMounts"] if each["name"] == volume["name"]]
+    ((name, text),) = objects[f"ConfigMap/{volume['configMap']['name']}"]["data"].items()
+    assert f"--config={folder}/{name}" in container["args"]
+    (tmp_path / name).write_text(text)
+    assert written_policy(config_in_file(str(tmp_path / name)).gpu) == {"policy": "gpu", **SETTINGS}
+    assert _pod(_rendered({"policy": SETTINGS | {"holdAfter": "2h"}}), "scheduler") != pod
+
+
+def test_a_scheduler_alone_with_a_secret_that_exists() -> None:
+    values = {
+        "server": {"enabled": False},
+        "store": {"existingSecret": "db"},
+        "policy": {"name": "kube-scheduler"},
+    }
+    objects = _rendered(values)
+    assert {each.partition("/")[2] for each in objects} == {
+        "ganger-recorder",
+        "ganger-scheduler",
+        "ganger-scheduler-records",
+    }
+    spec = _pod(objects, "scheduler")["spec"]
+    assert "--policy=kube-scheduler" in spec["containers"][0]["args"]
+    for container in (*spec["initContainers"], *spec["containers"]):
+        assert container["env"][0]["valueFrom"] == {"secretKeyRef": {"name": "db", "key": "url"}}
+
+
+@pytest.mark.parametrize("mode", ["scheduler", "recorder"])
+def test_prometheus_gets_the_pods_and_the_rules(mode: str) -> None:
+    on = {"enabled": True, "labels": {"release": "prometheus"}}
+    objects = _rendered({"mode": mode, "podMonitor": on, "alerts": on | {"serverURL": "https://page.test/"}})
+    monitor, rules, pod = objects["PodMonitor/ganger"], objects["PrometheusRule/ganger"], _pod(objects, mode)
+    assert [each["metadata"]["labels"]["release"] for each in (monitor, rules)] == ["prometheus"] * 2
+    assert monitor["spec"] == {
+        "selector": {"matchLabels": pod["metadata"]["labels"]},
+        "podMetricsEndpoints": [
+            {"port": pod["spec"]["containers"][0]["ports"][0]["name"], "honorLabels": True}
+        ],
+    }
+    alerts = (REPO / "examples/monitoring/alerts.yaml").read_text()
+    assert rules["spec"] == yaml.safe_load(alerts.replace("https://ganger.example.com", "https://page.test"))
+
+
+@pytest.mark.parametrize(
+    ("values", "words"),
+    [
+        pytest.param({"mode": "both"}, ["mode", "recorder"], id="mode"),
+        pytest.param({"polcy": {}}, ["polcy"], id="unknown key"),
+        pytest.param({"policy": {"name": "fifo"}}, ["policy", "kube-scheduler"], id="unknown policy"),
+        pytest.param({"policy": {"hold": "1h"}}, ["policy", "hold"], id="unknown setting"),
+        pytest.param({"policy": {"holdAfter": "-1h"}}, ["holdAfter", "never"], id="negative duration"),
+        pytest.param({"store": {"url": URL, "existingSecret": "db"}}, ["not both"], id="two stores"),
+        pytest.param({"store": {"url": f"my{URL}"}}, ["store.url", "postgresql://"], id="another database"),
+    ],
+)
+def test_a_bad_value_is_named(values: Any, words: list[str]) -> None:
+    run = _helm("template", values)
+    error = run.stderr.partition("Error:")[2]
+    assert (run.returncode, [word for word in words if word not in error]) == (1, []), run.stderr
+    assert "a%40b" not in run.stderr
+
+
+def test_a_clone_without_links_is_told(tmp_path: Path) -> None:
+    shutil.copytree(CHART, chart := tmp_path / "chart")
+    (chart / "files/scheduler-role.yaml").write_text(str((CHART / "files/scheduler-role.yaml").readlink()))
+    assert "use the chart in a clone with symbolic links" in _helm("template", {}, chart=chart).stderr
+
+
+@needs_assets
+def test_a_real_server_takes_a_recorder_and_then_a_scheduler(tmp_path: Path, monkeypatch) -> None:
+    """A server of its own, since helm refuses the ClusterRoles that others have applied."""
+    with real_api_server(tmp_path) as server:
+        monkeypatch.setenv("KUBECACHEDIR", str(tmp_path / "cache"))
+        there = "--install", "--namespace=ganger", f"--kubeconfig={tmp_path / 'admin.kubeconfig'}"
+        server.post("/api/v1/namespaces", *deployed("Namespace").values())
+        for mode, values in (("recorder", {"mode": "recorder"}), ("scheduler", CHANGED)):
+            run = _helm("upgrade", values, *there)
+            assert (run.returncode, "Warning" in run.stderr) == (0, False), run.stderr
+            found = _by_name(
+                each | {"kind": "Deployment"}
+                for each in server.client.get("/apis/apps/v1/namespaces/ganger/deployments").json()["items"]
+            )
+            assert found.keys() == {f"Deployment/ganger-{mode}", "Deployment/ganger-server"}
+            for component in (mode, "server"):
+                spec = _pod(found, component)["spec"] | {"priorityClassName": ""}
+                pod = {"metadata": {"name": f"{mode}-{component}"}, "spec": spec}
+                server.post("/api/v1/namespaces/ganger/pods", pod)
