@@ -12,6 +12,7 @@ from ganger.domain.admission.api_types.structs import fields_of
 from ganger.domain.admission.not_modelled import IGNORED_IN_POD_SPEC
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.kube.kinds import KINDS
+from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import (
     AddedScore,
     CurvePoint,
@@ -53,6 +54,7 @@ _PARTS: dict[str, type[msgspec.Struct]] = {
         ShapeFinding,
         NodeReason,
         ResourceFinding,
+        GpuPolicy,
         Profile,
         Weights,
         AddedScore,
