@@ -251,7 +251,8 @@ def _try_crews(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
             leader = crew.members[0][0]
             misfits = [replace(each, pods=[leader]) for each in outcome.misfits[-1:]]
             untried = [pod for pod, _ in branch.members if not (misfits and pod is leader)]
-            return replace(outcome, branch=branch, placed=[], misfits=misfits, untried=untried)
+            tried = branch._replace(group=crew.group) if outcome.placements else branch
+            return replace(outcome, branch=tried, placed=[], misfits=misfits, untried=untried)
         placed += outcome.placed
     return GroupOutcome(branch, GroupStatus.SUCCESS, scheduled=branch.bound + len(placed), placed=placed)
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from ganger.domain.log import events as ev
 from ganger.domain.state.stored_manifests import FOLLOWERS, PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
 from ganger.testing.manifests import group, node, pod
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
@@ -82,6 +83,7 @@ def test_a_leader_waits_until_its_followers_would_fit():
         [],
         "Unschedulable",
     )
+    assert cluster.told(ev.GroupAttempted)[-1].groups[0].topology_key == "rack"
     assert cluster.run(60).nodes_of("g") == ["n0"]
 
 
