@@ -36,8 +36,11 @@ async def map_part(cluster: Cluster, page: PageFrame, explanation: Explanation) 
     """What the object of `explanation` finds on each node; an empty section if no Pod of it waits or runs."""
 
     def values() -> dict[str, object]:
-        found, attempt = node_map(cluster.state_at(page.position), explanation), explanation.attempt
-        is_later = found.needed and attempt is not None and attempt.position < page.position
+        state = cluster.state_at(page.position)
+        found, attempt = node_map(state, explanation), explanation.attempt
+        is_later = (
+            found.needed and state.policy is None and attempt is not None and attempt.position < page.position
+        )
         return {**map_values(found), "attempt": attempt if is_later else None, "position": page.position}
 
     return await page.later_part("map.html", values)
@@ -59,6 +62,9 @@ def map_values(found: NodeMap) -> dict[str, object]:
         "large": len(nodes) <= FEW_NODES,
         "counts": [(finding, counts[finding]) for finding in NodeFit if counts[finding]],
         "ruled_out": ruled_out.most_common(_MOST_REASONS),
+        "held_nodes": Counter(gang for node in nodes for gang in node.held_for or ()).most_common(
+            _MOST_REASONS
+        ),
         "shown": shown,
         "folded": folded,
         "more": len(nodes) - _size(shown),

@@ -10,6 +10,7 @@ from typing import Final
 from ganger.cli.console import STYLES
 from ganger.cli.text.lines import FAINT, LABEL, LABEL_WIDTH, TextLines, shortened, wrapped
 from ganger.domain.findings.finding import Effect
+from ganger.domain.findings.harm import USE_POLICY
 from ganger.domain.findings.shown import ShownFinding
 from ganger.queries.why.answer.explanation import Brief, Explanation, HelpfulChange
 from ganger.queries.why.answer.headline import (
@@ -88,14 +89,21 @@ def add_quotes(page: TextLines, answer: Explanation, *, is_whole: bool) -> None:
 
 
 def add_remedies(page: TextLines, answer: Explanation, *, is_whole: bool, searched: bool) -> int:
-    """Returns how many are left out. One line stays free for the end of the answer."""
+    """Returns how many are left out. One line stays free for the answer's end, and one for the policy."""
     remedies, shown = remedies_of(answer), 0
+    policy = [line for each in remedies[1:] if each.kind == USE_POLICY for line in _remedy(each)]
     for remedy in remedies:
+        if shown and remedy.kind == USE_POLICY:
+            continue
         lines = list(_remedy(remedy))
         length = len(page.lines) + len("\n".join(lines).splitlines()) + 1 + answer.would_help_cut_off
+        length += len(policy) if shown else 0
         if not is_whole and (shown == _MOST_REMEDIES or length > (USUAL_LINES if shown else MOST_LINES)):
             break  # a later remedy does more harm, so it does not take the place of this one
         page.passage("" if shown else "Would help", lines)
+        shown += 1
+    if policy and (is_whole or (shown and len(page.lines) + len(policy) + 2 <= MOST_LINES)):
+        page.passage("", policy)
         shown += 1
     if not remedies:
         none = why_no_help(answer) if searched else "not searched for, since --deadline is 0"

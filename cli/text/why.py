@@ -73,7 +73,7 @@ def _add_answer(page: TextLines, answer: Explanation, *, is_whole: bool, searche
     if in_doubt and answer.verdict is VerdictKind.DELETED and not is_whole:
         page.passage("Now", wrapped(answer.note, _WIDTH, most))
     if answer.evicted is not None and not is_whole:
-        page.labelled("Preempted", _evicted(answer.evicted))
+        page.labelled(*_evicted(answer.evicted))
     page.passage("Out of date?", wrapped("; ".join(answer.not_watched or ()), _WIDTH, most))
     if not in_doubt or answer.verdict is VerdictKind.DELETED:
         return 0
@@ -141,7 +141,7 @@ def _status(page: TextLines, explanation: Explanation, *, past: bool) -> None:
         page.fact("Attempt", *_attempt(explanation.attempt))
     page.fact("No details", explanation.not_repeated or "")
     if explanation.evicted is not None:
-        page.fact("Preempted", _evicted(explanation.evicted))
+        page.fact(*_evicted(explanation.evicted))
         page.fact("", (explanation.evicted.message, FAINT))
         page.fact("", explanation.evicted.because)
     if explanation.since is not None and explanation.verdict is not VerdictKind.DELETED:
@@ -149,10 +149,12 @@ def _status(page: TextLines, explanation: Explanation, *, past: bool) -> None:
         page.fact("Since" if scheduled else "Created", without_zeros(explanation.since))
 
 
-def _evicted(evicted: Eviction) -> str:
-    by = title(evicted.by)
+def _evicted(evicted: Eviction) -> tuple[str, str]:
+    by, at = title(evicted.by), without_zeros(evicted.time)
+    if evicted.released:
+        return "Released", f"for {by} at {at}: its gang stayed below its minimum"
     pod = f"Pod {evicted.pod.rpartition('/')[2]} " if evicted.pod else ""
-    return f"{pod}by {by} at {without_zeros(evicted.time)}, attempt at position {evicted.attempt_position}"
+    return "Preempted", f"{pod}by {by} at {at}, attempt at position {evicted.attempt_position}"
 
 
 def _members(quorum: Quorum) -> tuple[str, str]:

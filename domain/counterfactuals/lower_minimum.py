@@ -16,6 +16,8 @@ _MOST_GROUPS = 8
 def lower_minimum(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """The highest lower minimum that is enough. Of several groups, the lowest ones in the tree are tried
     first. In the alpha versions of 1.35 and 1.36, minCount cannot change."""
+    if len(context.to_place) > len(context.waiting):
+        return  # the leader would start without room for its followers
     leaves_first = sorted(context.groups, key=lambda group: group.kind != POD_GROUP)
     gangs = [group for group in leaves_first if group.min_count > 1 and group.alpha is None]
     for group in gangs[:_MOST_GROUPS]:

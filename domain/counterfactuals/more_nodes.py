@@ -41,7 +41,7 @@ def add_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
             continue
         guess, add = context.shortfall.nodes_like(model), partial(_add, context, model)
         if best is None:
-            best = prover.least(min(len(context.waiting), _MOST), add, guess=guess, beyond=for_all)
+            best = prover.least(min(len(context.to_place), _MOST), add, guess=guess, beyond=for_all)
         elif guess < best[0] or len(context.shapes) > 1 or best[1].evicts:
             best = prover.least(best[0] - 1, add, guess=guess) or best
         if best is None and prover.outnumbered:
@@ -59,7 +59,10 @@ def _use_for_others(context: SearchContext, model: str) -> tuple[object, ...]:
     """A node's size, and which refused Pods could use it. A line takes all nodes that agree in this."""
     state, facts = context.state, context.state.nodes.facts(model)
     shapes = (shape for each in state.queue.wake_conditions() for shape in each.shapes)
-    return *sorted(facts.allocatable.items()), *(could_have(facts, shape, ()) for shape in shapes)
+    refused = (shape for each in state.queue.refused.lines if each for shape, _ in each.counts)
+    return *sorted(facts.allocatable.items()), *(
+        could_have(facts, shape, ()) for shape in (*shapes, *refused)
+    )
 
 
 def _in_other_zone(context: SearchContext, prover: Prover) -> Remedy | None:

@@ -11,6 +11,7 @@ from ganger.domain.counterfactuals.shortfall import RoomShortfall
 from ganger.domain.findings.edits import Manifest, RecreateObjects, Rewrite
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import Taint
+from ganger.domain.scheduling.gpu.followers import with_stand_ins
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -36,12 +37,17 @@ class SearchContext:
         return [pod for pod in self.state.pending_of(self.entity) if pod.deletion is None]
 
     @cached_property
+    def to_place(self) -> list[Pod]:
+        """`waiting`, and the followers with which a leader is tried."""
+        return with_stand_ins(self.state, self.groups[0] if self.groups else None, self.waiting)
+
+    @cached_property
     def shortfall(self) -> RoomShortfall:
         root = self.groups[0] if self.groups else None
         needed = len(self.waiting)
         if root is not None and root.kind == POD_GROUP:
             needed = root.min_count - len(self.state.members_of(root.key).bound)
-        return RoomShortfall(self.state, self.waiting, needed, None if root is None else root.topology_key)
+        return RoomShortfall(self.state, self.to_place, needed, None if root is None else root.topology_key)
 
     @cached_property
     def nodes_by_taints(self) -> dict[tuple[tuple[Taint, ...], bool], list[str]]:

@@ -159,6 +159,8 @@ def _pod_placed(payload: ev.PodBound | ev.PodNominated | ev.PodEvicted | ev.Bind
             return "no longer nominated to a node"
         case ev.PodNominated():
             return f"nominated to {payload.node}"
+        case ev.PodEvicted(released=True):
+            return f"released on {payload.node} for {payload.preemptor}: its gang stayed below its minimum"
         case ev.PodEvicted():
             return f"preempted on {payload.node} by {payload.preemptor}: {payload.message}"
         case ev.BindingFailed():

@@ -1,5 +1,7 @@
 """Which entity preempted an object, from the log."""
 
+from msgspec import UNSET
+
 from ganger.domain.explaining.figures import Eviction
 from ganger.domain.explaining.question import Question
 from ganger.domain.kube.times import rfc3339_micro
@@ -20,5 +22,6 @@ def eviction_part(question: Question, *, whole: bool = True) -> Eviction | None:
         position=evicted.position,
         time=rfc3339_micro(evicted.event.at),
         message=evicted.event.message,
-        pod="" if whole else evicted.event.pod,
+        pod="" if whole or evicted.event.released else evicted.event.pod,
+        released=evicted.event.released or UNSET,
     )

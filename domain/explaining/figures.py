@@ -291,7 +291,8 @@ class Eviction(ExplanationPart, frozen=True, kw_only=True):
     """The entity `by`, which preempted a Pod or a group, in the attempt at a position.
 
     `pod` is the key of the member that was evicted last, for a group that runs on without it. From level 2
-    on, `preemption` has the other candidates, and `because` says why this one was evicted.
+    on, `preemption` has the other candidates, and `because` says why this one was evicted. It was
+    `released` if the reason is that its gang has stayed below its minimum.
     """
 
     by: str
@@ -302,6 +303,7 @@ class Eviction(ExplanationPart, frozen=True, kw_only=True):
     pod: str = ""
     because: str = ""
     preemption: Preemption | None = None
+    released: bool | UnsetType = UNSET
 
 
 class Ruling(ExplanationPart, frozen=True, kw_only=True):

@@ -1,16 +1,17 @@
 """The next attempt of an entity: its place in the queue, the time, the events that cause it, what is
 missing."""
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 
 from ganger.domain.explaining.figures import EntityAhead, QueuePlace
-from ganger.domain.explaining.queue_listing import what_helps
+from ganger.domain.explaining.queue_listing import order_at, waits_without_backoff, what_helps
 from ganger.domain.explaining.uncounted_members import uncounted
 from ganger.domain.findings.phrase import Listed, Phrase
 from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
+from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Members, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, ChangeKind, Entity, Lane, LastOutcome
 from ganger.domain.state.state import State
@@ -72,23 +73,31 @@ def _freed_by(state: State, entity: Entity) -> tuple[str, ...]:
 
 def line_of(state: State, entity: Entity, now: int) -> QueuePlace | None:
     """The place of `entity` among those that are due; None if it is not due."""
-    queue = state.queue
+    queue, order = state.queue, order_at(state, now)
     if queue.lane(entity, now) is not Lane.ACTIVE:
         return None
     active = sorted(
-        (each for each in queue.entities.values() if queue.lane(each, now) is Lane.ACTIVE), key=Entity.order
+        (each for each in queue.entities.values() if queue.lane(each, now) is Lane.ACTIVE), key=order
     )
-    first = [each for each in active if each.order() < entity.order()]
+    first = [each for each in active if order(each) < order(entity)]
+    holders = {each.entity for each in reservations(state, now)}
     ahead = tuple(
-        EntityAhead(entity=each.name, because=_because(each, entity)) for each in first[:_SHOWN_AHEAD]
+        EntityAhead(entity=each.name, because=_because(each, entity, holders))
+        for each in first[:_SHOWN_AHEAD]
     )
     return QueuePlace(place=len(first) + 1, length=len(active), ahead=ahead)
 
 
-def _because(first: Entity, second: Entity) -> str:
+def _because(first: Entity, second: Entity, holders: Container[str]) -> str:
     """The comparison that decides that `first` is tried before `second`."""
     if first.priority != second.priority:
         return f"has priority {first.priority}, this one has {second.priority}"
+    if first.name in holders:
+        return "has room that is held for it"
+    if first.is_short != second.is_short:
+        return "has members on nodes, but fewer than its minimum"
+    if first.gpus != second.gpus:
+        return f"requests {so_many(first.gpus, 'GPU')}, this one {second.gpus}"
     if first.timestamp != second.timestamp:
         return f"queued at {rfc3339_micro(first.timestamp)}, this one at {rfc3339_micro(second.timestamp)}"
     if first.arrival != second.arrival:
@@ -108,12 +117,14 @@ def next_step_of(state: State, entity: Entity, now: int) -> str:
             line = line_of(state, entity, now)
             assert line is not None, "what is due has a place in line"
             return f"it is number {line.place} of {line.length} in the active queue"
+        case Lane.BACKOFF if waits_without_backoff(state, entity):
+            return f"retried {what_helps(state, entity)}"
         case Lane.BACKOFF if state.queue.awake(entity):
             return f"it is in backoff and will be retried at {rfc3339(entity.due_us)}"
         case Lane.BACKOFF:
             return f"it is in backoff until {rfc3339(entity.due_us)}, then retried when something changes"
         case _:
-            return f"retried {what_helps(state, entity)}"
+            return f"retried {what_helps(state.seen_at(now), entity)}"
 
 
 def awaited_victims(state: State, victims: Iterable[str]) -> Phrase:

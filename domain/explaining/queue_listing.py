@@ -1,6 +1,7 @@
 """The queue for people: what waits, with its queue state and place, since when, and for what."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from typing import Any
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -8,6 +9,7 @@ from msgspec import UNSET, UnsetType
 from ganger.domain.explaining.waiting.contention import entity_waits_since
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.pre_bind import assumed_pods, not_ready
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
@@ -56,7 +58,7 @@ def list_queue(state: State, now: int) -> QueueListing:
     """The queue of `state` at `now` (microseconds)."""
     places: dict[Lane, int] = {}
     waiters = []
-    for lane, entity in state.queue.in_order(now):
+    for lane, entity in state.queue.in_order(now, order_at(state, now)):
         places[lane] = places.get(lane, 0) + 1
         waiters.append(
             QueuedEntity(
@@ -68,12 +70,21 @@ def list_queue(state: State, now: int) -> QueueListing:
                 attempts=entity.attempts,
                 since=rfc3339_micro(entity_waits_since(state, entity)),
                 due=rfc3339_micro(entity.due_us) if lane is Lane.BACKOFF else None,
-                waits_for=waits_for(state, entity, lane),
+                waits_for=waits_for(state.seen_at(now), entity, lane),
             )
         )
     return QueueListing(
         position=state.position, time=rfc3339_micro(now), waiters=(*_binding(state), *waiters)
     )
+
+
+def order_at(state: State, now: int) -> Callable[[Entity], tuple[Any, ...]]:
+    """The sort key by which entities are tried."""
+    if state.policy is None:
+        return Entity.order
+    from ganger.domain.scheduling.gpu.order import turn_at  # `queue` starts without the cycle
+
+    return turn_at(state, now)
 
 
 def _binding(state: State) -> Iterator[QueuedEntity]:
@@ -109,14 +120,21 @@ def waits_for(state: State, entity: Entity, lane: Lane) -> str:
     match lane:
         case Lane.ACTIVE:
             return "in the order of the queue"
-        case Lane.BACKOFF:
+        case Lane.BACKOFF if not waits_without_backoff(state, entity):
             return "when its backoff ends"
         case _:
             return what_helps(state, entity)
 
 
+def waits_without_backoff(state: State, entity: Entity) -> bool:
+    """Under the policy `gpu`, a preemptor gets its room as soon as its victims have ended."""
+    return state.policy is not None and entity.verdict is LastOutcome.WAITING
+
+
 def what_helps(state: State, entity: Entity) -> str:
     """When a refused `entity` is retried, as precisely as the queueing hints allow."""
+    if state.policy is not None:
+        return f"as soon as it can start{_own_room(state, entity)}"
     when = "when its nominated node changes, " if entity.verdict is LastOutcome.WAITING else "when "
     match entity.wakes_on:
         case ChangeKind.OWN:
@@ -136,6 +154,13 @@ def what_helps(state: State, entity: Entity) -> str:
                 f"{when}a node is added, changed or removed, {_usage(state, entity)} freed, "
                 "or a Pod or namespace changes that its affinity or spread rules select"
             )
+
+
+def _own_room(state: State, entity: Entity) -> str:
+    from ganger.domain.scheduling.gpu.reservations import reservations
+
+    own = (each.nodes for each in reservations(state, state.at) if each.entity == entity.name)
+    return next((f"; it holds {so_many(len(nodes), 'node')}" for nodes in own), "")
 
 
 def _usage(state: State, entity: Entity) -> str:

@@ -20,6 +20,9 @@ class Harm(enum.IntEnum):
     OTHER_REQUESTS = enum.auto()
 
 
+USE_POLICY: Final = "usePolicyGpu"
+"""The kind of the remedy to choose the policy `gpu`."""
+
 _KINDS: Final = {
     Harm.MORE_NODES: "addNode addNodes scaleUp",
     Harm.STOPS_OTHERS: "delete",

@@ -14,7 +14,7 @@ help it: docs/decisions/0008-no-attempt-without-a-reason.md.
 
 import enum
 import heapq
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple, TypeVar
 
 import msgspec
@@ -465,14 +465,16 @@ class Queue:
             heapq.heappop(self._incomplete)
         return None if entry is None else entry[0]
 
-    def in_order(self, now: int) -> Iterator[tuple[Lane, Entity]]:
-        """Every entity with its lane, sorted by lane, then by the order in which they are tried."""
+    def in_order(
+        self, now: int, order: Callable[[Entity], tuple[Any, ...]] = Entity.order
+    ) -> Iterator[tuple[Lane, Entity]]:
+        """Every entity with its lane, sorted by lane, then by the `order` in which they are tried."""
         lanes = {name: self.lane(entity, now) for name, entity in self.entities.items()}
         rank = {lane: number for number, lane in enumerate(Lane)}
 
-        def turn(entity: Entity) -> tuple[int, int, SortKey]:
+        def turn(entity: Entity) -> tuple[int, int, tuple[Any, ...]]:
             lane = lanes[entity.name]
-            return rank[lane], entity.due_us if lane is Lane.BACKOFF else 0, entity.order()
+            return rank[lane], entity.due_us if lane is Lane.BACKOFF else 0, order(entity)
 
         for entity in sorted(self.entities.values(), key=turn):
             yield lanes[entity.name], entity

@@ -15,7 +15,7 @@ from ganger.domain.kube.kinds import Kind, not_found
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import number_of, pods_named
 from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.events import PodEvicted
+from ganger.domain.log.events import GroupAttempted, PodEvicted
 from ganger.domain.log.scheduler_version import RULES, rules_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
@@ -77,13 +77,20 @@ class PastCluster:
         self.state = state
         self.now = now
 
-    def analysis(self, kind: Kind, record: Record, *, next_step: str = "") -> Analysis:
-        """Where an object of the State stands; `next_step` as for `explain`."""
+    def analysis(
+        self, kind: Kind, record: Record, *, next_step: str = "", findings: GroupAttempted | None = None
+    ) -> Analysis:
+        """Where an object of the State stands; `next_step` as for `explain`.
+
+        `findings` take the place of those of its last attempt.
+        """
         bound = self._bound(record) if isinstance(record, Pod) else None
         binding = None
         if bound is not None and isinstance(record, Pod) and record.node is not None:
             binding = Binding(bound.position, bound.at, record.node)
         attempt = self.attempt(kind, record)
+        if attempt is not None and findings is not None:
+            attempt = attempt._replace(findings=findings)
         return explain(
             self.state,
             kind.name,
@@ -116,10 +123,12 @@ class PastCluster:
         """Which entity preempted a Pod, or a group as a whole, that is marked as disrupted.
 
         For a PodGroup that runs on below its minimum, the eviction of the newest victim among its members.
+        A gang that was released has that eviction until it gets nodes again.
         """
         if not isinstance(record, Pod | Group):
             return None
-        if record.disruption is None and not self._runs_short(record):
+        is_marked = record.disruption is not None or self._runs_short(record)
+        if not is_marked and (self.state.policy is None or isinstance(record, Pod)):
             return None
         subject = record.subject if isinstance(record, Pod) else self._first_leaf(record)
         stored = self._newest(PodEvicted.__name__, subject, after=record.arrival)
@@ -127,6 +136,10 @@ class PastCluster:
             return None
         event = self.cluster.event(stored.position).payload
         assert isinstance(event, PodEvicted)
+        if not is_marked and (
+            not event.released or self._newest(NODE_DECIDED, subject, after=stored.position)
+        ):
+            return None
         return Evicted(stored.position, event, _recorded(self.cluster, decode_line(stored.line).batch))
 
     def _runs_short(self, record: Pod | Group) -> bool:

@@ -91,7 +91,12 @@ class Run:
         if end is None:
             return f"{so_many(len(self.payloads), 'event')} of type {kind}"
         count = len({getattr(each, "pod", None) or getattr(each, "key", None) for each in self.payloads})
-        return f"{so_many(count, kind.removesuffix(end))} {number_of(count, 'was', 'were')} {_HAPPENED[end]}"
+        happened = "released" if self._is_release else _HAPPENED[end]
+        return f"{so_many(count, kind.removesuffix(end))} {number_of(count, 'was', 'were')} {happened}"
+
+    @property
+    def _is_release(self) -> bool:
+        return all(isinstance(each, ev.PodEvicted) and each.released for each in self.payloads)
 
     def _details(self) -> str:
         match self.payloads[0]:
@@ -100,7 +105,7 @@ class Run:
                 return f" to {named(sorted(nodes))}"
             case ev.PodEvicted():
                 by = {each.preemptor for each in self.payloads if isinstance(each, ev.PodEvicted)}
-                return f" by {named(sorted(by))}"
+                return f" {'for' if self._is_release else 'by'} {named(sorted(by))}"
             case ev.BindingFailed(message=message):
                 return f"; the first: {message}"
             case _:

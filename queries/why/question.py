@@ -164,9 +164,9 @@ def _about_deleted(past: PastCluster, kind: Kind, key: str, level: int) -> Concl
         return Conclusions.of(analysis)
     before, note = _last_wait(last, kind, key, level), phrase(analysis.note)
     if (evicted := before.analysis.evicted) is not None:
-        note = (*note, ", preempted by ", Listed.of(evicted.by))
+        note = (*note, ", released for " if evicted.released else ", preempted by ", Listed.of(evicted.by))
     lost = None
-    if kind is POD and past.state.observed is not None:
+    if kind is POD and past.state.observed is not None and not (evicted and evicted.released):
         lost = preemption_of_pod(past.cluster, past.state, analysis.object.subject, analysis.object.uid)
     status = replace(Status.of(analysis), notes=(note, lost.phrase if lost else ()))
     started = False if kind.name in SCHEDULED_KINDS else None

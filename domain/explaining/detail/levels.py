@@ -75,7 +75,7 @@ def eviction_in_detail(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
     if preemption is None:
         return analysis
     preemption = in_detail(again, preemption)
-    because = _because(preemption)
+    because = "" if analysis.evicted.released else _because(preemption)
     return replace(analysis, evicted=replace(analysis.evicted, because=because, preemption=preemption))
 
 

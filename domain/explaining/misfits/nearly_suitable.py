@@ -1,7 +1,7 @@
 """The nodes that a waiting Pod could use if one thing were different, and what that is.
 
 They are found in the State, in which no member of a refused group is on a node. So the amounts are those that
-are really free.
+are really free. Room that is held for another gang is not.
 """
 
 from collections import defaultdict
@@ -31,6 +31,8 @@ from ganger.domain.nodes.plugins.plugin import NodeTrait
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
 from ganger.domain.nodes.topology_counts import topology_counts
+from ganger.domain.scheduling.gpu.reservation import reserve
+from ganger.domain.scheduling.gpu.reservations import for_others
 from ganger.domain.scheduling.nominated_nodes import reserving, usage_with_nominated
 from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.state.objects import Pod
@@ -86,6 +88,10 @@ class Suitability:
     def __init__(self, state: State, pod: Pod) -> None:
         self._state, self._pod = state, pod
         self._usage = state.nodes.for_cycle(state.profile_for([pod]))
+        entity = state.entity_of(pod)
+        others = () if entity is None else for_others(state, entity, state.at)
+        reserve(self._usage, held := [share for each in others for share in each.shares])
+        self._held = {share.node for share in held}
         ((_, self._shape),) = shaped(state, [pod])
         self._asked = {name: int(amount) for name, amount in self._shape.requests}
         self.allowed: Mask = eligibility(self._usage, self._shape).allowed
@@ -183,7 +189,9 @@ class Suitability:
     def near(self) -> tuple[NearNode, ...]:
         """The nearly suitable nodes, those first on which the smallest change is enough."""
         found = [*self._refused_by_one_filter(), *self._short_of_one_resource()]
-        return tuple(sorted(found, key=lambda near: near.effort))
+        return tuple(
+            sorted((each for each in found if each.node not in self._held), key=lambda near: near.effort)
+        )
 
     def reserved_by(self) -> list[Pod]:
         """The nominated Pods on those nodes which would have more room for the Pod without them."""

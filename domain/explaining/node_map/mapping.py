@@ -4,6 +4,8 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
+from msgspec import UNSET
+
 from ganger.domain.explaining.figures import Explained
 from ganger.domain.explaining.node_map.needed_pods import needed_pods, waiting_below
 from ganger.domain.explaining.node_map.parts import MappedDomain, MappedNode, NodeFit, NodeMap
@@ -11,6 +13,8 @@ from ganger.domain.explaining.node_map.room import RoomOnNode, room_on_nodes
 from ganger.domain.explaining.topology_domains import kind_of_domain
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import PODS, quantity_of
+from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Pod, PodStage
 from ganger.domain.state.state import State
 
@@ -25,6 +29,7 @@ def node_map(state: State, explanation: Explained) -> NodeMap:
 
     Raises PluginError if a plugin of another package is enabled and cannot be used.
     """
+    state = state.seen_at(parse_rfc3339(explanation.at.time))
     own = _own_pods(state, explanation.object.subject)
     if not own:
         return NodeMap(object=explanation.object, at=explanation.at)
@@ -104,6 +109,9 @@ def _nodes(
     running = Counter(pod.node for pod in own)
     nominated = Counter(pod.nominated for pod in own if pod.node is None)
     holders = _holders(state, state.entity_name(own[0]), room, resource)
+    held_for: dict[str, tuple[str, ...]] = {}
+    for reservation in reservations(state, state.at):
+        held_for |= {node: (*held_for.get(node, ()), reservation.entity) for node in reservation.nodes}
     return [
         MappedNode(
             name=name,
@@ -115,6 +123,7 @@ def _nodes(
             allocatable=quantity_of(resource, _allocatable(state, name, resource)),
             reason=each.reason,
             holders=holders.get(name, ()),
+            held_for=held_for.get(name, UNSET),
         )
         for name, each in room.items()
     ]

@@ -2,6 +2,8 @@
 
 import enum
 
+from msgspec import UNSET, UnsetType
+
 from ganger.domain.explaining.figures import ExplanationPart, LogMoment, ObjectRef
 
 
@@ -11,6 +13,7 @@ class NodeFit(enum.StrEnum):
     RUNS = "runs"
     NOMINATED = "nominated"
     FITS = "fits"
+    HELD = "held"
     FULL = "full"
     TOO_SMALL = "tooSmall"
     RULED_OUT = "ruledOut"
@@ -22,6 +25,8 @@ class MappedNode(ExplanationPart, frozen=True, kw_only=True):
 
     `running` and `nominated` count the gang's own Pods there. `free` and `allocatable` are quantities of the
     map's resource. `holders` are the other jobs which have what is missing there, the largest first.
+    `heldFor` are the gangs for which the policy `gpu` holds room there. If only that keeps it off, the node
+    is `held`.
     """
 
     name: str
@@ -33,6 +38,7 @@ class MappedNode(ExplanationPart, frozen=True, kw_only=True):
     allocatable: str
     reason: str
     holders: tuple[str, ...]
+    held_for: tuple[str, ...] | UnsetType = UNSET
 
 
 class MappedDomain(ExplanationPart, frozen=True, kw_only=True):

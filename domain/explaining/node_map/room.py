@@ -21,7 +21,8 @@ from ganger.domain.nodes.place import place
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.nodes.topology_counts import topology_counts
-from ganger.domain.scheduling.gpu.reservations import room_for
+from ganger.domain.scheduling.gpu.reservations import for_others, room_for
+from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.state.state import State
 
@@ -40,7 +41,17 @@ def room_on_nodes(state: State, needed: NeededPods) -> dict[str, RoomOnNode]:
     """The room on every node, by its name. Raises PluginError if an enabled plugin cannot be used."""
     entity = state.entity_of(needed.pod)
     assert entity is not None, "the Pod waits"
-    usage = room_for(state, entity, list(state.pending_of(entity)), state.at)
+    own = list(state.pending_of(entity))
+    room = _room_in(state, needed, room_for(state, entity, own, state.at))
+    if held := {node for each in for_others(state, entity, state.at) for node in each.nodes}:
+        otherwise = _room_in(state, needed, usage_with_nominated(state, entity.priority, own))
+        for name, each in otherwise.items():
+            if name in held and each.takes and not room[name].takes:
+                room[name] = room[name]._replace(finding=NodeFit.HELD, reason="")
+    return room
+
+
+def _room_in(state: State, needed: NeededPods, usage: NodeUsage) -> dict[str, RoomOnNode]:
     shapes = {pod.key: shape for pod, shape in shaped(state, sorted(needed.pods, key=lambda p: p.arrival))}
     counts, shape = Counter(shapes.values()), shapes[needed.pod.key]
     key = None if needed.group is None else needed.group.topology_key

@@ -6,6 +6,7 @@ from ganger.domain.errors import PluginError
 from ganger.domain.explaining.figures import PodPlacement
 from ganger.domain.explaining.proofs.exhaustive_search import missed, search
 from ganger.domain.explaining.proofs.infeasibility import infeasible
+from ganger.domain.state.gating import leaders_are_enough
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
@@ -36,6 +37,8 @@ def feasibility(state: State, entity: Entity) -> Feasibility:
 
 
 def _feasibility(state: State, entity: Entity) -> Feasibility:
+    if (root := state.group_of(entity.name)) is not None and leaders_are_enough(state, root):
+        return Feasibility(NOT_FOUND)  # the proofs know only Pods that exist
     argument = infeasible(state, entity)
     if argument is not None:
         return Feasibility(INFEASIBLE, argument)

@@ -19,6 +19,8 @@ from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_columns import Mask, Rows
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.topology_counts import topology_counts
+from ganger.domain.scheduling.gpu.reservation import reserve
+from ganger.domain.scheduling.gpu.reservations import for_others
 from ganger.domain.scheduling.placements import UndeterminedDomain
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -32,6 +34,7 @@ def infeasible(state: State, entity: Entity) -> str | None:
     usage = state.nodes.for_cycle(state.profile_for(state.pending_of(entity)))
     if not len(usage):
         return "there are no nodes"
+    reserve(usage, [share for each in for_others(state, entity, state.at) for share in each.shares])
     scarce = None
     if usage.profile.checks_resources:
         scarce = _resource_sums(usage, need, _who_asks(need, alone=entity.is_pod))

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.state.gating import leaders_are_enough
 from ganger.domain.state.objects import Exceptions, Followers, Group, Pod
 from ganger.domain.state.state import State
 
@@ -25,6 +26,13 @@ def crews_of(state: State, group: Group, members: Sequence[Member]) -> tuple[Gro
         crew = replace(group, min_count=1 + followers.count, topology_key=followers.topology_key)
         crews.append(GroupToTry(crew, members=(member, *stand_ins)))
     return tuple(crews)
+
+
+def with_stand_ins(state: State, group: Group | None, pending: Sequence[Pod]) -> list[Pod]:
+    """The `pending` Pods of `group`, and those that are tried with them."""
+    if group is None or not leaders_are_enough(state, group):
+        return list(pending)
+    return [pod for crew in crews_of(state, group, shaped(state, pending)) for pod, _ in crew.members]
 
 
 def _stand_in(leader: Pod, followers: Followers, number: int) -> Pod:

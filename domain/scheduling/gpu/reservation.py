@@ -1,7 +1,7 @@
 """A reservation: room on nodes that is for one gang, although none of its Pods is there."""
 
 import enum
-from collections.abc import Container, Iterable
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from ganger.domain.kube.pod_shape import PodShape
@@ -34,12 +34,10 @@ class Reservation(NamedTuple):
         return tuple(sorted({share.node for share in self.shares}))
 
 
-def reserve(usage: NodeUsage, shares: Iterable[Share], but: Container[str] = ()) -> None:
-    """Reserve `shares` in `usage`, except on the nodes in `but`."""
+def reserve(usage: NodeUsage, shares: Iterable[Share]) -> None:
     rows: dict[PodShape, dict[int, int]] = {}
     for node, shape, pods in shares:
-        if node not in but:
-            counts, row = rows.setdefault(shape, {}), usage.columns.row[node]
-            counts[row] = counts.get(row, 0) + pods
+        counts, row = rows.setdefault(shape, {}), usage.columns.row[node]
+        counts[row] = counts.get(row, 0) + pods
     for shape, counts in rows.items():
         usage.reserve_all(counts, shape)

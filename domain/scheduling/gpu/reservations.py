@@ -50,15 +50,21 @@ def against(state: State, name: str, priority: int, now: int) -> list[Reservatio
     return [each for each in reservations(state, now) if each.entity != name and each.priority >= priority]
 
 
+def for_others(state: State, entity: Entity, now: int) -> list[Reservation]:
+    """The room that `entity` may not take. No hold keeps an expected member off its own room."""
+    own = (each for each in reservations(state, now) if each.entity == entity.name)
+    kept = {node for each in own if each.purpose is not Purpose.LONG_WAIT for node in each.nodes}
+    return [
+        other._replace(shares=tuple(share for share in other.shares if share.node not in kept))
+        if kept and other.purpose is Purpose.LONG_WAIT
+        else other
+        for other in against(state, entity.name, entity.priority, now)
+    ]
+
+
 def room_for(state: State, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
     """The node usage in which `entity` is tried with its `own` Pods: without the room that is for others."""
     usage = usage_with_nominated(state, entity.priority, own)
-    if found := reservations(state, now):
-        kept = {node for each in found if each.entity == entity.name for node in each.nodes}
-        is_expected = any(
-            each.entity == entity.name and each.purpose is not Purpose.LONG_WAIT for each in found
-        )
-        for other in against(state, entity.name, entity.priority, now):
-            gives_way = is_expected and other.purpose is Purpose.LONG_WAIT
-            reserve(usage, other.shares, but=kept if gives_way else ())
+    for other in for_others(state, entity, now):
+        reserve(usage, other.shares)
     return usage

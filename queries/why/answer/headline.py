@@ -22,6 +22,7 @@ _AFTER_START: Final = {
     "controller.finished": "Ended",
     "queue.finished": "Ended",
     "controller.note": "Note",
+    "scheduling.roomKept": "Note",
     "controller.scaledToZero": "Note",
     "controller.ownerUnknown": "Not checked",
 }

@@ -12,9 +12,13 @@ from msgspec.structs import replace
 
 from ganger.domain.errors import PluginError
 from ganger.domain.explaining.analysis import Analysis
+from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt
+from ganger.domain.explaining.detail.levels import decided_again
 from ganger.domain.explaining.explain import explain
 from ganger.domain.explaining.figures import VerdictKind
+from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.log.events import GroupAttempted
 from ganger.domain.state.queue import LastOutcome
 from ganger.queries.past.past_cluster import PastCluster, with_details
 from ganger.queries.why.case.dry_run import DryRun
@@ -83,7 +87,7 @@ class SchedulingUnit(PendingPods):
 
     @cached_property
     def logged(self) -> Analysis:
-        """What the State and the log say of it, without a fresh decision."""
+        """What the State and the log say of it."""
         kind, key = self.record.subject.split("/", 1)
         if self.is_fork:
             return explain(self.state, kind, key, now=self.now)
@@ -93,13 +97,31 @@ class SchedulingUnit(PendingPods):
             is_left |= self.standing is Standing.GATED and self.reported.claim_gate is not None
             then = f"{self.scheduler} decides when it is tried again" if is_left else ""
             return past.analysis(kind_named(kind), self.record, next_step=then)
-        told = past.analysis(kind_named(kind), self.record)
+        fresh = self._refusal_now()
+        told = past.analysis(kind_named(kind), self.record, findings=fresh)
         try:
+            if fresh is not None and told.attempt is not None and self.level:
+                position, state = self.state.position, self.state.seen_at(self.now)
+                again = RepeatedAttempt(RecordedAttempt(position, fresh, position, fresh), state)
+                return decided_again(told, again, self.level)
             return with_details(self.cluster, told, self.level)
         except PluginError as error:
             if self.level > 1:
                 raise
             return replace(told, plugin_error=str(error))
+
+    def _refusal_now(self) -> GroupAttempted | None:
+        """The policy `gpu` logs no refusal that only repeats, so the figures of the last one can be old."""
+        entity = self.entity
+        if self.state.policy is None or entity is None or entity.hold is not None:
+            return None
+        if entity.verdict is not LastOutcome.REJECTED:
+            return None
+        try:
+            attempt = self.trial.decide(entity).attempt
+        except PluginError:
+            return None  # the search for remedies reports it
+        return attempt if attempt.outcome == "unschedulable" else None
 
     @property
     def analysis(self) -> Analysis:

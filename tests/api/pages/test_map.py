@@ -11,6 +11,8 @@ from ganger.api.pages.links import Links
 from ganger.api.pages.node_map import map_values
 from ganger.api.pages.templating import part
 from ganger.domain.explaining.node_map.mapping import node_map
+from ganger.domain.kube.times import SECOND
+from ganger.testing.manifests import configuration
 from support.objects.build import MemoryLog, group, node, pod
 from support.running.api_world import CORE, GROUPS, PODS, Api
 
@@ -37,6 +39,22 @@ def test_the_map_follows_a_gang_from_waiting_to_its_end(api: Api) -> None:
         api.client.delete(f"{PODS}/{name}?gracePeriodSeconds=0")
     assert api.get(f"/ganger/v1{GANG}/map")["domains"] == []
     assert re.search(r'<section slot="map"[^>]*>\s*</section>', api.client.get(f"/ui{GANG}").text)
+
+
+def test_held_nodes_are_marked(api: Api) -> None:
+    api.served.cluster.configure(configuration(ganger={"policy": "gpu", "holdAfter": "1m"}))
+    api.post(f"{CORE}/nodes", node("a", gpu=8))
+    api.post(PODS, pod("other", node="a", gpu=1, restartPolicy="Never"), pod("big", gpu=8))
+    api.settle()
+    api.clock.advance_to(api.clock.now() + 60 * SECOND)
+    own = api.client.get("/ui/namespaces/default/pods/big").text
+    assert re.search(r'node-full reserved".*held for it', own)
+    api.post(PODS, pod("small", gpu=1))
+    api.settle()
+    page = api.client.get("/ui/namespaces/default/pods/small").text
+    assert re.search(r'node-held reserved".*kept off.*held for Pod default/big.*7 of 8 GPUs unused', page)
+    (domain,) = api.get("/ganger/v1/namespaces/default/pods/small/map")["domains"]
+    assert [(each["finding"], each["heldFor"]) for each in domain["nodes"]] == [("held", ["Pod/default/big"])]
 
 
 def test_an_unknown_gang_has_no_map(api: Api) -> None:

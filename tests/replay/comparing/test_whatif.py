@@ -20,6 +20,7 @@ from ganger.store.engine import Store
 from ganger.store.errors import StreamNotEmpty
 from ganger.store.tables import origins
 from ganger.store.verify import verify
+from ganger.testing.manifests import configuration
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 from support.objects.build import START, composite, group, node, pod
@@ -286,6 +287,16 @@ def test_another_configuration(live: Live) -> None:
 
     assert found.changes == ("KubeSchedulerConfiguration configured", "Node/n2 created")
     assert "PodGroup/default/g" in _courses(found)
+
+
+def test_another_policy(sqlite_store: Store) -> None:
+    live = Live(sqlite_store).apply(node("n1", cpu="8", gpu=8), node("n2", cpu="8", gpu=8)).wait(1)
+    at = str(live.position)
+    live.apply(pod("a", cpu="1", gpu=1), pod("b", cpu="1", gpu=1)).wait(1).apply(pod("big", gpu=8)).settle()
+    found = _ask(live, lambda fork: [fork.configure(configuration(ganger={"policy": "gpu"}))], at=at)
+
+    without, changed = _courses(found)["Pod/default/big"]
+    assert (str(without).split()[0], changed) == ("Unschedulable", "Scheduled 1/1 0s n2")
 
 
 def test_a_request_about_what_is_gone_is_dropped(live: Live) -> None:

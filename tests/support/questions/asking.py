@@ -4,14 +4,20 @@ import gzip
 import json
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from itertools import pairwise
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.log.upcasters import draft
 from ganger.queries.why.answer.explanation import Explanation
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.question import why_job
+from ganger.store.log import EventLog
+from ganger.testing.memory_cluster import MemoryCluster
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
 from support.objects.build import Manifest
 from support.paths import TESTS
 from support.running.observed import added, observed
@@ -46,3 +52,11 @@ def codes(told: Explanation) -> list[tuple[str, str]]:
 def named_case(name: str) -> list[Manifest]:
     """The objects of a folder of `NAMED`, when Kueue had come to rest."""
     return json.loads(gzip.decompress((NAMED / name / "after.json.gz").read_bytes()))["items"]
+
+
+def in_log(memory: MemoryCluster, log: EventLog) -> Cluster:
+    """The cluster in `memory` at its time, in the empty `log`."""
+    for first, end in pairwise([*memory.batches, len(memory.events) + 1]):
+        events = memory.events[first - 1 : end - 1]
+        log.append([draft(each.payload, actor="test") for each in events], at=events[0].at)
+    return Cluster.open(log.store, log.stream, clock=VirtualClock(memory.now))

@@ -1,6 +1,8 @@
 """Pods that were tried and refused: no node has room, the attempt failed, or victims have to end first."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+
+from msgspec.structs import replace
 
 from ganger.domain.explaining.figures import CauseKind, VerdictKind
 from ganger.domain.findings.finding import Effect, Finding
@@ -13,7 +15,10 @@ from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.scheduling.exclusive_domains import with_domains
+from ganger.queries.why.checks.scheduling.followers import with_followers
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+from ganger.queries.why.checks.scheduling.kept_off import is_kept_off
+from ganger.queries.why.checks.scheduling.other_policy import if_policy_gpu
 from ganger.queries.why.checks.scheduling.placement_words import about_cause, cause_clauses, its_pods
 
 _OF_GATES = (CauseKind.GATES, CauseKind.MINIMUM, CauseKind.MISSING_GROUP, CauseKind.QUOTA)
@@ -32,6 +37,8 @@ class NoRoom(Check):
             return
         if any(map(was_refused, unit.pods)):
             return  # there was room: the stage `binding` has the cause
+        if case.once(is_kept_off):
+            return
         told, number = unit.analysis, _refused_pods(case, unit)
         code, status = str(CauseKind.PLUGIN if told.cause is None else told.cause.kind), Effect.BLOCKS
         summary, clauses = its_pods(case, number, "does not fit", "do not fit"), cause_clauses(told)
@@ -42,7 +49,8 @@ class NoRoom(Check):
         elif _preempts(unit):
             code, status = "preemption", Effect.WAITS
             summary = its_pods(case, number, "waits for a preemption", "wait for a preemption")
-            lower = f"there is room once {so_many(len(victims), 'Pod')} of lower priority made way"
+            which = " of lower priority" if _are_lower(unit, victims) else ""
+            lower = f"there is room once {so_many(len(victims), 'Pod')}{which} made way"
             awaited = "its victims have not ended yet" if told.awaited else lower
             clauses = (*clauses, (awaited,)) if victims else clauses
         if (system := unit.reported.system) is not None and not system.schedules and unit.reported.admitted:
@@ -56,6 +64,9 @@ class NoRoom(Check):
             agrees=None if unit.is_logged else unit.dry_run.agrees,
             held_by_others=_is_held_by_others(case, unit),
         )
+        if found.held_by_others and status is Effect.BLOCKS:
+            found = replace(found, remedies=tuple(if_policy_gpu(unit)))
+        found = with_followers(unit, found)
         yield about_cause(with_domains(case, unit.pods[0], found) if unit.pods else found, told)
 
 
@@ -70,6 +81,14 @@ def _to_flavors(case: Case) -> str:
         for name in narrowing_flavors(queued)
         if name in queued.objects.flavors and (labels := queued.objects.flavors[name].node_labels)
     )
+
+
+def _are_lower(unit: SchedulingUnit, victims: Iterable[str]) -> bool:
+    """Those of a gang that is released need not be."""
+    pods, entity = (unit.state.pods[key] for key in victims if key in unit.state.pods), unit.entity
+    if unit.state.policy is None or entity is None:
+        return True
+    return all(pod.spec.priority < entity.priority for pod in pods)
 
 
 def _preempts(unit: SchedulingUnit) -> bool:

@@ -1,0 +1,134 @@
+"""Under the policy `gpu`: room that the job could use is held or kept for another gang."""
+
+from collections.abc import Iterable, Iterator
+
+from ganger.domain.explaining.proofs.demand import branch_for
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.ages import duration
+from ganger.domain.kube.node_names import compressed
+from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.wording import named, number_of, so_many
+from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.nodes.place import place
+from ganger.domain.scheduling.branches import members_of
+from ganger.domain.scheduling.gpu.followers import with_stand_ins
+from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
+from ganger.domain.scheduling.gpu.reservations import for_others, room_for
+from ganger.domain.scheduling.group_tree import run_tree
+from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
+from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+from ganger.live.jobs.owners import owner_of
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.scheduling_unit import Standing
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.scheduling.placement_words import its_pods
+
+_SAID = 2
+_MANY = 2**31
+
+
+class KeptOff(Check):
+    codes = ("scheduling.heldForAnother",)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if not (taken := case.once(_taken)):
+            return
+        clauses = [_clause(case, *each) for each in taken[:_SAID]]
+        if len(taken) > _SAID:
+            clauses.append((f"room is held for {so_many(len(taken) - _SAID, 'more gang')}",))
+        is_cause = case.once(is_kept_off)
+        ends = all(each.until_us is not None for each, _ in taken)
+        kept_off = its_pods(case, len(case.job.pending), "is kept off held nodes", "are kept off held nodes")
+        yield Finding(
+            code=self.codes[0],
+            status=Effect.BLOCKS if is_cause and not ends else Effect.WAITS,
+            summary=kept_off if is_cause else ("some room is for another gang",),
+            clauses=tuple(clauses),
+            objects=tuple(Ref("Node", "", node) for _, nodes in taken[:_SAID] for node in nodes[:_SAID]),
+            held_by_others=True,
+        )
+
+
+def refused_entity(case: Case) -> Entity | None:
+    """What waits for room under the policy `gpu`. A preemptor has its room already."""
+    if case.state.policy is None or (unit := case.unit) is None:
+        return None
+    if unit.standing is not Standing.REFUSED or unit.entity is None:
+        return None
+    told = unit.analysis
+    has_victims = told.preemption is not None and told.preemption.victims
+    return None if has_victims or told.plugin_error or not told.refused else unit.entity
+
+
+def is_kept_off(case: Case) -> bool:
+    """Whether it would start if no room were held for others, and only then."""
+    state, entity = case.state, refused_entity(case)
+    if entity is None or not case.once(_taken):
+        return False
+    pods = members_of(state, entity)
+    return _fits(state, entity, usage_with_nominated(state, entity.priority, pods)) and not _fits(
+        state, entity, room_for(state, entity, pods, case.now)
+    )
+
+
+def _fits(state: State, entity: Entity, usage: NodeUsage) -> bool:
+    if entity.is_pod:
+        return all(place(usage, shape, 1) for _, shape in shaped(state, members_of(state, entity)))
+    outcome = run_tree(branch_for(state, entity), usage, lean=state.config.siblings == "lean")
+    return outcome.succeeded and bool(outcome.placed)
+
+
+def _taken(case: Case) -> list[tuple[Reservation, list[str]]]:
+    """The reservations of others, each with the nodes on which it leaves fewer places to the job."""
+    state, entity = case.state, refused_entity(case)
+    if entity is None or not (others := for_others(state, entity, case.now)):
+        return []
+    pods = members_of(state, entity)
+    without, beside = (
+        usage_with_nominated(state, entity.priority, pods),
+        room_for(state, entity, pods, case.now),
+    )
+    fewer: set[str] = set()
+    for shape in {pod.spec.shape for pod in with_stand_ins(state, state.group_of(entity.name), pods)}:
+        before, after = (each.capacity(shape, slice(None), limit=_MANY) for each in (without, beside))
+        rows = (eligibility(without, shape).allowed & (after < before)).nonzero()[0]
+        fewer.update(without.names[row] for row in rows)
+    found = ((each, [node for node in each.nodes if node in fewer]) for each in others)
+    return [(each, nodes) for each, nodes in found if nodes]
+
+
+def _clause(case: Case, held: Reservation, nodes: list[str]) -> Phrase:
+    state, where = case.state, named(compressed(nodes))
+    if held.purpose is Purpose.LONG_WAIT:
+        (job,) = jobs_of(case, [next(state.pending_of(state.queue.entities[held.entity]))])
+        verb, waited = number_of(len(nodes), "is", "are"), duration(case.now - held.since_us)
+        return (f"{where} {verb} held for ", job, f", which has waited {waited}")
+    (job,) = jobs_of(case, state.bound_below(*held.entity.split("/", 1))[:1])
+    return (f"room on {where} is kept for {expected(held)} of ", job, f", {until(held)}")
+
+
+def expected(kept: Reservation) -> str:
+    if kept.purpose is Purpose.FOLLOWERS:
+        return "the Pods that follow the leader"
+    count = sum(share.pods for share in kept.shares)
+    return number_of(count, "a lost member", f"{count} lost members")
+
+
+def until(kept: Reservation) -> str:
+    return "until the gang is whole" if kept.until_us is None else f"until {rfc3339(kept.until_us)}"
+
+
+def jobs_of(case: Case, pods: Iterable[Pod]) -> list[Ref]:
+    """What has made each of `pods`; else its gang, or the Pod itself. Each comes once."""
+    by_entity = {case.state.entity_name(pod): pod.manifest for pod in pods}
+    manifests = case.manifests_at(list(by_entity.values()))
+    subjects = (owner_of(manifests[at]["metadata"]) or name for name, at in by_entity.items())
+    return list(map(Ref.of, dict.fromkeys(subjects)))
+
+
+CHECK = KeptOff()

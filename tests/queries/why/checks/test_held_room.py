@@ -1,0 +1,150 @@
+"""What `why`, `queue` and `history` say under the policy gpu, and when `why` recommends it."""
+
+import pytest
+
+from ganger.cli.text.why import render_why
+from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.explaining.event_summaries import summary_of
+from ganger.domain.explaining.node_map.mapping import node_map
+from ganger.domain.explaining.queue_listing import list_queue
+from ganger.domain.findings.phrase import Audience
+from ganger.domain.kube.kinds import kind_named
+from ganger.domain.log import events as ev
+from ganger.domain.state.stored_manifests import FOLLOWERS
+from ganger.queries.why.because import because
+from ganger.queries.why.question import why
+from ganger.store.log import EventLog
+from ganger.testing.manifests import group, pod
+from support.objects.gpu_cluster import GpuCluster, job, nodes
+from support.questions.asking import in_log
+
+
+@pytest.fixture
+def ask(sqlite_store):
+    streams = iter("abcd")
+
+    def ask(memory, subject, **how):
+        kind, name = subject.split("/")
+        cluster = in_log(memory, EventLog(sqlite_store, next(streams)))
+        return why(cluster, kind_named(kind), f"default/{name}", **how)
+
+    return ask
+
+
+def texts(told):
+    return {each.code.removeprefix("scheduling."): each.text for each in told.findings}
+
+
+def holding():
+    """`big` holds both nodes. The job on n0 has ended since its only attempt."""
+    cluster = GpuCluster(*nodes(2), holdAfter="1h").submit(job("a", 1, node="n0"), job("b", 1, node="n1"))
+    return cluster.submit(job("big", 8, 2)).end("a", "Succeeded").run(13 * 3600)
+
+
+def test_a_job_that_is_kept_off_is_told_for_whom(ask, sqlite_store):
+    cluster = holding().submit(job("small", 1))
+    told = ask(cluster, "Pod/small", level=3, budget=SearchBudget(200))
+    assert told.findings[0].text == (
+        "it is kept off held nodes: n[0-1] are held for PodGroup big, which has waited 13h"
+    )
+    assert list(texts(told)) == ["heldForAnother", "holdsLater"]
+    assert texts(told)["holdsLater"].endswith("from 2026-01-01T14:00:00Z")
+    assert told.shapes[0].resources[0].free_in_cluster == "0"
+    assert "the whole cluster has 0 free" in told.proof_by
+    assert {"addNodes", "raisePriority"} <= {each.kind for each in told.would_help if each.proved}
+    stored = in_log(cluster, EventLog(sqlite_store, "events"))
+    assert because(stored, "Pod/default/small", cluster.now) == told.findings[0].text
+
+
+def test_a_tenant_is_not_told_the_name_of_the_holder(ask):
+    def sees(subject):
+        return Audience.tenant("default").sees(subject) and "big" not in subject
+
+    told = ask(holding().submit(job("small", 1)), "Pod/small", level=3, sees=sees)
+    assert "held for a PodGroup in another namespace" in told.findings[0].text
+    assert "big" not in render_why(told, level=3).plain
+
+
+def test_a_holder_is_told_what_is_left_by_the_figures_of_now(ask):
+    cluster = holding()
+    told = ask(cluster, "PodGroup/big", level=2)
+    assert cluster.attempts("big") == 1
+    assert texts(told)["holdsNodes"] == "it holds 1 of the 2 nodes that it needs: Pod default/b is left on n1"
+    assert "it needs 2 nodes with 8 nvidia.com/gpu free, 1 has that" in told.findings[0].text
+    assert told.note == "retried as soon as it can start; it holds 2 nodes"
+
+
+def test_the_holder_is_first_in_the_queue():
+    cluster = holding().submit(job("small", 1))
+    waiters = list_queue(cluster.state, cluster.now).waiters
+    assert [each.entity for each in waiters] == ["PodGroup/default/big", "Pod/default/small"]
+
+
+def test_the_map_has_a_hold_that_began_without_an_event(ask):
+    def mapped(subject):
+        (domain,) = node_map(cluster.state, ask(cluster, subject)).domains
+        return [(each.finding, each.held_for) for each in domain.nodes]
+
+    cluster, big = holding(), ("PodGroup/default/big",)
+    assert mapped("PodGroup/big") == [("fits", big), ("full", big)]
+    cluster.submit(job("small", 1))
+    assert mapped("Pod/small") == [("held", big), ("held", big)]
+
+
+def test_kept_room_is_told_to_both_sides(ask):
+    cluster = GpuCluster(*nodes(2)).submit(job("g", 8, 2)).submit(job("other", 8)).end("g-1")
+    assert texts(ask(cluster, "PodGroup/g"))["roomKept"].endswith("on n1, until 2026-01-01T00:02:00Z")
+    (headline, _) = ask(cluster, "Pod/other").findings
+    assert headline.status == "waits"
+    assert "room on n1 is kept for a lost member of PodGroup g, until 2026-01-01T00:02:00Z" in headline.text
+
+
+def test_a_released_gang_was_not_preempted(ask):
+    cluster = GpuCluster(*nodes(2), releaseShortGangAfter="1m").submit(job("g", 8, 2)).end("g-1")
+    cluster.submit(job("other", 8, 2)).run(180).submit([pod("g-2", gpu=8, group="g")])
+    for subject in ("PodGroup/g", "Pod/g-0"):
+        text = render_why(ask(cluster, subject, level=2), level=2).plain
+        assert "for PodGroup default/other" in text
+        assert "released" in text.lower()
+        assert "preempted" not in text.lower()
+    (evicted,) = cluster.told(ev.PodEvicted)
+    assert summary_of(evicted, "Pod/default/g-0").startswith("released on n0 for PodGroup/default/other")
+
+
+def test_a_leader_says_what_its_followers_lack(ask):
+    cluster = GpuCluster(*nodes(3, per_rack=3)).submit(job("a", 1, node="n0"), job("b", 1, node="n1"))
+    followers = [{"leader": "g-0", "count": 2, "topologyKey": "rack"}]
+    cluster.submit([group("g", 3, **{FOLLOWERS: followers}), pod("g-0", gpu=8, group="g")])
+    told = ask(cluster, "PodGroup/g", level=3, budget=SearchBudget(200))
+    assert told.findings[0].clauses == (
+        "0/1 racks fit: 1 Insufficient nvidia.com/gpu (best: r0, 22 free, 24 needed)",
+        "this counts 2 Pods to be made once the leader has a node",
+    )
+    assert (told.outlook, told.proof_by) == ("waiting", None)
+    changes = {each.kind: each.change for each in told.would_help}
+    assert changes["addNodes"] == "add 2 nodes like n0"
+    assert "lowerMinimum" not in changes
+
+
+def advised(told):
+    return [(each.change, each.proved) for each in told.would_help if each.kind == "usePolicyGpu"]
+
+
+@pytest.mark.parametrize(
+    ("policy", "gpus", "helps"),
+    [("kube-scheduler", 1, True), ("kube-scheduler", 5, False), ("gpu", 1, False)],
+)
+def test_the_policy_gpu_is_advised_if_packing_would_leave_room(ask, policy, gpus, helps):
+    cluster = GpuCluster(*nodes(3), policy=policy)
+    cluster.submit(*(job(f"on-{n}", gpus, node=f"n{n}") for n in range(3)), job("big", 8))
+    told = ask(cluster, "Pod/big", budget=SearchBudget(200))
+    line = "use --policy gpu: with small Pods packed, the free GPUs would be enough"
+    assert advised(told) == [(line, False)] * helps
+    assert (f"{line} (not tested)" in render_why(told).plain) is helps
+
+
+@pytest.mark.parametrize(("hours", "helps"), [(11, False), (13, True)])
+def test_the_policy_gpu_is_advised_if_later_jobs_still_overtake(ask, hours, helps):
+    cluster = GpuCluster(*nodes(1), policy="kube-scheduler").submit(job("a", 1), job("big", 8))
+    told = ask(cluster.run(hours * 3600).submit(job("later", 1)).run(7200), "Pod/big")
+    assert advised(told) == [("use --policy gpu: later jobs could not overtake it after 12h", False)] * helps
