@@ -16,6 +16,7 @@ from ganger.domain.admission.api_types import meta
 from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, Object, ObjectMeta
 from ganger.domain.admission.api_types.structs import Struct, decode, unknown_fields
+from ganger.domain.admission.check_stored import check_followers
 from ganger.domain.admission.claims.other_writers import OtherObjects
 from ganger.domain.admission.faults import refusal
 from ganger.domain.admission.rules_by_kind import RULES
@@ -231,7 +232,9 @@ def _ends(world: AdmissionView, kind: Kind, key: str, made: Object, old: Object)
 
 def _decoded(kind: Kind, manifest: Mapping[str, Any]) -> Any:
     version = str(manifest["apiVersion"]).rpartition("/")[2]
-    return decode(RULES[kind.name].model, kind, version, as_current(kind, version, manifest))
+    made = decode(RULES[kind.name].model, kind, version, as_current(kind, version, manifest))
+    check_followers(kind, manifest)
+    return made
 
 
 def _settle_namespace(kind: Kind, given: ObjectMeta, namespace: str | None) -> str:

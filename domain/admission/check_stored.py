@@ -2,7 +2,8 @@
 
 import hashlib
 import re
-from typing import Any
+from collections.abc import Mapping
+from typing import Annotated, Any
 
 import msgspec
 
@@ -12,8 +13,9 @@ from ganger.domain.admission.documents import is_too_deep
 from ganger.domain.admission.faults import REQUIRED
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.errors import BadRequest
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, KINDS, POD_GROUP, VOLUME_KINDS, Kind, kind_of
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, KINDS, POD, POD_GROUP, VOLUME_KINDS, Kind, kind_of
 from ganger.domain.log.envelope import canonical
+from ganger.domain.state.stored_manifests import FOLLOWERS, MOST_FOLLOWERS
 
 _KINDS = {kind.name: kind for kind in KINDS}
 _NOT_READ = re.compile(
@@ -75,6 +77,30 @@ def _check_body(kind: Kind, body: dict[str, Any]) -> None:
         if fault.reason == REQUIRED and not _NOT_READ.fullmatch(fault.field):
             raise BadRequest(str(fault))
     _check_values(manifest)
+    check_followers(kind, manifest)
+
+
+class _Followers(msgspec.Struct, rename="camel"):
+    leader: str
+    count: Annotated[int, msgspec.Meta(ge=0, le=MOST_FOLLOWERS)]
+    topology_key: str = ""
+    spec: dict[str, Any] | None = None
+
+
+def check_followers(kind: Kind, manifest: Mapping[str, Any]) -> None:
+    """Raise BadRequest if a group has this field of ganger's own in a form that cannot be read."""
+    if kind not in (POD_GROUP, COMPOSITE_POD_GROUP) or FOLLOWERS not in (spec := manifest.get("spec") or {}):
+        return
+    try:
+        terms = msgspec.convert(spec[FOLLOWERS], list[_Followers])
+    except msgspec.ValidationError as error:
+        raise BadRequest(f"spec.{FOLLOWERS}: Invalid value: {error}") from error
+    for number, term in enumerate(terms):
+        try:
+            if term.spec is not None:
+                _check_body(POD, {"apiVersion": POD.api_version, "kind": POD.name, "spec": term.spec})
+        except BadRequest as error:
+            raise BadRequest(f"spec.{FOLLOWERS}[{number}]: {error}") from error
 
 
 def _check_values(manifest: dict[str, Any]) -> None:

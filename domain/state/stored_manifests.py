@@ -53,6 +53,9 @@ FOLLOWERS = "followers"
 """A field in the spec of an observed PodGroup: the members that are made only once another has its node.
 Each item has `leader`, the name of that Pod, and `count`. It can have `topologyKey` and a Pod's `spec`."""
 
+MOST_FOLLOWERS = 20_000
+"""Of one gang. Each attempt makes a stand-in for each of them."""
+
 REQUIRED_TOPOLOGY = "kueue.x-k8s.io/podset-required-topology"
 PREFERRED_TOPOLOGY = "kueue.x-k8s.io/podset-preferred-topology"
 MIRROR = "kubernetes.io/config.mirror"
