@@ -126,8 +126,13 @@ def _joined(state: State, found: Vacancies, group: str, member: _Was, at: int) -
     """A new member fills the vacancy that is most like it, or else follows one that has succeeded."""
     pod, expected = member.pod, list(found.expected)
     if followers := list(_followers(state, group, member, at)):
+        lost = [each for each in expected if each.group == group and each.node is not None]
+        lost.sort(key=lambda each: not _selects(state, followers[0], each.node))
+        for each in lost[: 1 + len(followers)]:  # the leader's Job or group begins anew
+            expected.remove(each)
         return replace(found, expected=(*expected, *followers))
     own = [each for each in reversed(expected) if each.group == group]
+    own = [each for each in own if each.node is not None or _selects(state, each, member.node)]
     if own:
         requests = pod.spec.shape.requests
         expected.remove(
@@ -137,6 +142,12 @@ def _joined(state: State, found: Vacancies, group: str, member: _Was, at: int) -
     if found.succeeded:
         return replace(found, succeeded=_sorted(Counter(dict(found.succeeded)) - Counter([group])))
     return found
+
+
+def _selects(state: State, follower: Vacancy, node: str | None) -> bool:
+    """Whether `node` is in the domain of this follower, and not in that of another leader."""
+    labels = state.nodes.facts(node).labels if node is not None and node in state.nodes else {}
+    return all(labels.get(key) == value for key, value in follower.shape.node_selector)
 
 
 def _followers(state: State, group: str, leader: _Was, at: int) -> list[Vacancy]:
