@@ -7,6 +7,7 @@ import msgspec
 
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.live.foreign.labelled import Labelled
+from ganger.live.foreign.leaders import Leader, leader_in
 from ganger.live.foreign.registry import ADAPTERS
 from ganger.live.jobs.owners import JOB_NAME, JOB_UID
 from ganger.live.journal import Journal
@@ -39,6 +40,8 @@ class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
     required: tuple[Required, ...] = ()
     names_no_gang: bool = False
     """Whether it is a pending member by its owner alone."""
+    leader: Leader | None = None
+    """Only of a pending one, and only where ganger schedules: a record does not know the policy."""
 
     @property
     def ageless(self) -> "GangMember":
@@ -109,6 +112,7 @@ def member_of(pod: KeptPod, group: str | None, schedules: Sequence[str]) -> Gang
         created=metadata.creation_timestamp or "",
         required=required_by(pod),
         names_no_gang=not is_bound and adapter is None,
+        leader=leader_in(pod) if schedules and not (is_bound or is_terminating) else None,
     )
 
 
@@ -157,10 +161,12 @@ class GangMembers:
         return list(dict.fromkeys(groups))
 
     def _matters(self, changed: GangMember) -> bool:
-        """One more of the same, or one less, changes nothing for a gang of which none has succeeded."""
+        """One more of the same, or one less, changes nothing for a gang without leaders or succeeded Pods."""
         members = self.of(changed.group)
-        is_news = len(members.get(changed.ageless, ())) <= 1 or any(each.succeeded for each in members)
-        return is_news and self.has_pending(changed.group)
+        is_news = len(members.get(changed.ageless, ())) <= 1
+        return (is_news or any(each.succeeded or each.leader for each in members)) and self.has_pending(
+            changed.group
+        )
 
     def move(self, pod: str, group: str | None) -> list[str]:
         """`put` for a Pod of which only the group has changed."""

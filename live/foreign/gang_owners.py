@@ -1,4 +1,4 @@
-"""What the owners of Pods mean for a gang: the Pods that a Job still wants, and required topologies."""
+"""What the owners of Pods mean for a gang: the Pods that they want, now or later, and topologies."""
 
 import re
 from collections.abc import Iterator
@@ -6,7 +6,9 @@ from typing import Annotated, Final
 
 import msgspec
 
+from ganger.live.foreign.leaders import Leader, MadeLater, later_in_job, later_in_set
 from ganger.live.jobs.readers.batch import BatchJobReader
+from ganger.live.jobs.readers.leader_worker_set import LeaderWorkerSetReader
 from ganger.live.journal import Journal
 from ganger.live.kept_objects import (
     Kept,
@@ -22,6 +24,7 @@ from ganger.live.read_kinds.observing import MOST_OWNERS
 from ganger.live.required_topologies import Required, required_of_job
 
 _Count = Annotated[int, msgspec.Meta(ge=0)]
+_SET: Final = LeaderWorkerSetReader.declared.name
 _ENDED: Final = frozenset({"Complete", "Failed", "FailureTarget", "SuccessCriteriaMet"})
 _INDEXES: Final = re.compile(r"([0-9]{1,9})(?:-([0-9]{1,9}))?")
 
@@ -54,6 +57,7 @@ class Owner(msgspec.Struct, frozen=True, array_like=True, gc=False):
     parent: str | None
     required: tuple[Required, ...]
     progress: JobProgress | None
+    later: MadeLater | None = None
 
 
 class GangOwners:
@@ -94,6 +98,11 @@ class GangOwners:
         """None if no Job of `batch` with this uid is known."""
         owner = self._by_uid.get(uid)
         return None if owner is None else owner.progress
+
+    def later_than(self, leader: Leader, owner_uid: str) -> MadeLater | None:
+        """None if no Pod waits to be made for `leader`, or its job is not known."""
+        owner = self._owners.get((_SET, leader.of_set)) if leader.of_set else self._by_uid.get(owner_uid)
+        return None if owner is None else owner.later
 
     def naming(self, gang: str) -> set[str]:
         """The uids of the Jobs whose templates name `gang`."""
@@ -159,8 +168,11 @@ def _owner_in(kind: str, source: Source) -> Owner | None:
     metadata = job.metadata
     parent = next((each.uid for each in metadata.owner_references or () if each.controller), None)
     required = tuple(required_of_job(metadata.annotations or {}))
-    progress = _progress_of(job) if isinstance(job, _BatchJob) else None
-    return Owner(metadata.uid, parent, required, progress) if parent or required or progress else None
+    if isinstance(job, _BatchJob):
+        later = later_in_job(job.spec.template.metadata.annotations or {})
+        return Owner(metadata.uid, parent, required, _progress_of(job), later)
+    later = later_in_set(as_json(source)) if kind == _SET else None
+    return Owner(metadata.uid, parent, required, None, later) if parent or required or later else None
 
 
 def _progress_of(job: _BatchJob) -> JobProgress:

@@ -1,4 +1,4 @@
-"""The terms on which a gang starts: its minimum and its topology, as its Pods and their jobs make them.
+"""The terms on which a gang starts: its minimum, its topology and its followers, by its Pods and jobs.
 
 The observer writes them into the group in the log. So the cycle needs no rule for Jobs or annotations, and
 a log is decided again by the terms that it has.
@@ -10,7 +10,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from ganger.domain.log.unchecked_names import as_name
-from ganger.domain.state.stored_manifests import REFUSED_BECAUSE
+from ganger.domain.state.stored_manifests import FOLLOWERS, REFUSED_BECAUSE
+from ganger.live.foreign.followers import followers_of
 from ganger.live.foreign.gang_members import GangMembers, is_ours, member_of, owner_uid_of, required_by
 from ganger.live.foreign.gang_owners import GangOwners
 from ganger.live.foreign.minimums import minimum_of
@@ -58,7 +59,7 @@ class GangTerms:
             groups |= self.members.groups_of(owner.uid)
             if owner.progress is not None:
                 groups.add(owner.progress.gang or "")
-            elif owner.required:  # its Pods can be further down
+            elif owner.required or owner.later:  # its Pods can be further down
                 groups.update(self.members)
         return sorted(filter(self.members.has_pending, groups))
 
@@ -84,6 +85,8 @@ class GangTerms:
             if minimum is None:
                 return None
             found["schedulingPolicy"] = {"gang": {**gang, "minCount": minimum}}
+            if followers := followers_of(members, self._owners, minimum):
+                found[FOLLOWERS] = followers
         if ours := [each for each in members if each.is_ours and each.is_active]:
             required = [Required(unplaceable)] if unplaceable else []
             for each in ours:

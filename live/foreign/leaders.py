@@ -1,0 +1,98 @@
+"""Leaders: the Pods for which an operator waits before it makes the others of their Job or group.
+
+Sources: JobSet 0.12, pod_webhook.go; LeaderWorkerSet 0.10, pod_controller.go.
+"""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+import msgspec
+
+from ganger.domain.creation.defaults import with_defaults
+from ganger.domain.errors import GangerError
+from ganger.domain.log.envelope import canonical
+from ganger.live.foreign.leaderworkerset import LeaderWorkerSet
+from ganger.live.jobs.owners import JOB_SET_NAME, LEADER_WORKER_SET_NAME
+from ganger.live.jobs.readers.job_set import BY_NODE_SELECTOR, EXCLUSIVE_JOBS
+from ganger.live.jobs.readers.leader_worker_set import EXCLUSIVE_GROUPS
+from ganger.live.kept_objects import Kept, KeptMetadata, KeptPod, KeptPodSpec
+from ganger.live.observed_pods import EncodedPod
+
+_JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
+_WORKER_INDEX: Final = "leaderworkerset.sigs.k8s.io/worker-index"
+
+
+class Leader(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The first Pod of a Job, or of a group of `size` Pods of the LeaderWorkerSet with the key `of_set`."""
+
+    name: str
+    of_set: str = ""
+    size: int = 0
+
+
+class MadeLater(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """How a job makes the Pods that follow a leader. `spec` is theirs in JSON, unless it is the leader's."""
+
+    topology_key: str = ""
+    spec: str = ""
+
+
+def leader_in(pod: KeptPod) -> Leader | None:
+    """None if no operator can wait for `pod`. Whether one does, its job says."""
+    metadata, labels = pod.metadata, pod.metadata.labels or {}
+    if labels.get(_WORKER_INDEX) == "0" and (gang := LeaderWorkerSet().implied_by(pod)):
+        of_set = f"{metadata.namespace}/{labels.get(LEADER_WORKER_SET_NAME)}"
+        return Leader(metadata.name, of_set, gang.minimum)
+    return Leader(metadata.name) if labels.get(_JOB_INDEX) == "0" and JOB_SET_NAME in labels else None
+
+
+def later_in_job(annotations: Mapping[str, str]) -> MadeLater | None:
+    """By the `annotations` of a Job's template, to which a JobSet passes its own."""
+    key = annotations.get(EXCLUSIVE_JOBS)
+    return MadeLater(key) if key and BY_NODE_SELECTOR not in annotations else None
+
+
+class _Template(Kept):
+    spec: KeptPodSpec = msgspec.field(default_factory=KeptPodSpec)
+
+
+class _Templates(Kept):
+    leader_template: _Template | None = None
+    worker_template: _Template = msgspec.field(default_factory=_Template)
+
+
+class _SetSpec(Kept):
+    leader_worker_template: _Templates = msgspec.field(default_factory=_Templates)
+    startup_policy: str = ""
+
+
+class _SetMetadata(Kept):
+    annotations: dict[str, str] | None = None
+
+
+class _Set(Kept, kw_only=True):
+    metadata: _SetMetadata
+    spec: _SetSpec = msgspec.field(default_factory=_SetSpec)
+
+
+def later_in_set(source: bytes | msgspec.Raw) -> MadeLater | None:
+    """Of a LeaderWorkerSet. None if its workers are made at once, or if their template is that of no Pod."""
+    try:
+        found = msgspec.json.decode(source, type=_Set)
+        key, templates = (
+            (found.metadata.annotations or {}).get(EXCLUSIVE_GROUPS),
+            found.spec.leader_worker_template,
+        )
+        if not key and found.spec.startup_policy != "LeaderReady":
+            return None
+        is_alike = templates.leader_template in (None, templates.worker_template)
+        return MadeLater(key or "", "" if is_alike else _as_created(templates.worker_template.spec))
+    except (GangerError, ValueError):
+        return None
+
+
+def _as_created(template: KeptPodSpec) -> str:
+    """With requests where it has only limits. Raises what reading such a Pod from the log would raise."""
+    pod = KeptPod(metadata=KeptMetadata(name="worker", namespace="any"), spec=template)
+    manifest: dict[str, Any] = msgspec.json.decode(EncodedPod(pod).checked_manifest())
+    return canonical(with_defaults(manifest["spec"], (), None)).decode()

@@ -1,0 +1,169 @@
+"""Operators that make the other Pods of a gang only when its leader has a node, without a server."""
+
+from io import BytesIO
+
+import msgspec
+import pytest
+
+from ganger.domain.admission.check_stored import StoredManifests
+from ganger.domain.errors import BadRequest
+from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.live.observer import Observation, Observer
+from ganger.replay.exporting.redact import redact_log
+from ganger.replay.replay import StoredLog, replay
+from ganger.store.files.importing import import_log
+from ganger.testing import manifests
+from ganger.testing.memory_cluster import MemoryCluster
+from ganger.worker.cluster import Cluster
+from support.objects.leaders import JOB_SET, LWS, RACK, group_of_set, job_of_set
+from tests.live.scheduling.test_gang_terms import Gang
+from tests.live.scheduling.test_rules import pod, stored
+
+each_operator = pytest.mark.parametrize("make", [job_of_set, group_of_set])
+
+
+class Racks(Gang):
+    """Rack a has two nodes of one GPU, b and c have three."""
+
+    def __init__(self):
+        super().__init__(gpus=0)
+        self.add(msgspec.structs.replace(self.state.config, gpu=GpuPolicy()))
+        self.add_racks(**dict.fromkeys("a1 a2 b1 b2 b3 c1 c2 c3".split(), 1))
+
+    def kept(self):
+        return sorted(node for each in reservations(self.state, self.now) for node in each.nodes)
+
+    def bind(self, *pods):
+        """See `pods`, decide, and see those that got a node there."""
+        self.see(*pods)
+        self.run()
+        nodes = [self.pod(each["metadata"]["name"]).node for each in pods]
+        bound = zip(pods, nodes, strict=True)
+        self.see(*({**each, "spec": {**each["spec"], "nodeName": node}} for each, node in bound if node))
+        return nodes
+
+
+@each_operator
+@pytest.mark.parametrize("job_is_late", [False, True])
+def test_the_leader_is_bound_where_all_fit_and_their_room_is_kept(make, job_is_late):
+    world, unit = Racks(), make("train", 3)
+    if job_is_late:
+        assert world.bind(unit.leader) == [None]
+    world.see(unit.job)
+    assert (world.bind(unit.leader), world.kept()) == (["b1"], ["b2", "b3"])
+    assert (world.bind(*unit.followers("b")), world.kept()) == (["b2", "b3"], [])
+
+
+@each_operator
+def test_the_leader_waits_if_no_rack_is_large_enough(make):
+    world, unit = Racks(), make("train", 4)
+    world.see(unit.job)
+    assert world.bind(unit.leader) == [None]
+
+
+@pytest.mark.parametrize(("replicas", "nodes"), [(2, ["b1", "c1"]), (3, [None] * 3)])
+def test_the_jobs_of_one_gang_each_get_a_rack_or_none_does(replicas, nodes):
+    world, units = Racks(), [job_of_set("train", 3, index=n, replicas=replicas) for n in range(replicas)]
+    world.see(*(each.job for each in units))
+    assert world.bind(units[0].leader) == [None]
+    assert world.bind(*(each.leader for each in units)) == nodes
+
+
+def test_a_leader_that_comes_after_the_followers_of_another_is_tried_with_them():
+    world, (first, second) = Racks(), (job_of_set("train", 3, index=n, replicas=2) for n in range(2))
+    world.see(first.job, second.job, {**first.leader, "spec": {**first.leader["spec"], "nodeName": "b1"}})
+    assert world.bind(second.leader, *first.followers("b")) == ["c1", "b2", "b3"]
+    assert world.kept() == ["c2", "c3"]
+
+
+def test_a_job_that_is_made_again_keeps_no_more_room_than_it_needs():
+    world, units = Racks(), [job_of_set("train", 2, index=n, replicas=2) for n in range(2)]
+    world.see(*(each.job for each in units))
+    assert world.bind(*(each.leader for each in units)) == ["a1", "b1"]
+    world.bind(*units[0].followers("a"), *units[1].followers("b"))
+    world.see(units[1].leader, *units[1].later, change="DELETED")
+    assert (world.bind(units[1].leader), world.kept()) == (["b1"], ["b2"])
+    assert (world.bind(*units[1].followers("b")), world.kept()) == (["b2"], [])
+
+
+@pytest.mark.parametrize(("size", "kept"), [(4, ["b1", "b2", "b3"]), (5, [])])
+def test_workers_are_tried_with_their_own_template(size, kept):
+    world, unit = Racks(), group_of_set("serve", size, leader_gpus=0)
+    world.see(unit.job)
+    assert (any(world.bind(unit.leader)), world.kept()) == (bool(kept), kept)
+    assert b"secret" not in msgspec.json.encode(world.log)
+
+
+@pytest.mark.parametrize(("policy", "kept"), [("LeaderReady", 4), ("LeaderCreated", 0)])
+def test_workers_that_wait_for_a_ready_leader_need_no_rack(policy, kept):
+    world, unit = Racks(), group_of_set("serve", 5)
+    del unit.job["metadata"]["annotations"], unit.leader["spec"]["affinity"]
+    unit.job["spec"]["startupPolicy"] = policy
+    world.see(unit.job)
+    assert (any(world.bind(unit.leader)), len(world.kept())) == (bool(kept), kept)
+
+
+def test_no_pod_waits_for_a_leader_if_a_job_set_selects_nodes_itself():
+    world, unit = Racks(), job_of_set("train", 3)
+    unit.job["spec"]["template"]["metadata"]["annotations"][f"alpha.{JOB_SET}/node-selector"] = "true"
+    world.see(unit.job)
+    assert world.bind(unit.leader) == [None]
+
+
+def test_a_group_of_a_million_pods_gets_no_stand_ins():
+    world, unit = Racks(), group_of_set("serve", 2)
+    unit.leader["metadata"]["annotations"][f"{LWS}/size"] = "1000000"
+    world.see(unit.job, unit.leader)
+    assert world.state.groups["default/serve-0"].followers == ()
+
+
+def test_a_leader_waits_if_its_workers_cannot_be_made():
+    world, unit = Racks(), group_of_set("serve", 3)
+    worker = unit.job["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"]["containers"][0]
+    worker["resources"]["limits"]["cpu"] = "much"
+    world.see(unit.job)
+    assert world.bind(unit.leader) == [None]
+
+
+@each_operator
+def test_a_recorder_logs_no_followers(make):
+    observer, unit = Observer(), make("train", 3)
+    seen = [
+        Observation("ADDED", each["apiVersion"].rpartition("/")[0], each["kind"], each) for each in unit[:2]
+    ]
+    logged = msgspec.json.encode([payload for each in seen for payload in observer.observe(each, 0)])
+    assert (b'"minCount":3' in logged, b"followers" in logged) == (True, False)
+
+
+def test_a_redacted_log_has_no_names_of_the_term_and_replays(sqlite_store):
+    world, unit = Racks(), group_of_set("serve", 4, leader_gpus=0)
+    worker = unit.job["spec"]["leaderWorkerTemplate"]["workerTemplate"]["spec"]
+    worker["tolerations"] = [{"key": "private", "operator": "Exists"}]
+    world.see(unit.job)
+    assert world.bind(unit.leader, pod("other")) == ["b1", "a1"]
+    cluster, file = stored(world, sqlite_store), BytesIO()
+    redact_log(cluster.log, file, codes={}, spool=BytesIO)
+    words = ("followers", "serve-", "private", "busybox", RACK)
+    assert [word for word in words if word.encode() in file.getvalue()] == ["followers"]
+    file.seek(0)
+    import_log(sqlite_store, "shared", file)
+    assert replay(StoredLog(Cluster.open(sqlite_store, "shared", clock=cluster.clock).log)).same
+
+
+@pytest.mark.parametrize(
+    ("term", "error"),
+    [
+        (3, "spec.followers: .*Expected `array`"),
+        ([{"leader": "a"}], "spec.followers: .*`count`"),
+        ([{"leader": "a", "count": 10**9}], "spec.followers: .*<= 20000"),
+        ([{"leader": "a", "count": 1, "spec": {"containers": 1}}], r"spec.followers\[0\]: .*containers"),
+    ],
+)
+def test_a_term_that_cannot_be_read_gets_into_no_log(term, error):
+    group = manifests.group("g", 2, followers=term)
+    with pytest.raises(BadRequest, match=error):
+        MemoryCluster(group)
+    group["metadata"] |= {"namespace": "default", "uid": "g"}
+    with pytest.raises(BadRequest, match=error):
+        StoredManifests().check("PodGroup", "default/g", msgspec.Raw(msgspec.json.encode(group)))

@@ -1,0 +1,76 @@
+"""Exclusive topology with a real API server. The test makes the Pods, in the order of the operators."""
+
+import subprocess
+
+from ganger.testing.manifests import Manifest, node, pod
+from real_cluster.cluster import RealCluster, is_unschedulable, node_of, real_cluster
+from support.api_servers.real_api_server import needs_assets, wait_until
+from support.commands.serving import GANGER
+from support.objects.leaders import RACK, Unit, group_of_set, job_of_set
+
+pytestmark = needs_assets
+
+PATHS = {
+    "Job": "/apis/batch/v1/namespaces/default/jobs",
+    "LeaderWorkerSet": "/apis/leaderworkerset.x-k8s.io/v1/namespaces/default/leaderworkersets",
+}
+SCHEMA = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+CRD = {
+    "metadata": {"name": "leaderworkersets.leaderworkerset.x-k8s.io"},
+    "spec": {
+        "group": "leaderworkerset.x-k8s.io",
+        "scope": "Namespaced",
+        "names": {"kind": "LeaderWorkerSet", "plural": "leaderworkersets"},
+        "versions": [{"name": "v1", "served": True, "storage": True, "schema": SCHEMA}],
+    },
+}
+
+
+def begin(cluster: RealCluster, unit: Unit) -> None:
+    """Create the job and its leader."""
+    given = unit.job["metadata"].pop("uid")
+    made = cluster.client.post(PATHS[unit.job["kind"]], json=unit.job).raise_for_status().json()
+    for each in (unit.leader, *unit.later):
+        del each["metadata"]["uid"]
+        if (owner := each["metadata"]["ownerReferences"][0])["uid"] == given:
+            owner["uid"] = made["metadata"]["uid"]
+    cluster.create(unit.leader)
+
+
+def racks_of(cluster: RealCluster, *pods: Manifest) -> str:
+    """Once each is decided: the rack of each, or `-` if it is refused."""
+    names = [each["metadata"]["name"] for each in pods]
+    found = cluster.wait_for(
+        lambda now: all(node_of(now[name]) or is_unschedulable(now[name]) for name in names),
+        f"{names} are bound or refused",
+    )
+    return "".join((node_of(found[name]) or "-")[0] for name in names)
+
+
+def test_leaders_are_bound_where_their_followers_fit_and_no_other_pod_takes_that_room(tmp_path):
+    store = str(tmp_path / "ganger.db")
+    with real_cluster(tmp_path) as cluster:
+        cluster.client.post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", json=CRD)
+        wait_until(lambda: cluster.client.get(PATHS["LeaderWorkerSet"]).is_success, "the CRD is served")
+        names = "a1 b1 b2 c1 c2 d1 d2 d3".split()
+        cluster.create(*(node(name, gpu=1, labels={RACK: name[0]}) for name in names))
+        with cluster.ganger(store, "--policy", "gpu"):
+            serve = group_of_set("serve", 4, leader_gpus=0)
+            begin(cluster, serve)
+            assert racks_of(cluster, serve.leader) == "d"
+            jobs = [job_of_set("train", 2, index=index, replicas=2) for index in range(2)]
+            for each in jobs:
+                begin(cluster, each)
+            racks = racks_of(cluster, *(each.leader for each in jobs))
+            assert sorted(racks) == ["b", "c"]
+            others = [pod(f"other-{number}", gpu=1, schedulerName="ganger") for number in range(2)]
+            cluster.create(*others)
+            assert racks_of(cluster, *others) == "a-"
+        with cluster.ganger(store, "--policy", "gpu"):
+            followers = [*jobs[0].followers(racks[0]), *jobs[1].followers(racks[1]), *serve.followers("d")]
+            for each in followers:
+                cluster.create(each)
+            assert racks_of(cluster, *followers, others[1]) == f"{racks}ddd-"
+        assert "Traceback" not in cluster.notes()
+    replay = subprocess.run([GANGER, "--store", store, "replay"], capture_output=True, text=True, check=False)
+    assert replay.returncode == 0, replay.stdout + replay.stderr
