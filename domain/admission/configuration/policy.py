@@ -1,17 +1,19 @@
 """The policy and its settings, as they are written under the key `ganger` of a configuration."""
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import astuple
 
 from ganger.domain.admission import faults
-from ganger.domain.admission.api_types.kube_scheduler import Ganger
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.durations import go_duration, nanoseconds_in
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, ORDERS, POLICIES, GpuPolicy
 from ganger.domain.kube.profile import Profile
 from ganger.domain.nodes.plugins.gpu_packing import MOST_WEIGHT
+
+if TYPE_CHECKING:  # slow to load, and `why` only writes configurations
+    from ganger.domain.admission.api_types.kube_scheduler import Ganger
 
 _NEVER: Final = "never"
 _DURATIONS: Final = {
@@ -22,7 +24,7 @@ _DURATIONS: Final = {
 
 
 def read_policy(
-    own: Ganger, profiles: Sequence[Profile], found: list[FieldError], notes: list[str]
+    own: "Ganger", profiles: Sequence[Profile], found: list[FieldError], notes: list[str]
 ) -> GpuPolicy | None:
     """The settings of the policy `gpu`; None for another. Faults go to `found`, idle settings to `notes`."""
     given: dict[str, Any] = {}
