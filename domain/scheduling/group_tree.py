@@ -249,12 +249,22 @@ def _try_crews(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
         if not outcome.succeeded:
             give_up(placed, usage)
             leader = crew.members[0][0]
-            misfits = [replace(each, pods=[leader]) for each in outcome.misfits[-1:]]
+            misfits = [_as_leaders(each, crew) for each in outcome.misfits[-1:]]
             untried = [pod for pod, _ in branch.members if not (misfits and pod is leader)]
             tried = branch._replace(group=crew.group) if outcome.placements else branch
             return replace(outcome, branch=tried, placed=[], misfits=misfits, untried=untried)
         placed += outcome.placed
     return GroupOutcome(branch, GroupStatus.SUCCESS, scheduled=branch.bound + len(placed), placed=placed)
+
+
+def _as_leaders(misfit: Misfit, crew: GroupToTry) -> Misfit:
+    """Where a stand-in is refused, its leader's message says so."""
+    (leader, _), *followers = crew.members
+    diagnosis = misfit.diagnosis
+    if misfit.pods[0] is not leader:
+        text = f"no room for this pod and the {len(followers)} to be created after it: {diagnosis.message}"
+        diagnosis = replace(diagnosis, message=text)
+    return replace(misfit, diagnosis=diagnosis, pods=[leader])
 
 
 def _try_members(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:

@@ -38,6 +38,8 @@ def reduce_noting_vacancies(
             pass
         case ev.PodPlaced(group=str(group), pod=key) | ev.BindingFailed(group=str(group), pod=key):
             pass
+        case ev.PodUpdated(key=key) | ev.PodDeleted(key=key) if group := _expecting_end_of(state, key):
+            pass
         case _:
             reduce(state, payload, position, at)
             if isinstance(payload, _OF_GROUPS):
@@ -91,6 +93,15 @@ _OF_GROUPS = (
 )
 
 
+def _expecting_end_of(state: State, key: str) -> str:
+    """The former group of a terminating Pod, which it leaves when its successor is pending; else empty."""
+    pod = state.pods.get(key)
+    if pod is None or pod.deletion is None:
+        return ""
+    expected = (each for found in state.vacancies.values() for each in found.expected)
+    return next((each.group for each in expected if each.pod == key and each.since_us is None), "")
+
+
 def _on_node(pod: Pod | None) -> _Was | None:
     if pod is None or pod.node is None or pod.terminal:
         return None
@@ -125,7 +136,7 @@ def _left(found: Vacancies, group: str, pod: Pod, was: _Was, at: int) -> Vacanci
 def _joined(state: State, found: Vacancies, group: str, member: _Was, at: int) -> Vacancies:
     """A new member fills the vacancy that is most like it, or else follows one that has succeeded."""
     pod, expected = member.pod, list(found.expected)
-    if followers := list(_followers(state, group, member, at)):
+    if followers := followers_beside(state, pod, member.node, at):
         lost = [each for each in expected if each.group == group and each.node is not None]
         lost.sort(key=lambda each: not _selects(state, followers[0], each.node))
         for each in lost[: 1 + len(followers)]:  # the leader's Job or group begins anew
@@ -150,14 +161,14 @@ def _selects(state: State, follower: Vacancy, node: str | None) -> bool:
     return all(labels.get(key) == value for key, value in follower.shape.node_selector)
 
 
-def _followers(state: State, group: str, leader: _Was, at: int) -> list[Vacancy]:
-    """The Pods that are made now that `leader` has its node. Their operator selects its domain for them."""
-    own, pod = state.groups.get(group), leader.pod
+def followers_beside(state: State, pod: Pod, node: str, at: int) -> list[Vacancy]:
+    """The Pods that are made once `pod` has `node`. Their operator selects its domain for them."""
+    own = state.groups.get(group := pod.group or "")
     found = None if own is None else own.followers_of(pod)
-    if found is None or leader.node not in state.nodes:
+    if found is None or node not in state.nodes:
         return []
     shape = _plain((found.spec or pod.spec).shape)
-    if (domain := state.nodes.facts(leader.node).labels.get(found.topology_key or "")) is not None:
+    if (domain := state.nodes.facts(node).labels.get(found.topology_key or "")) is not None:
         selector = {**dict(shape.node_selector), str(found.topology_key): domain}
         shape = replace(shape, node_selector=tuple(sorted(selector.items())))
     return [Vacancy(group, pod.key, None, shape, at)] * found.count

@@ -19,12 +19,12 @@ from ganger.domain.state.state import State
 def crews_of(state: State, group: Group, members: Sequence[Member]) -> tuple[GroupToTry, ...]:
     """Each of the pending `members` with its followers, as a gang of its own."""
     crews = []
-    for member in members:
-        leader = member[0]
+    for leader, seen in members:
         followers = group.followers_of(leader) or Followers(leader.name, 0)
-        stand_ins = shaped(state, [_stand_in(leader, followers, number) for number in range(followers.count)])
+        stand_ins = [_stand_in(leader, followers, number) for number in range(followers.count)]
+        shape = replace(stand_ins[0].spec.shape, peer=seen.peer) if stand_ins else seen
         crew = replace(group, min_count=1 + followers.count, topology_key=followers.topology_key)
-        crews.append(GroupToTry(crew, members=(member, *stand_ins)))
+        crews.append(GroupToTry(crew, members=((leader, seen), *((each, shape) for each in stand_ins))))
     return tuple(crews)
 
 
@@ -36,7 +36,9 @@ def with_stand_ins(state: State, group: Group | None, pending: Sequence[Pod]) ->
 
 
 def _stand_in(leader: Pod, followers: Followers, number: int) -> Pod:
-    """No Pod can have its name. Its claims do not exist yet, so they are not judged."""
-    spec = leader.spec if followers.spec is None else replace(followers.spec, peer=leader.spec.peer)
+    """No Pod can have its name. It has no claims, and its leader's labels and rules about other Pods."""
+    spec = leader.spec
+    if followers.spec is not None:
+        spec = replace(spec, shape=replace(followers.spec.shape, peer=spec.shape.peer, spread=()))
     spec = replace(spec, volumes=None, entries=(), extended=())
     return replace(leader, key=f"{leader.key}+{number + 1}", spec=spec, exceptions=Exceptions())

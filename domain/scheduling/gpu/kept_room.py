@@ -19,7 +19,7 @@ from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation, reser
 from ganger.domain.scheduling.nominated_nodes import reserving
 from ganger.domain.state.objects import Group, Pod, Vacancy
 from ganger.domain.state.state import State
-from ganger.domain.state.vacancies import vacancy_of
+from ganger.domain.state.vacancies import followers_beside, vacancy_of
 
 
 def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
@@ -56,6 +56,15 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
             until = max(ends) if len(ends) == len(kept) else None
             found.append(Reservation(root.subject, root.priority, purpose, tuple(shares), since, until))
     return found
+
+
+def room_of_followers(state: State, usage: NodeUsage, nominated: Pod) -> list[Share]:
+    """What preemption frees for Pods that do not exist, and so cannot be nominated as their leader is."""
+    followers = followers_beside(state, nominated, str(nominated.nominated), state.at)
+    if not followers:
+        return []
+    wanted = Wanted(state.entity_name(nominated), followers[0].shape, len(followers), 0)
+    return soonest_for_shape(state, usage, wanted)
 
 
 def ends_of_kept_room(state: State, policy: GpuPolicy) -> Iterator[int]:

@@ -5,10 +5,10 @@ from typing import NamedTuple
 
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.holds import begins_of_holds, holds
-from ganger.domain.scheduling.gpu.kept_room import ends_of_kept_room, kept_room
+from ganger.domain.scheduling.gpu.kept_room import ends_of_kept_room, kept_room, room_of_followers
 from ganger.domain.scheduling.gpu.release import begins_of_releases
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation, reserve
-from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
+from ganger.domain.scheduling.nominated_nodes import reserving, usage_with_nominated
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -67,4 +67,7 @@ def room_for(state: State, entity: Entity, own: Sequence[Pod], now: int) -> Node
     usage = usage_with_nominated(state, entity.priority, own)
     for other in for_others(state, entity, now):
         reserve(usage, other.shares)
+    if state.policy is not None:
+        for leader in reserving(state, entity.priority, own):
+            reserve(usage, room_of_followers(state, usage, leader))
     return usage

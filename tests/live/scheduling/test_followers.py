@@ -1,5 +1,6 @@
 """Operators that make the other Pods of a gang only when its leader has a node, without a server."""
 
+from functools import partial
 from io import BytesIO
 
 import msgspec
@@ -7,9 +8,11 @@ import pytest
 
 from ganger.domain.admission.check_stored import StoredManifests
 from ganger.domain.errors import BadRequest
+from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.live.observer import Observation, Observer
+from ganger.queries.why.question import why
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.files.importing import import_log
@@ -17,19 +20,20 @@ from ganger.testing import manifests
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.worker.cluster import Cluster
 from support.objects.leaders import JOB_SET, LWS, RACK, group_of_set, job_of_set
-from tests.live.scheduling.test_gang_terms import Gang
+from tests.live.scheduling.test_gang_terms import DELETED, Gang
 from tests.live.scheduling.test_rules import pod, stored
 
+NODES = "a1 a2 b1 b2 b3 c1 c2 c3".split()
 each_operator = pytest.mark.parametrize("make", [job_of_set, group_of_set])
 
 
 class Racks(Gang):
     """Rack a has two nodes of one GPU, b and c have three."""
 
-    def __init__(self):
+    def __init__(self, policy="gpu"):
         super().__init__(gpus=0)
-        self.add(msgspec.structs.replace(self.state.config, gpu=GpuPolicy()))
-        self.add_racks(**dict.fromkeys("a1 a2 b1 b2 b3 c1 c2 c3".split(), 1))
+        self.add(msgspec.structs.replace(self.state.config, gpu=GpuPolicy() if policy == "gpu" else None))
+        self.add_racks(**dict.fromkeys(NODES, 1))
 
     def kept(self):
         return sorted(node for each in reservations(self.state, self.now) for node in each.nodes)
@@ -60,6 +64,23 @@ def test_the_leader_waits_if_no_rack_is_large_enough(make):
     world, unit = Racks(), make("train", 4)
     world.see(unit.job)
     assert world.bind(unit.leader) == [None]
+    message = world.condition(unit.leader["metadata"]["name"])
+    assert message.startswith("no room for this pod and the 3 to be created after it: 0/2 nodes")
+
+
+@pytest.mark.parametrize("make", [partial(job_of_set, size=3), partial(group_of_set, size=4, leader_gpus=0)])
+@pytest.mark.parametrize("gives_up", [False, True])
+def test_a_leader_preempts_for_its_followers_and_no_other_pod_takes_that_room(make, gives_up):
+    world, unit = Racks(), make("train")
+    low = {name: pod(name, on=name, phase="Running", priority=-1) for name in NODES}
+    world.see(*low.values(), pod("next", priority=-1), unit.job)
+    assert world.bind(unit.leader) == [None]
+    assert [name for name in low if world.pod(name).deletion] == ["b1", "b2", "b3"]
+    for name in ("b2", "b3"):
+        world.see(low[name], change="DELETED")
+        assert world.run() == []
+    world.see(unit.leader if gives_up else low["b1"], change="DELETED")
+    assert world.run() == ["next" if gives_up else unit.leader["metadata"]["name"]]
 
 
 @pytest.mark.parametrize(("replicas", "nodes"), [(2, ["b1", "c1"]), (3, [None] * 3)])
@@ -109,6 +130,27 @@ def test_no_pod_waits_for_a_leader_if_a_job_set_selects_nodes_itself():
     unit.job["spec"]["template"]["metadata"]["annotations"][f"alpha.{JOB_SET}/node-selector"] = "true"
     world.see(unit.job)
     assert world.bind(unit.leader) == [None]
+
+
+def test_under_kube_scheduler_the_gang_waits_for_itself_and_why_names_the_policy(sqlite_store):
+    world, unit = Racks("kube-scheduler"), group_of_set("serve", 3)
+    world.see(unit.job)
+    assert world.bind(unit.leader) == [None]
+    told = why(stored(world, sqlite_store), kind_named("podgroup"), "default/serve-0")
+    assert told.findings[0].code == "controller.circle"
+    assert b"use --policy gpu: it binds the first Pods" in msgspec.json.encode(told)
+
+
+def test_room_is_kept_for_a_member_that_leaves_its_gang_before_it_has_ended():
+    world = Racks()
+    first, *others = world.pods("old")
+    assert world.bind(first, *others) == ["a1", "a2", "b1", "b2"]
+    assert world.bind(*(pod(f"other-{number}") for number in range(5)))[-1] is None
+    first["spec"]["nodeName"] = "a1"
+    world.see({**first, "metadata": first["metadata"] | DELETED})
+    assert world.bind(*world.pods("new", 1)) == [None]
+    world.see(first, change="DELETED")
+    assert (world.kept(), world.run()) == (["a1"], ["new0"])
 
 
 def test_a_group_of_a_million_pods_gets_no_stand_ins():
