@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.harm import USE_POLICY
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Group
 from ganger.live.jobs.reader import Order, is_active
@@ -54,11 +55,12 @@ def _is_held_for_members(case: Case) -> bool:
 
 
 def _circle(case: Case, ordered: Ref, order: Order, gang: Group, first: int) -> Finding:
-    remedies = (
-        [Remedy(kind="changeOrder", phrase=("submit ", ordered, f" {order.way_out}"))]
-        if order.way_out
-        else []
-    )
+    remedies = []
+    if gang.followers and case.state.policy is None:  # only where ganger schedules does a gang have them
+        way_out = "use --policy gpu: it binds the first Pods where the others would fit"
+        remedies.append(Remedy(kind=USE_POLICY, phrase=(way_out,)))
+    if order.way_out:
+        remedies.append(Remedy(kind="changeOrder", phrase=("submit ", ordered, f" {order.way_out}")))
     remedies.append(
         Remedy(
             kind="fixMinimum",
