@@ -1,4 +1,4 @@
-"""`make demo-cluster`: two Jobs which each need all GPUs, under kube-scheduler and under ganger."""
+"""`make demo-cluster`: two Jobs which each need all GPUs, then `large_gang`, under both schedulers."""
 
 import subprocess
 import sys
@@ -7,6 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from ganger.testing.manifests import Manifest, node, pod
+from real_cluster import large_gang
 from real_cluster.cluster import (
     RealCluster,
     gang_labels,
@@ -95,6 +96,18 @@ def _print(what: str, pods: dict[str, Manifest]) -> None:
     )
 
 
+def _print_large_gang(cluster: RealCluster, scheduler: str) -> None:
+    cluster.clear()
+    print(
+        f"\n  Now a gang needs {large_gang.NODES} whole nodes, and jobs of one GPU keep coming.", flush=True
+    )
+    for ended, (large, small) in enumerate(large_gang.small_jobs_before_it(cluster, scheduler), 1):
+        print(
+            f"  {f'small job {ended} has ended':32}the gang holds {large}, small jobs hold {small}",
+            flush=True,
+        )
+
+
 def main() -> int:
     """0 if both runs ended, 2 if the programs are missing."""
     if not has_programs():
@@ -110,12 +123,16 @@ def main() -> int:
         print("\nWith kube-scheduler:")
         with cluster.kube_scheduler():
             under_kube_scheduler(cluster, _print)
-        print("  Each Job waits for the GPUs of the other, for ever.")
+            print("  Each Job waits for the GPUs of the other, for ever.")
+            _print_large_gang(cluster, "default-scheduler")
+            print("  The gang waits for as long as they come.")
         cluster.clear()
-        print("\nWith two labels and `schedulerName: ganger`:")
+        print("\nWith two labels, `schedulerName: ganger` and the policy gpu:")
         store = f"{folder}/ganger.db"
-        with cluster.ganger(store):
+        with cluster.ganger(store, *large_gang.holding_at_once(Path(folder))):
             under_ganger(cluster, _print)
+            _print_large_gang(cluster, "ganger")
+            print("  ganger held the nodes for it. This demo has `holdAfter: 0s`; the default is 12 hours.")
         print("\n$ ganger replay", flush=True)
         return subprocess.run([GANGER, "--store", store, "replay"], check=False).returncode
 

@@ -1,10 +1,14 @@
 """Exclusive topology with a real API server. The test makes the Pods, in the order of the operators."""
 
 import subprocess
+from collections.abc import Iterator
+
+import pytest
 
 from ganger.testing.manifests import Manifest, node, pod
+from real_cluster import large_gang
 from real_cluster.cluster import RealCluster, is_unschedulable, node_of, real_cluster
-from support.api_servers.real_api_server import needs_assets, wait_until
+from support.api_servers.real_api_server import TIMEOUT_S, needs_assets, wait_until
 from support.commands.serving import GANGER
 from support.objects.leaders import RACK, Unit, group_of_set, job_of_set
 
@@ -24,6 +28,18 @@ CRD = {
         "versions": [{"name": "v1", "served": True, "storage": True, "schema": SCHEMA}],
     },
 }
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
+    with real_cluster(tmp_path_factory.mktemp("followers")) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def cluster(shared: RealCluster) -> Iterator[RealCluster]:
+    yield shared
+    shared.clear()
 
 
 def begin(cluster: RealCluster, unit: Unit) -> None:
@@ -47,30 +63,36 @@ def racks_of(cluster: RealCluster, *pods: Manifest) -> str:
     return "".join((node_of(found[name]) or "-")[0] for name in names)
 
 
-def test_leaders_are_bound_where_their_followers_fit_and_no_other_pod_takes_that_room(tmp_path):
+def test_leaders_are_bound_where_their_followers_fit_and_no_other_pod_takes_that_room(cluster, tmp_path):
     store = str(tmp_path / "ganger.db")
-    with real_cluster(tmp_path) as cluster:
-        cluster.client.post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", json=CRD)
-        wait_until(lambda: cluster.client.get(PATHS["LeaderWorkerSet"]).is_success, "the CRD is served")
-        names = "a1 b1 b2 c1 c2 d1 d2 d3".split()
-        cluster.create(*(node(name, gpu=1, labels={RACK: name[0]}) for name in names))
-        with cluster.ganger(store, "--policy", "gpu"):
-            serve = group_of_set("serve", 4, leader_gpus=0)
-            begin(cluster, serve)
-            assert racks_of(cluster, serve.leader) == "d"
-            jobs = [job_of_set("train", 2, index=index, replicas=2) for index in range(2)]
-            for each in jobs:
-                begin(cluster, each)
-            racks = racks_of(cluster, *(each.leader for each in jobs))
-            assert sorted(racks) == ["b", "c"]
-            others = [pod(f"other-{number}", gpu=1, schedulerName="ganger") for number in range(2)]
-            cluster.create(*others)
-            assert racks_of(cluster, *others) == "a-"
-        with cluster.ganger(store, "--policy", "gpu"):
-            followers = [*jobs[0].followers(racks[0]), *jobs[1].followers(racks[1]), *serve.followers("d")]
-            for each in followers:
-                cluster.create(each)
-            assert racks_of(cluster, *followers, others[1]) == f"{racks}ddd-"
-        assert "Traceback" not in cluster.notes()
+    cluster.client.post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", json=CRD)
+    wait_until(lambda: cluster.client.get(PATHS["LeaderWorkerSet"]).is_success, "the CRD is served")
+    names = "a1 b1 b2 c1 c2 d1 d2 d3".split()
+    cluster.create(*(node(name, gpu=1, labels={RACK: name[0]}) for name in names))
+    with cluster.ganger(store, "--policy", "gpu") as first:
+        serve = group_of_set("serve", 4, leader_gpus=0)
+        begin(cluster, serve)
+        assert racks_of(cluster, serve.leader) == "d"
+        jobs = [job_of_set("train", 2, index=index, replicas=2) for index in range(2)]
+        for each in jobs:
+            begin(cluster, each)
+        racks = racks_of(cluster, *(each.leader for each in jobs))
+        assert sorted(racks) == ["b", "c"]
+        others = [pod(f"other-{number}", gpu=1, schedulerName="ganger") for number in range(2)]
+        cluster.create(*others)
+        assert racks_of(cluster, *others) == "a-"
+        first.terminate()
+        first.wait(TIMEOUT_S)
+    with cluster.ganger(store, "--policy", "gpu"):
+        followers = [*jobs[0].followers(racks[0]), *jobs[1].followers(racks[1]), *serve.followers("d")]
+        for each in followers:
+            cluster.create(each)
+        assert racks_of(cluster, *followers, others[1]) == f"{racks}ddd-"
+    assert "Traceback" not in cluster.notes()
     replay = subprocess.run([GANGER, "--store", store, "replay"], capture_output=True, text=True, check=False)
     assert replay.returncode == 0, replay.stdout + replay.stderr
+
+
+def test_the_large_gang_of_the_demo_starts_although_small_jobs_keep_coming(cluster, tmp_path):
+    with cluster.ganger(str(tmp_path / "ganger.db"), *large_gang.holding_at_once(tmp_path)):
+        assert list(large_gang.small_jobs_before_it(cluster, "ganger")) == [(0, 3), (0, 2), (0, 1), (4, 0)]
