@@ -277,7 +277,8 @@ def _places(course: EntityOutcome) -> Iterator[str]:
         yield f"on {listed(dict.fromkeys(course.nodes.values()), what='nodes')}"
     if course.evicted:
         preemptors = listed(dict.fromkeys(each.preemptor for each in course.evicted))
-        yield f"{len(course.evicted)} preempted by {preemptors}"
+        how = "released for" if all(each.released for each in course.evicted) else "preempted by"
+        yield f"{len(course.evicted)} {how} {preemptors}"
     if ended := [each.node for each in course.orphaned if each.ended is not None]:
         yield f"{len(ended)} ended with the removal of {listed(dict.fromkeys(ended), what='nodes')}"
     if left := [each.node for each in course.orphaned if each.ended is None]:

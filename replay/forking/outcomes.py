@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from ganger.domain.explaining.explain import explain
 from ganger.domain.explaining.figures import VerdictKind
@@ -47,11 +48,12 @@ class WhatIfPart(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class Victim(WhatIfPart, frozen=True, kw_only=True):
-    """A Pod that was preempted by the entity `preemptor`."""
+    """A Pod that was preempted by the entity `preemptor`, or `released` for it with its short gang."""
 
     pod: str
     preemptor: str
     time: str
+    released: bool | UnsetType = UNSET
 
 
 class Orphan(WhatIfPart, frozen=True, kw_only=True):
@@ -173,7 +175,12 @@ class OutcomeTracker:
                     self._nodes.get(entity, {}).pop(evicted.pod, None)
                     self._left.pop(evicted.pod, None)
                     self._evicted.setdefault(entity, []).append(
-                        Victim(pod=evicted.pod, preemptor=evicted.preemptor, time=rfc3339_micro(event.at))
+                        Victim(
+                            pod=evicted.pod,
+                            preemptor=evicted.preemptor,
+                            time=rfc3339_micro(event.at),
+                            released=evicted.released or UNSET,
+                        )
                     )
                 case Added() | Updated() | Deleted() | SchedulerConfigured():
                     pass

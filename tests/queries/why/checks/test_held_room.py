@@ -1,6 +1,8 @@
 """What `why`, `queue` and `history` say under the policy gpu, and when `why` recommends it."""
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from ganger.cli.text.why import render_why
 from ganger.domain.counterfactuals.search_budget import SearchBudget
@@ -10,12 +12,13 @@ from ganger.domain.explaining.queue_listing import list_queue
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log import events as ev
+from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.stored_manifests import FOLLOWERS
 from ganger.queries.why.because import because
 from ganger.queries.why.question import why
 from ganger.store.log import EventLog
 from ganger.testing.manifests import group, pod
-from support.objects.gpu_cluster import GpuCluster, job, nodes
+from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 from support.questions.asking import in_log
 
 
@@ -148,3 +151,32 @@ def test_the_policy_gpu_is_advised_if_later_jobs_still_overtake(ask, hours, help
     cluster = GpuCluster(*nodes(1), policy="kube-scheduler").submit(job("a", 1), job("big", 8))
     told = ask(cluster.run(hours * 3600).submit(job("later", 1)).run(7200), "Pod/big")
     assert advised(told) == [("use --policy gpu: later jobs could not overtake it after 12h", False)] * helps
+
+
+_STEPS = st.tuples(
+    st.sampled_from([1, 4, 8]),
+    st.integers(1, 3),
+    st.sampled_from([{}, {}, HIGH]),
+    st.sampled_from([0, 20]),
+    st.booleans(),
+)
+
+
+@given(steps=st.lists(_STEPS, min_size=2, max_size=6))
+def test_any_answer_agrees_with_the_reservations(new_log, steps):
+    memory = GpuCluster(*nodes(3), holdAfter="10s", releaseShortGangAfter="15s")
+    for number, (gpus, pods, priority, seconds, fails) in enumerate(steps):
+        memory.submit(job(f"j{number}", gpus, pods, **priority))
+        if fails and pods > 1 and memory.node_of(f"j{number}-0"):
+            memory.end(f"j{number}-0")
+        memory.run(seconds)
+    cluster = in_log(memory, new_log())
+    holders = {each.entity for each in reservations(memory.state, memory.now)}
+    for name in {*memory.state.queue.entities, *holders}:
+        kind, key = name.split("/", 1)
+        told = why(cluster, kind_named(kind), key, level=3)
+        found = texts(told)
+        assert (name in holders) == ("holdsNodes" in found or "roomKept" in found)
+        assert holders - {name} or "heldForAnother" not in found
+        assert not {"fits", "fitsNow", "nothingFound"} & found.keys()
+        assert not told.missed
