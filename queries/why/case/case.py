@@ -26,6 +26,7 @@ from ganger.queries.why.case.scheduling_unit import SchedulingUnit
 from ganger.queries.why.trial.second_opinion import SharedCopy
 from ganger.queries.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import record_of
 
 SCHEDULED_KINDS: Final = (POD.name, POD_GROUP.name, COMPOSITE_POD_GROUP.name)
 
@@ -127,11 +128,16 @@ class Case:
         )
 
     def after(self, edits: Sequence[Edit]) -> "Case | None":
-        """The same question after `edits`, when what they delete has gone; None if one is refused."""
+        """The same question after `edits`, when what they delete has gone.
+
+        None if one is refused, or if the Pod or group that was asked about goes, too.
+        """
         trial = self.trial()
         try:
             trial.edit(edits, at_once=True)
         except Refused:
+            return None
+        if self.ref.kind in SCHEDULED_KINDS and record_of(trial.state, self.ref.kind, self.ref.key) is None:
             return None
         return self.on(trial)
 

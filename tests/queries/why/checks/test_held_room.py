@@ -1,7 +1,7 @@
 """What `why`, `queue` and `history` say under the policy gpu, and when `why` recommends it."""
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.cli.text.why import render_why
@@ -20,6 +20,7 @@ from ganger.store.log import EventLog
 from ganger.testing.manifests import group, pod
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 from support.questions.asking import in_log
+from support.suite.rounds import rounds
 
 
 @pytest.fixture
@@ -162,6 +163,7 @@ _STEPS = st.tuples(
 )
 
 
+@settings(max_examples=rounds(3, ci=15))
 @given(steps=st.lists(_STEPS, min_size=2, max_size=6))
 def test_any_answer_agrees_with_the_reservations(new_log, steps):
     memory = GpuCluster(*nodes(3), holdAfter="10s", releaseShortGangAfter="15s")
@@ -180,3 +182,12 @@ def test_any_answer_agrees_with_the_reservations(new_log, steps):
         assert holders - {name} or "heldForAnother" not in found
         assert not {"fits", "fitsNow", "nothingFound"} & found.keys()
         assert not told.missed
+
+
+def test_a_remedy_after_which_the_group_is_gone_is_not_tested(ask):
+    cluster = GpuCluster(*nodes(1), policy="kube-scheduler")
+    misspelt = pod("g-0", group="g")
+    misspelt["spec"]["containers"][0]["resources"] = {"limits": {"nvidia.com/gpus": "1"}}
+    cluster.submit([group("g", 1), misspelt]).delete("PodGroup", "default/g")
+    told = ask(cluster.run(0), "PodGroup/g", budget=SearchBudget(20))
+    assert [each.proved for each in told.would_help if each.kind == "renameResource"] == [False]
