@@ -6,6 +6,7 @@ That hold outlasts `holdForLostMember` while a member is pending, since the othe
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 import numpy as np
 
@@ -18,8 +19,11 @@ from ganger.domain.scheduling.gpu.draining import Share, Wanted, soonest_for_sha
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation, reserve
 from ganger.domain.scheduling.nominated_nodes import reserving
 from ganger.domain.state.objects import Group, Pod, Vacancy
+from ganger.domain.state.read_objects import job_is_being_deleted
 from ganger.domain.state.state import State
 from ganger.domain.state.vacancies import followers_beside, vacancy_of
+
+_JOB_NAME: Final = "batch.kubernetes.io/job-name"
 
 
 def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
@@ -29,7 +33,7 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
     found: list[Reservation] = []
     for root, vacancies in _expecting(state):
         running = _running(state, root)
-        if root.deletion is not None or not running:
+        if root.deletion is not None or not running or _is_given_up(state, root, running):
             continue
         entity = state.queue.entities.get(root.subject)
         waits = entity is not None and entity.hold is None
@@ -93,6 +97,11 @@ def _running(state: State, root: Group) -> list[Pod]:
     """Without any, the job has ended, is being deleted, or begins anew."""
     bound = state.bound_below(root.kind, root.key)
     return [pod for pod in bound if pod.deletion is None and pod.node in state.node_records]
+
+
+def _is_given_up(state: State, root: Group, running: Sequence[Pod]) -> bool:
+    jobs = sorted({dict(pod.labels).get(_JOB_NAME, "") for pod in running})
+    return all(job_is_being_deleted(state.read_objects, f"{root.namespace}/{name}") for name in jobs)
 
 
 def _elsewhere(
