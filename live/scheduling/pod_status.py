@@ -60,8 +60,22 @@ def wanted_of(state: State, entity: Entity, pod: Pod, short: str = "") -> Wanted
 def _domains_of(state: State, pod: Pod) -> str:
     """The texts of Kubernetes do not name the label of a topology constraint."""
     groups = () if pod.group is None else state.root_of(pod.group).groups
-    labels = " and ".join(dict.fromkeys(each.topology_key for each in groups if each.topology_key))
-    return labels and f"The gang requires nodes with one value of the label {labels}."
+    keys = list(dict.fromkeys(each.topology_key for each in groups if each.topology_key))
+    said = [f"The gang requires nodes with one value of the label {' and '.join(keys)}."] if keys else []
+    said += [f"No node has the label {key}." for key in keys if _is_unknown(state, key)]
+    return " ".join(filter(None, (*said, ignored_topology(state, pod))))
+
+
+def ignored_topology(state: State, pod: Pod) -> str:
+    """A sentence if `pod` prefers one domain of a label that no node has. That does not keep it waiting."""
+    rack = pod.rack
+    if state.policy is None or rack is None or rack.is_required or not _is_unknown(state, rack.key):
+        return ""
+    return f"No node has the label {rack.key}, so the preferred topology has no effect."
+
+
+def _is_unknown(state: State, label: str) -> bool:
+    return not state.nodes.for_cycle().columns.domains(label)
 
 
 def _why_held(state: State, entity: Entity) -> str:

@@ -21,12 +21,13 @@ from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.live.scheduling.group_status import wanted_of_group
 from ganger.live.scheduling.kube_events import EventWriter
 from ganger.live.scheduling.new_reservations import NewReservations
-from ganger.live.scheduling.pod_status import wanted_of
+from ganger.live.scheduling.pod_status import ignored_topology, wanted_of
 from ganger.live.scheduling.short_gangs import ShortGangs
 from ganger.live.scheduling.status_patches import StatusPatches
 from ganger.worker.cluster import Cluster
 
 SHORT: Final = What("GangShort", "Warning", "Binding")
+IGNORED: Final = What("TopologyIgnored", "Warning", "Scheduling")
 SETTLE_US: Final = 2 * SECOND
 """How long a gang is held before its Pods say so. Mostly, the missing members are just being created."""
 REMIND_EVERY_US: Final = 30 * 60 * SECOND
@@ -127,6 +128,8 @@ class Teller:
         match payload:
             case ev.BindingCompleted(node=node):
                 self._events.add(pod, SCHEDULED, successfully_assigned(pod.key, node), now)
+                if note := ignored_topology(state, pod):
+                    self._events.add(pod, IGNORED, note, now)
             case ev.BindingFailed(message=message) if pod.node is None:
                 self._events.add(pod, FAILED, message, now)
             case ev.PodEvicted(released=True):
