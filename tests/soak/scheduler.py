@@ -1,4 +1,7 @@
-"""`ganger schedule` has two replicas on a real API server. The leader is killed or paused while it binds."""
+"""`ganger schedule` has two replicas on a real API server. The leader is killed or paused while it binds.
+
+They decide by the policy `gpu`.
+"""
 
 import subprocess
 import time
@@ -48,7 +51,11 @@ def run(harness: Harness) -> None:
         cluster.create(pod(_THEIRS, nodeName="n0"))
         with reading(store) as log, cluster.behind_a_gateway() as gateway, ExitStack() as stack:
             attack = _Attack(
-                harness, cluster, gateway, log, lambda: stack.enter_context(cluster.ganger(store))
+                harness,
+                cluster,
+                gateway,
+                log,
+                lambda: stack.enter_context(cluster.ganger(store, "--policy", "gpu")),
             )
             for number in harness.rounds():
                 attack.round(number)
