@@ -4,7 +4,6 @@ import msgspec
 import pytest
 
 from ganger.domain.log import events as ev
-from ganger.domain.log.events import ObjectObserved
 from ganger.domain.state.stored_manifests import FOLLOWERS, PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
 from ganger.testing.manifests import group, node, pod
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
@@ -52,7 +51,7 @@ def test_none_is_kept_while_its_job_only_waits_for_finalizers(metadata, taken):
     cluster = GpuCluster(*nodes(2)).submit(job("g", 8, 2, labels={"batch.kubernetes.io/job-name": "j"}))
     cluster.submit(job("other", 8, runs=600)).end("g-1")
     body = msgspec.Raw(msgspec.json.encode({"metadata": {"name": "j", **metadata}}))
-    cluster.append(ObjectObserved(key="default/j", kind="Job.batch", object=body, uid="u"))
+    cluster.append(ev.ObjectObserved(key="default/j", kind="Job.batch", object=body, uid="u"))
     assert cluster.run(0).node_of("other") == taken
 
 
