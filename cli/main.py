@@ -70,6 +70,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
     "Simulation": {
         "whatif": "Simulate a change, now or at a past moment, and print which jobs it affects.",
         "simulate": "Simulate a trace of jobs.",
+        "plan": "Run a load again, with other nodes or another policy.",
         "test": "Run scenario files.",
     },
     "About ganger": {

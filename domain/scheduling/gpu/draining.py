@@ -90,7 +90,8 @@ def soonest_for_shape(
         if pods[rows].sum() >= wanted.pods:
             oldest = int(started[first_for_all(rows, -started[rows])[-1]])
             young = rows[started[rows] >= oldest]
-            were_free = free[young] + [_just_taken(state, usage.names[row], wanted) for row in young.tolist()]
+            just_taken = [_just_taken(state, usage.names[row], wanted) for row in young.tolist()]
+            were_free = free[young] + np.array(just_taken)
             chosen = first_for_all(young, were_free)
             choices.append((-oldest, int(free[chosen].sum()), chosen.tolist()))
     best = min(choices)[2] if choices else []

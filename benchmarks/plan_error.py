@@ -1,0 +1,38 @@
+"""The error of `ganger plan`: a record of short Jobs under the real kube-scheduler, and its runs."""
+
+import json
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from benchmarks.harness import Row
+from real_cluster.cluster import real_cluster
+from real_cluster.short_jobs import record_short_jobs
+from support.api_servers.real_api_server import HOW_TO_INSTALL, has_programs
+from support.commands.serving import GANGER
+
+JOBS = 300
+
+
+def measure() -> list[Row]:
+    if not has_programs():
+        print(HOW_TO_INSTALL, file=sys.stderr)
+        return []
+    with tempfile.TemporaryDirectory() as name:
+        store = Path(name) / "ganger.db"
+        with real_cluster(Path(name), controllers="job") as cluster:
+            record_short_jobs(cluster, store, jobs=JOBS, every_s=0.4, most_s=6)
+        command = [str(GANGER), "--store", str(store), "plan", "-o", "json"]
+        plan = json.loads(subprocess.run(command, capture_output=True, check=True).stdout)
+    return [
+        Row(
+            "P85",
+            f"{JOBS} Jobs: {figure} wait, {run['policy']}",
+            f"recorded: {was:.1f} s",
+            run["waitSeconds"][figure],
+            " s",
+        )
+        for run in plan["runs"]
+        for figure, was in plan["recorded"]["waitSeconds"].items()
+    ]

@@ -1,0 +1,49 @@
+"""The waits under both policies, side by side. The variable TRACES names folders of traces to use instead."""
+
+import os
+import tempfile
+from pathlib import Path
+
+from msgspec.structs import asdict
+
+from benchmarks.harness import Row
+from ganger.cli.policies import config_of_policy
+from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
+from ganger.replay.planning.load import Load, load_of_trace
+from ganger.replay.planning.run import run_load
+from ganger.replay.simulating.traces import Trace, read_trace
+from reference.gpu_policy import made_up_trace
+
+_OF_THE_DEMO = Path(__file__).parent.parent / "examples" / "traces" / "acme-kalos-2023"
+
+
+def traces(folder: Path) -> list[Trace]:
+    """Those in TRACES, which must have whole GPUs, 8 to a node; else one that is made up in `folder`."""
+    named = [read_trace(Path(each)) for each in os.environ.get("TRACES", "").split()]
+    return named or [made_up_trace(folder / "made-up", jobs=5_000, nodes=100)]
+
+
+def measure() -> list[Row]:
+    demo = read_trace(_OF_THE_DEMO)
+    with tempfile.TemporaryDirectory() as name:
+        loads = {trace.name: load_of_trace(trace) for trace in traces(Path(name))}
+        loads["5 nodes"] = load_of_trace(made_up_trace(Path(name) / "small", jobs=1_000, nodes=5))
+    loads["the demo"] = load_of_trace(Trace(demo.name, demo.nodes[:160], demo.jobs)).sped_up(4)
+    return [row for name, load in loads.items() for row in _compared(name, load)]
+
+
+def _compared(name: str, load: Load) -> list[Row]:
+    ours, theirs = (
+        asdict(run_load(load, load.nodes, config_of_policy(policy), policy=policy, count=0).wait_seconds)
+        for policy in (GPU, KUBE_SCHEDULER)
+    )
+    return [
+        Row(
+            "P84",
+            f"{name}: {figure} wait, {GPU}",
+            f"{KUBE_SCHEDULER}: {theirs[figure] / 3600:.2f} h",
+            seconds / 3600,
+            " h",
+        )
+        for figure, seconds in ours.items()
+    ]

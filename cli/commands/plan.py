@@ -1,0 +1,176 @@
+"""`ganger plan`."""
+
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from ganger.cli import options
+from ganger.cli.console import print_json, progress
+from ganger.cli.errors import CannotDo
+from ganger.cli.moments import AgeOrMoment, moment_of
+from ganger.cli.policies import config_in_file, config_of_policy
+from ganger.cli.settings import Settings, pass_settings
+from ganger.domain.kube.durations import nanoseconds_in
+from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, POLICIES
+
+if TYPE_CHECKING:
+    from ganger.domain.log.events import SchedulerConfigured
+    from ganger.replay.planning.goal import Goal
+    from ganger.replay.planning.load import Load
+
+
+class _GoalText(click.ParamType):
+    name = "FIGURE=TIME"
+
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> "Goal":
+        from ganger.replay.planning.goal import FIGURES, Goal
+
+        figure, _, length = value.partition("=")
+        nanos = nanoseconds_in(length)
+        if figure not in FIGURES or nanos is None or nanos < 0:
+            self.fail(f"{value!r} must be mean, p95 or max with a duration, such as p95=1h", param, ctx)
+        return Goal(figure, nanos / 1e9)
+
+
+@click.command()
+@click.argument("trace", type=click.Path(path_type=Path), required=False)
+@click.option(
+    "--policy",
+    "named",
+    multiple=True,
+    metavar="NAME|FILE",
+    help="Run under gpu, kube-scheduler or a configuration; can be repeated. Default: both policies.",
+)
+@click.option(
+    "--nodes",
+    type=options.WholeNumber(0, 100_000),
+    multiple=True,
+    metavar="N",
+    help="Run with so many nodes; can be repeated.",
+)
+@click.option("--like", metavar="NODE", help="Vary the nodes that are like this one; all others stay.")
+@click.option(
+    "--goal", type=_GoalText(), help="Search the nodes that keep a wait within a time: p95=1h, mean or max."
+)
+@click.option(
+    "--since", type=AgeOrMoment(), help="Take the store's jobs from this position, time or age (30d)."
+)
+@click.option("--until", type=AgeOrMoment(), help="Take the store's jobs up to this position, time or age.")
+@click.option(
+    "--speedup", type=options.WholeNumber(1), default=1, metavar="N", help="Let jobs arrive N times as fast."
+)
+@click.option(
+    "--workers",
+    type=options.WholeNumber(1, 1024),
+    metavar="N",
+    help="Make N runs at once; default: one for each core.",
+)
+@click.option("--dask", metavar="ADDRESS", help="Make the runs on the Dask cluster of this scheduler.")
+@click.option(
+    "--chart",
+    type=click.Path(path_type=Path, dir_okay=False, writable=True),
+    metavar="FILE.svg",
+    help="Draw the waits against the nodes.",
+)
+@options.output_option("json")
+@pass_settings
+def command(
+    settings: Settings,
+    *,
+    trace: Path | None,
+    named: tuple[str, ...],
+    nodes: tuple[int, ...],
+    like: str | None,
+    goal: "Goal | None",
+    since: str | None,
+    until: str | None,
+    speedup: int,
+    workers: int | None,
+    dask: str | None,
+    chart: Path | None,
+    output: str | None,
+) -> None:
+    """Run a load again, with other nodes or another policy.
+
+    The load is that of the store, or of TRACE, a folder with nodes.csv and jobs.csv. Nothing is written to
+    the store. Ctrl-C prints the runs that have ended.
+    """
+    from ganger.cli.text.plan import plan_lines
+    from ganger.replay.planning.executors import dask_cluster, processes
+    from ganger.replay.planning.load import without_misfits
+    from ganger.replay.planning.node_pool import pool_like
+    from ganger.replay.planning.plan import Planner
+
+    _refuse_together({"TRACE": trace}, {"--since": since, "--until": until})
+    _refuse_together({"--dask": dask}, {"--workers": workers})
+    if chart is not None and not chart.parent.is_dir():
+        raise CannotDo(f"--chart {chart}: the folder {chart.parent} does not exist")
+    asked = {name: _config_of(name) for name in named or (KUBE_SCHEDULER, GPU)}
+    load, own = _load(settings, trace, since, until)
+    load = without_misfits(load).sped_up(speedup)
+    pool = pool_like(load, like) if nodes or goal or like else tuple(range(len(load.nodes)))
+    # The run with the nodes and the policy of the store shows the error of the model.
+    same = None if own is None else next((name for name in asked if asked[name] == own), _name_of(own))
+    policies = asked if own is None or same is None else {same: own, **asked}
+    is_complete = False
+    with processes(workers) if dask is None else dask_cluster(dask) as executor, progress("planning") as bar:
+        planner = Planner(load, pool, policies, executor, bar)
+        with suppress(KeyboardInterrupt):
+            wanted = [(name, count) for name in asked for count in nodes or (len(pool),)]
+            planner.run([*wanted, *([] if same is None else [(same, len(pool))])])
+            if goal is not None:
+                planner.search(goal, list(asked))
+            is_complete = True
+    plan = planner.plan(complete=is_complete)
+    if output == "json":
+        print_json(plan)
+    else:
+        as_it_was = None if same is None or speedup > 1 else (same, len(pool))
+        print("\n".join(plan_lines(plan, goal, as_it_was, nodes or (len(pool),))))
+    if chart is not None and plan.runs:
+        from ganger.api.pages.plan_chart import plan_chart
+
+        chart.write_text(plan_chart(plan, goal), encoding="utf-8")
+    if not is_complete:
+        raise KeyboardInterrupt
+    if any(each.nodes is None for each in plan.enough):
+        click.get_current_context().exit(1)
+
+
+def _refuse_together(one: dict[str, object], others: dict[str, object]) -> None:
+    for name, value in one.items():
+        for other in (other for other, given in others.items() if value is not None and given is not None):
+            raise click.UsageError(f"{other} does not go with {name}", click.get_current_context())
+
+
+def _config_of(name: str) -> "SchedulerConfigured":
+    if name not in POLICIES and not Path(name).exists():
+        raise CannotDo(f"--policy {name!r} must be {GPU}, {KUBE_SCHEDULER} or a file that exists")
+    return config_of_policy(name) if name in POLICIES else config_in_file(name)
+
+
+def _name_of(config: "SchedulerConfigured") -> str:
+    return config.policy if config == config_of_policy(config.policy) else f"{config.policy}, as configured"
+
+
+def _load(
+    settings: Settings, trace: Path | None, since: str | None, until: str | None
+) -> "tuple[Load, SchedulerConfigured | None]":
+    """The load; for that of a store also the configuration by which it was scheduled."""
+    from ganger.cli.open_cluster import open_for_reading
+    from ganger.replay.planning.load import load_of_trace
+    from ganger.replay.planning.recorded_load import config_of_store, load_of_store
+    from ganger.replay.simulating.traces import read_trace
+
+    if trace is not None:
+        return load_of_trace(read_trace(trace)), None
+    with open_for_reading(settings) as cluster:
+        first, last = (
+            moment_of(cluster, since, "--since", may_precede=True),
+            moment_of(cluster, until, "--until"),
+        )
+        if first is not None and last is not None and last < first:
+            raise CannotDo("--until must be after --since")
+        return load_of_store(cluster, first, last), config_of_store(cluster.state)

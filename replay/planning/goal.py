@@ -1,0 +1,46 @@
+"""The search for the number of nodes that meets a goal.
+
+Waits are not monotonic: one more node can make them longer. So the search promises only that N is enough and
+N - 1 is not. Which runs it asks for depends on their results alone, not on how many are made at once.
+"""
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from ganger.replay.planning.run import Run
+
+FIGURES: Final = ("mean", "p95", "max")
+
+_MORE: Final = (110, 135, 200)
+_FEWER: Final = (95, 88, 75)
+"""Steps from the last number, in percent. Crowded runs are slow, so those down are small."""
+
+
+class Goal(NamedTuple):
+    """Every job starts, and the `figure` of the waits is at most `seconds`."""
+
+    figure: str
+    seconds: float
+
+    def is_met_by(self, run: Run) -> bool:
+        return not run.never_started and bool(getattr(run.wait_seconds, self.figure) <= self.seconds)
+
+
+def enough(met: Mapping[int, bool]) -> int | None:
+    """The fewest nodes that have `met` the goal."""
+    return min((nodes for nodes, is_met in met.items() if is_met), default=None)
+
+
+def next_to_try(met: Mapping[int, bool], most: int) -> list[int]:
+    """Numbers of nodes up to `most`, after those in `met`; none once the answer is known."""
+    fewest = enough(met)
+    if fewest is None:
+        largest = max(met)
+        wanted = {min(largest * percent // 100 + 1, most) for percent in _MORE} if largest < most else set()
+    elif (too_few := max((nodes for nodes in met if nodes < fewest), default=None)) is None:
+        wanted = {fewest * percent // 100 for percent in _FEWER}
+    elif fewest - too_few > 1:
+        wanted = {too_few + (fewest - too_few) * quarter // 4 for quarter in (1, 2, 3)}
+    else:
+        wanted = {fewest + 1}
+    return sorted(wanted - met.keys())

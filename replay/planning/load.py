@@ -1,0 +1,179 @@
+"""A load: nodes, and the jobs that came to them. It is small, since every run gets a copy."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from ganger.domain.errors import GangerError
+from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.readable_amounts import gpus_in
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.envelope import canonical
+from ganger.domain.nodes.eligibility import could_have
+from ganger.domain.state.stored_manifests import read_node, read_template
+from ganger.replay.simulating.traces import NAMESPACE, Trace
+from ganger.worker.clocks import START
+
+
+class CannotPlan(GangerError):
+    """The load or the question is not one that can be answered; the message says why."""
+
+
+class Template(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """What Pods or groups have in common: all but their names. `spec` is JSON."""
+
+    spec: bytes
+    namespace: str = NAMESPACE
+    labels: tuple[tuple[str, str], ...] = ()
+    annotations: tuple[tuple[str, str], ...] = ()
+
+
+class Pods(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """`count` Pods of a job, by the number of their template. Without `run_us` they never end.
+
+    `group` is the number of their PodGroup in the job. With a `node`, they have run there since `started_us`.
+    A run time that `is_measured` counts from the binding, a simulated one from the whole second before.
+    """
+
+    template: int
+    count: int = 1
+    run_us: int | None = None
+    group: int | None = None
+    node: str | None = None
+    started_us: int | None = None
+    is_measured: bool = False
+
+
+class Group(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A group of a job, by the number of its template; `parent` is the number of the one above."""
+
+    template: int
+    kind: str = POD_GROUP.name
+    parent: int | None = None
+
+
+class Job(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A gang or a lone Pod. Parents come before their children in `groups`.
+
+    `waited_us` is how long it had to wait in a store; None if it never started, or is of a trace.
+    """
+
+    name: str
+    submitted_us: int
+    pods: tuple[Pods, ...]
+    groups: tuple[Group, ...] = ()
+    waited_us: int | None = None
+
+    @property
+    def is_in_place(self) -> bool:
+        """Whether it ran already. It takes room, and its wait does not count."""
+        return any(each.node is not None for each in self.pods)
+
+
+class Node(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The manifest of a node in JSON, and the templates of its static Pods and those of DaemonSets."""
+
+    name: str
+    manifest: bytes
+    daemons: tuple[int, ...] = ()
+
+
+class Load(msgspec.Struct, frozen=True, kw_only=True):
+    """`jobs` are in the order of their submission. Those before `begin_us` are there when a run begins.
+
+    `left_out` counts other jobs by the reason. `limits` are sentences on what a run cannot know of this load.
+    """
+
+    begin_us: int
+    nodes: tuple[Node, ...]
+    templates: tuple[Template, ...]
+    jobs: tuple[Job, ...]
+    is_recorded: bool = False
+    left_out: dict[str, int] = {}
+    limits: tuple[str, ...] = ()
+
+    def shapes(self) -> dict[int, PodShape]:
+        """That of each template of a Pod, by its number."""
+        numbers = sorted({each.template for job in self.jobs for each in job.pods})
+        by_spec = {
+            spec: read_template(spec).shape for spec in {self.templates[each].spec for each in numbers}
+        }
+        return {each: by_spec[self.templates[each].spec] for each in numbers}
+
+    def gpus(self) -> Iterator[int]:
+        """What each job requests."""
+        of_pod = {number: gpus_in(shape.requests) for number, shape in self.shapes().items()}
+        return (sum(of_pod[each.template] * each.count for each in job.pods) for job in self.jobs)
+
+    def sped_up(self, factor: int) -> "Load":
+        """Jobs arrive `factor` times as fast, and run as long as before."""
+        begin = self.begin_us
+        jobs = (
+            replace(job, submitted_us=min(job.submitted_us, begin + (job.submitted_us - begin) // factor))
+            for job in self.jobs
+        )
+        return self if factor == 1 else replace(self, jobs=tuple(jobs))
+
+
+class Templates(dict[Template, int]):
+    """Numbers equal templates alike."""
+
+    def __missing__(self, template: Template) -> int:
+        self[template] = len(self)
+        return self[template]
+
+    def of(
+        self, manifest: Mapping[str, Any], *, without: tuple[str, ...] = (), notes: tuple[str, ...] = ()
+    ) -> int:
+        """That of `manifest`, `without` some fields of its spec, and with the annotations in `notes`."""
+        metadata, spec = manifest["metadata"], manifest.get("spec", {})
+        annotations = metadata.get("annotations") or {}
+        return self[
+            Template(
+                canonical({field: value for field, value in spec.items() if field not in without}),
+                metadata["namespace"],
+                tuple(sorted((metadata.get("labels") or {}).items())),
+                tuple((name, annotations[name]) for name in notes if name in annotations),
+            )
+        ]
+
+
+def load_of_trace(trace: Trace) -> Load:
+    """The jobs that `ganger simulate` would submit."""
+    templates, jobs = Templates(), []
+    known: dict[tuple[object, ...], tuple[int, tuple[Group, ...]]] = {}
+    for job in trace.jobs:
+        if job.duration_s is None:
+            continue
+        like = (job.is_gang and job.min_count, job.queue, job.gpu_models, *job.requests.items())
+        if like not in known:
+            *group, pod = job.manifests()[: 1 + job.is_gang]
+            groups = tuple(Group(templates.of(each)) for each in group)
+            known[like] = templates.of(pod, without=("schedulingGroup",)), groups
+        template, groups = known[like]
+        pods = Pods(template, job.pods, job.duration_s * SECOND, 0 if groups else None)
+        jobs.append(Job(job.name, START + job.submit_s * SECOND, (pods,), groups))
+    nodes = tuple(Node(each["metadata"]["name"], canonical(each)) for each in trace.nodes)
+    left_out = Counter({"never started in the trace": len(trace.jobs) - len(jobs)})
+    return Load(begin_us=START, nodes=nodes, templates=tuple(templates), jobs=tuple(jobs), left_out=+left_out)
+
+
+def without_misfits(load: Load) -> Load:
+    """`load` without the jobs that have a Pod which fits no node. Raises CannotPlan if no job is left."""
+    nodes = [read_node(msgspec.Raw(each.manifest)) for each in load.nodes]
+    shapes = load.shapes()
+    fitting = {shape for shape in set(shapes.values()) if any(could_have(node, shape) for node in nodes)}
+    jobs: dict[bool, list[Job]] = {True: [], False: []}
+    for job in load.jobs:
+        jobs[job.is_in_place or all(shapes[each.template] in fitting for each in job.pods)].append(job)
+    left_out = dict(load.left_out)
+    if misfits := jobs[False]:
+        left_out[f"fit no node, such as {misfits[0].name}"] = len(misfits)
+    if all(job.is_in_place for job in jobs[True]):
+        reasons = "".join(f"; {count} {reason}" for reason, count in left_out.items())
+        raise CannotPlan(f"no job to plan with was submitted in this time{reasons}")
+    return replace(load, jobs=tuple(jobs[True]), left_out=left_out)

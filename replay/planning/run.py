@@ -1,0 +1,245 @@
+"""One run of a load: the worker and the engine of `ganger simulate`, without a store.
+
+A job leaves the State when its last Pod has ended, so memory follows the jobs that run and wait. A victim of
+preemption is made again, as its controller would, and runs from the start.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+import msgspec
+
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.readable_amounts import gpus_in
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.log import events as ev
+from ganger.domain.state.objects import POD_GROUP
+from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import RUN_SECONDS
+from ganger.replay.planning.load import Job, Load, Node, Pods, Template
+from ganger.replay.planning.unlogged import UnloggedCluster
+from ganger.replay.planning.waits import WaitSeconds, wait_seconds
+from ganger.replay.simulating.simulate import await_arrival
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.loop import Worker
+
+_encode: Final = msgspec.json.Encoder().encode
+
+
+class Run(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """What came of `jobs` under `policy` with so many `nodes`.
+
+    `gpu_use` is the used part of the GPU time from the first submission to the last; None without any.
+    """
+
+    policy: str
+    nodes: int
+    jobs: int
+    never_started: int
+    gpu_use: float | None
+    wait_seconds: WaitSeconds
+    attempts: int
+
+
+@dataclass(slots=True)
+class _Active:
+    """A job in the State. `pods` are the keys of all its Pods, of which `left` have not ended."""
+
+    job: Job
+    number: int
+    gpus: int
+    namespace: str
+    pods: list[str]
+    is_waiting: bool
+    left: int = 0
+
+
+def run_load(
+    load: Load, nodes: Sequence[Node], config: ev.SchedulerConfigured, *, policy: str, count: int
+) -> Run:
+    """`policy` and `count` only name the run."""
+    running = _Running(load, nodes, config)
+    for number, (job, gpus) in enumerate(zip(load.jobs, load.gpus(), strict=True)):
+        await_arrival(running.advance, running.cluster, job.submitted_us)
+        running.submit(job, number, gpus)
+    gpu_use = running.gpu_use()
+    running.advance(None)
+    jobs = sum(not job.is_in_place for job in load.jobs)
+    return Run(
+        policy=policy,
+        nodes=count,
+        jobs=jobs,
+        never_started=jobs - len(running.waits),
+        gpu_use=gpu_use,
+        wait_seconds=wait_seconds(running.waits),
+        attempts=running.attempts,
+    )
+
+
+class _Running:
+    def __init__(self, load: Load, nodes: Sequence[Node], config: ev.SchedulerConfigured) -> None:
+        self.waits: list[tuple[int, int]] = []
+        self.attempts = 0
+        self._templates = load.templates
+        self._clock = VirtualClock(load.begin_us)
+        self.cluster = cluster = UnloggedCluster(self._clock)
+        self._worker = Worker(cluster, pod_gc=False)
+        self._pods: dict[str, tuple[_Active, Pods]] = {}
+        self._on_nodes: dict[str, int] = {}
+        """The GPUs of each Pod that has a node and has not ended."""
+        self._next: list[ev.Payload] = []
+        """What follows from the last events: ended jobs go, and victims come back."""
+        self._waiting = self._used = self._gpu_us = 0
+        self._first_us: int | None = None
+        self._counted_us = load.begin_us
+        cluster.append([config.for_scheduler(DEFAULT_SCHEDULER)])
+        cluster.append([ev.NodeAdded(key=node.name, object=msgspec.Raw(node.manifest)) for node in nodes])
+        daemons = [(node.name, each) for node in nodes for each in node.daemons]
+        for number, (node, template) in enumerate(daemons):
+            cluster.append([self._pod(f"daemon-{number}", Pods(template, node=node), None)])
+        cluster.listen(self._observe)
+
+    def advance(self, until: int | None) -> None:
+        """Do all that is due up to `until`; with None, until no job waits or nothing more would happen."""
+        worker, clock = self._worker, self._clock
+        while True:
+            while worker.step():
+                if self._next:
+                    payloads, self._next = self._next, []
+                    self.cluster.append(payloads)
+            due = worker.next_due()
+            if until is not None and (due is None or due > until):
+                clock.advance_to(until)
+                return
+            if due is None or (until is None and not self._waiting):
+                return
+            clock.advance_to(due)
+
+    def submit(self, job: Job, number: int, gpus: int) -> None:
+        namespace = self._templates[job.pods[0].template].namespace
+        active = _Active(job, number, gpus, namespace, [], is_waiting=not job.is_in_place)
+        if active.is_waiting:
+            self._waiting += 1
+            if self._first_us is None:
+                self._first_us = self._counted_us = self._clock.now()
+        payloads: list[ev.Payload] = []
+        for index, group in enumerate(job.groups):
+            manifest = _manifest(f"{number}-{index}", template := self._templates[group.template], {})
+            if group.parent is not None:
+                parent = {"parentCompositePodGroupName": f"{number}-{group.parent}"}
+                manifest["spec"] = {**msgspec.json.decode(template.spec), **parent}
+            fields: dict[str, Any] = {
+                "key": f"{namespace}/{number}-{index}",
+                "object": msgspec.Raw(_encode(manifest)),
+            }
+            payloads.append(ev.PAYLOADS[f"{group.kind}Added"](**fields))
+        payloads += (self._member(active, pods) for pods in job.pods for _ in range(pods.count))
+        self.cluster.append(payloads)
+
+    def gpu_use(self) -> float | None:
+        """From the first submission until now."""
+        totals = self.cluster.state.nodes.totals()
+        offered = gpus_in((name, has) for name, (has, _) in totals.items())
+        self._count_use()
+        all_us = offered * (self._clock.now() - (self._first_us or 0))
+        return round(self._gpu_us / all_us, 3) if all_us else None
+
+    def _member(self, active: _Active, pods: Pods) -> ev.PodAdded:
+        group = None if pods.group is None else f"{active.namespace}/{active.number}-{pods.group}"
+        added = self._pod(f"{active.number}-{len(active.pods)}", pods, group)
+        self._pods[added.key] = active, pods
+        active.pods.append(added.key)
+        active.left += 1
+        return added
+
+    def _pod(self, name: str, pods: Pods, group: str | None) -> ev.PodAdded:
+        """One whose node this run lacks is pending, with the time that it has left."""
+        template, run_us = self._templates[pods.template], pods.run_us
+        node = pods.node if pods.node in self.cluster.state.node_records else None
+        if node is None and pods.started_us is not None and run_us is not None:
+            run_us = max(run_us - (self._clock.now() - pods.started_us), 0)
+        manifest = _manifest(name, template, {} if run_us is None else {RUN_SECONDS: str(run_us // SECOND)})
+        if node is not None:
+            manifest["status"] = {
+                "phase": "Running",
+                "startTime": rfc3339(pods.started_us or self._clock.now()),
+            }
+        return ev.PodAdded(
+            key=f"{template.namespace}/{name}", group=group, node=node, object=msgspec.Raw(_encode(manifest))
+        )
+
+    def _observe(self, state: State, events: Sequence[ev.Event]) -> None:
+        for event in events:
+            match event.payload:
+                case ev.PodUpdated(key=key) if key in self._on_nodes and state.pods[key].terminal:
+                    self._ended(state, key)
+                case ev.PodBound(pod=key):
+                    self._take(state, key)
+                    self._note_start(state, key)
+                case ev.GroupAttempted():
+                    self.attempts += 1
+                case ev.PodAdded(key=key, node=str()):
+                    self._take(state, key)
+                case ev.PodEvicted(pod=key):  # the kubelet reads it when the grace period is over
+                    self.cluster.manifests[state.pods[key].manifest] = self._victim(state, key)
+                case ev.PodDeleted(key=key) if key in self._on_nodes:
+                    active, pods = self._pods[key]
+                    self._next.append(
+                        self._member(active, msgspec.structs.replace(pods, node=None, started_us=None))
+                    )
+                    self._ended(state, key)
+                case _:
+                    pass
+
+    def _victim(self, state: State, key: str) -> msgspec.Raw:
+        pod = state.pods[key]
+        metadata = {"name": pod.name, "namespace": pod.namespace, "uid": pod.uid}
+        return msgspec.Raw(_encode({"metadata": metadata, "spec": {"nodeName": pod.node}}))
+
+    def _take(self, state: State, key: str) -> None:
+        self._count_use()
+        self._on_nodes[key] = gpus = gpus_in(state.pods[key].spec.shape.requests)
+        self._used += gpus
+
+    def _note_start(self, state: State, key: str) -> None:
+        active, pods = self._pods[key]
+        if pods.is_measured and pods.run_us is not None and pods.node is None:
+            # The annotation and the time of the start have whole seconds, which would shorten a short job.
+            state.pod_to_change(key).run_us = pods.run_us + self._clock.now() % SECOND
+        if active.is_waiting:
+            active.is_waiting = False
+            self._waiting -= 1
+            self.waits.append((self._clock.now() - active.job.submitted_us, active.gpus))
+
+    def _ended(self, state: State, key: str) -> None:
+        self._count_use()
+        self._used -= self._on_nodes.pop(key)
+        active, _ = self._pods.pop(key)
+        active.left -= 1
+        if active.left:
+            return
+        for pod in filter(None, map(state.pods.get, active.pods)):
+            self._next.append(ev.PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node))
+        for index, group in reversed(list(enumerate(active.job.groups))):
+            gone = ev.PodGroupDeleted if group.kind == POD_GROUP else ev.CompositePodGroupDeleted
+            self._next.append(
+                gone(key=f"{active.namespace}/{active.number}-{index}", uid=f"{active.number}-{index}")
+            )
+
+    def _count_use(self) -> None:
+        now = self._clock.now()
+        if self._first_us is not None:
+            self._gpu_us += self._used * (now - self._counted_us)
+        self._counted_us = now
+
+
+def _manifest(name: str, template: Template, annotations: dict[str, str]) -> dict[str, Any]:
+    metadata = {
+        "name": name,
+        "namespace": template.namespace,
+        "uid": name,
+        "labels": dict(template.labels),
+        "annotations": {**dict(template.annotations), **annotations},
+    }
+    return {"metadata": metadata, "spec": msgspec.Raw(template.spec)}

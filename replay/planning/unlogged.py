@@ -1,0 +1,48 @@
+"""A cluster without a log, for the worker: events are folded, passed to the listeners, and forgotten."""
+
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+import msgspec
+
+from ganger.domain.log.events import Event, Payload
+from ganger.domain.scheduling.cycle import Decision
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.state import State
+from ganger.worker.clocks import Clock
+from ganger.worker.cluster import Cluster, random_uid
+from ganger.worker.fair_lock import FairLock
+
+
+class UnloggedCluster(Cluster):
+    """It has what a Worker uses of a Cluster, and no more. `manifests` has those that its owner keeps."""
+
+    def __init__(self, clock: Clock) -> None:
+        self.clock, self.lock, self.jumps = clock, FairLock(), 0
+        self.manifests: dict[int, msgspec.Raw] = {}
+        self._state, self._listeners, self._new_uid = State(), [], random_uid
+
+    @property
+    def is_observed(self) -> bool:
+        return False
+
+    def refresh(self) -> list[Event]:
+        return []
+
+    def manifest_at(self, position: int) -> dict[str, Any]:
+        manifest: dict[str, Any] = msgspec.json.decode(self.manifests[position])
+        return manifest
+
+    def append(self, payloads: Sequence[Payload], **_: object) -> list[Event]:
+        at, state = self.clock.now(), self.state
+        events = [Event(position, at, each) for position, each in enumerate(payloads, state.position + 1)]
+        fold(state, events)
+        for listener in self._listeners:
+            listener(state, events)
+        return events
+
+    def commit(self, decision: Decision, **_: object) -> list[Event]:
+        return self.append(decision.payloads)
+
+    def commit_run(self, decisions: Iterable[Decision], **_: object) -> list[Event]:
+        return [event for decision in decisions for event in self.append(decision.payloads)]

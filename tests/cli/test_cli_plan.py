@@ -1,0 +1,163 @@
+"""`ganger plan`."""
+
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+from contextlib import ExitStack
+from xml.etree import ElementTree
+
+import pytest
+
+from ganger.replay.planning import plan as planning
+from real_cluster.cluster import real_cluster
+from real_cluster.short_jobs import NODES, record_short_jobs
+from reference.gpu_policy import made_up_trace
+from support.api_servers.real_api_server import HOW_TO_INSTALL, TIMEOUT_S, has_programs, wait_until
+from support.commands.forking import Forked
+from support.commands.serving import GANGER
+
+pytestmark = pytest.mark.processes
+
+
+@pytest.fixture
+def trace(folder):
+    made_up_trace(folder / "trace", jobs=60, nodes=4)
+    return "trace"
+
+
+def test_a_store_is_shown_beside_its_runs_and_is_not_changed(ganger, folder, trace):
+    ganger("simulate", trace, "--policy", "gpu")
+    before = (folder / "ganger.db").read_bytes()
+    lines = ganger.out("plan", "--nodes", "6").splitlines()
+    assert [line.split()[0] for line in lines[:5]] == ["POLICY", "as", "gpu", "gpu", "kube-scheduler"]
+    assert lines[1].split()[3:8] == lines[2].split()[1:6]
+    assert "With the same nodes and policy, a run has exactly the waits of the store." in lines
+    assert (folder / "ganger.db").read_bytes() == before
+
+
+def test_a_goal_is_searched_and_drawn_and_workers_make_no_difference(ganger, folder, trace):
+    words = ("plan", trace, "--policy", "gpu", "--goal", "p95=10m")
+    plan = json.loads(ganger.out(*words, "--workers", "1", "-o", "json"))
+    assert json.loads(ganger.out(*words, "--workers", "3", "-o", "json")) == plan
+    ((policy, nodes),) = (each.values() for each in plan["enough"])
+    p95 = {run["nodes"]: run["waitSeconds"]["p95"] for run in plan["runs"]}
+    assert (plan["recorded"], policy) == (None, "gpu")
+    assert p95[nodes] <= 600 < p95[nodes - 1]
+    assert f"{nodes} nodes are enough and {nodes - 1} are not" in ganger.out(*words, "--chart", "waits.svg")
+    points = ElementTree.parse(folder / "waits.svg").findall(".//{*}circle")
+    assert len(points) == 4 * len(p95)
+
+
+def test_a_policy_can_be_a_file(ganger, folder, trace):
+    config = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
+    (folder / "oldest.json").write_text(
+        json.dumps({**config, "ganger": {"policy": "gpu", "order": "oldest"}})
+    )
+    plan = json.loads(
+        ganger.out(
+            "plan", trace, "--speedup", "4", "--policy", "gpu", "--policy", "oldest.json", "-o", "json"
+        )
+    )
+    assert [run["policy"] for run in plan["runs"]] == ["gpu", "oldest.json"]
+    assert plan["runs"][0]["waitSeconds"]["mean"] < plan["runs"][1]["waitSeconds"]["mean"]
+
+
+def test_a_goal_that_no_number_of_nodes_meets(ganger, folder):
+    (folder / "nodes.csv").write_text("name,cpu_milli,memory_mib,gpu\ngpus,1000,1024,8\nplain,1000,1024,0\n")
+    jobs = "job,submit_s,duration_s,pods,min_count,cpu_milli,memory_mib,gpu\na,0,99,1,1,,,8\nb,0,99,1,1,,,8\n"
+    (folder / "jobs.csv").write_text(jobs)
+    result = ganger("plan", ".", "--policy", "gpu", "--like", "plain", "--goal", "max=1s")
+    assert result.code == 1
+    assert "For a max wait within 1s: under gpu, no number of nodes is enough." in result.out
+
+
+@pytest.mark.parametrize(
+    ("words", "error"),
+    [
+        (("trace", "--goal", "p50=1h"), "'p50=1h' must be mean, p95 or max with a duration"),
+        (("trace", "--policy", "fifo"), "--policy 'fifo' must be gpu, kube-scheduler or a file that exists"),
+        (("trace", "--since", "1d"), "--since does not go with TRACE"),
+        (("trace", "--like", "nobody"), "there is no node 'nobody'"),
+        (("trace", "--chart", "none/a.svg"), "the folder none does not exist"),
+        (("--since", "-1s"), "no job to plan with was submitted in this time"),
+        (("--since", "20", "--until", "10"), "--until must be after --since"),
+    ],
+)
+def test_bad_input(ganger, trace, words, error):
+    if "trace" not in words:
+        ganger("simulate", trace)
+    assert error in ganger.error("plan", *words)
+
+
+def test_ctrl_c_prints_the_runs_that_have_ended(ganger, trace, monkeypatch):
+    def then_interrupt(futures):
+        yield futures[0]
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(planning, "as_completed", then_interrupt)
+    result = ganger("plan", trace, "--nodes", "5", "--nodes", "6")
+    assert result.code == 130
+    assert [line.split()[1] for line in result.out.splitlines()[1:2]] == ["5"]
+    assert "The plan was interrupted" in result.out
+
+
+def free_port():
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        return taken.getsockname()[1]
+
+
+def test_a_dask_address_that_does_not_answer(ganger, trace, monkeypatch):
+    monkeypatch.setattr("ganger.replay.planning.executors._CONNECT_S", 0.2)
+    address = f"127.0.0.1:{free_port()}"
+    assert f"the Dask scheduler at {address} does not answer" in ganger.error(
+        "plan", trace, "--dask", address
+    )
+
+
+def test_dask_gives_the_same_answer_although_a_worker_is_killed(ganger, folder, monkeypatch):
+    from distributed import Client
+
+    made_up_trace(folder / "trace", jobs=300, nodes=8)
+    words = ["plan", "trace", "--policy", "gpu", "-o", "json", *(f"--nodes={n}" for n in range(8, 14))]
+    address = f"tcp://127.0.0.1:{free_port()}"
+    on_loopback = ("--no-dashboard", "--dashboard-address", "127.0.0.1:0")
+    with ExitStack() as stack:
+
+        def start(module, *more):
+            command = [sys.executable, "-m", f"distributed.cli.{module}", *on_loopback, *more]
+            process = stack.enter_context(subprocess.Popen(command, stderr=subprocess.DEVNULL))
+            stack.callback(process.kill)
+
+        start("dask_scheduler", "--host", address)
+        for _ in range(2):
+            start("dask_worker", address, "--host", "127.0.0.1", "--nthreads", "1", "--no-nanny")
+        client = stack.enter_context(Client(address, timeout=TIMEOUT_S, set_as_default=False))
+        client.wait_for_workers(2, timeout=TIMEOUT_S)
+        pids = client.run(os.getpid)
+        with monkeypatch.context() as patch:
+            patch.setattr("ganger.replay.planning.executors.SCHEDULER", "ganger 9")
+            assert "but this is ganger 9" in ganger.error(*words, "--dask", address)
+        planner = stack.enter_context(Forked([GANGER, *words, "--dask", address], stdout=subprocess.PIPE))
+        doomed = min(pids)
+        wait_until(lambda: client.processing()[doomed], "the worker has a run")
+        os.kill(pids[doomed], signal.SIGKILL)
+        answer, _ = planner.communicate(timeout=TIMEOUT_S)
+    assert (planner.returncode, json.loads(answer)) == (0, json.loads(ganger.out(*words)))
+
+
+@pytest.mark.skipif(not has_programs(), reason=HOW_TO_INSTALL)
+def test_a_record_of_a_real_kube_apiserver_is_planned_under_both_policies(ganger, folder):
+    with real_cluster(folder, controllers="job") as cluster:
+        record_short_jobs(cluster, folder / "ganger.db", jobs=20, every_s=0.02, most_s=2)
+    plan = json.loads(ganger.out("plan", "-o", "json"))
+    assert [(run["policy"], run["nodes"]) for run in plan["runs"]] == [
+        ("kube-scheduler", NODES),
+        ("gpu", NODES),
+    ]
+    assert {run["jobs"] for run in plan["runs"]} == {plan["recorded"]["jobs"]}
+    assert plan["recorded"]["jobs"] >= 20
+    assert plan["recorded"]["waitSeconds"]["max"] > 0.5
+    assert all(run["waitSeconds"]["max"] > 0 and not run["neverStarted"] for run in plan["runs"])

@@ -1,0 +1,179 @@
+"""A load is run again: as `simulate` and the model of the policy run it, and as a store has seen it."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from ganger.cli.policies import config_of_policy
+from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.times import SECOND
+from ganger.domain.state.stored_manifests import RUN_SECONDS
+from ganger.queries.times.moments import Moment
+from ganger.replay.planning.goal import Goal, enough, next_to_try
+from ganger.replay.planning.load import CannotPlan, load_of_trace, without_misfits
+from ganger.replay.planning.node_pool import nodes_of, pool_like
+from ganger.replay.planning.plan import Planner
+from ganger.replay.planning.recorded_load import load_of_store
+from ganger.replay.planning.run import run_load
+from ganger.replay.planning.waits import wait_seconds
+from ganger.replay.simulating.simulate import simulate
+from ganger.testing.manifests import node, pod, priority_class
+from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.cluster import Cluster
+from ganger.worker.loop import Worker
+from reference.gpu_policy import made_up_trace, waits_of
+from support.objects.gpu_cluster import HIGH, job, nodes
+from support.suite.rounds import rounds
+
+POLICIES = {name: config_of_policy(name) for name in ("gpu", "kube-scheduler")}
+
+
+def run(load, policy="gpu", count=None, like=None):
+    chosen = load.nodes if count is None else nodes_of(load, pool_like(load, like), count)
+    return run_load(load, chosen, POLICIES[policy], policy=policy, count=len(chosen))
+
+
+@pytest.mark.parametrize("seed", range(rounds(1, ci=3)))
+def test_the_engine_has_the_waits_of_the_model(tmp_path, seed):
+    trace = made_up_trace(tmp_path, jobs=600, nodes=12, seed=seed)
+    ran, expected = run(load_of_trace(trace)), wait_seconds([(s * SECOND, n) for s, n in waits_of(trace)])
+    assert expected.max > 12 * 3600, "some gang holds nodes"
+    assert ran.wait_seconds.max <= 1.3 * expected.max
+    assert ran.wait_seconds.gpu_weighted <= 1.3 * expected.gpu_weighted
+    assert ran.attempts <= 2 * ran.jobs
+
+
+@pytest.mark.parametrize("policy", POLICIES)
+def test_a_simulated_store_and_its_trace_have_exactly_the_recorded_waits(tmp_path, sqlite_store, policy):
+    trace, clock = made_up_trace(tmp_path / "trace", jobs=100, nodes=4), VirtualClock(0)
+    cluster = Cluster.open(sqlite_store, "default", clock=clock)
+    simulate(cluster, clock, trace, speedup=3, config=POLICIES[policy])
+    load = load_of_store(cluster, None, None)
+    with ThreadPoolExecutor(1) as executor:
+        recorded = Planner(load, (), POLICIES, executor).plan().recorded
+    assert (recorded.jobs, recorded.never_started) == (100, 0)
+    assert recorded.wait_seconds.p95 > 0
+    assert run(load, policy).wait_seconds == recorded.wait_seconds
+    assert run(load_of_trace(trace).sped_up(3), policy).wait_seconds == recorded.wait_seconds
+
+
+class Story:
+    def __init__(self, store, *manifests):
+        self.clock = VirtualClock(START)
+        self.cluster = Cluster.open(store, "default", clock=self.clock)
+        self.worker = Worker(self.cluster)
+        self.then(0, *manifests)
+
+    def then(self, seconds, *manifests):
+        self.worker.advance(self.clock, self.clock.now() + int(seconds * SECOND))
+        if manifests:
+            self.cluster.apply(manifests)
+        self.worker.advance(self.clock, self.clock.now())
+        return self
+
+    def delete(self, name):
+        self.cluster.delete([(kind_named("Pod"), f"default/{name}")], grace=0)
+        return self.then(0)
+
+    def now(self):
+        return Moment(self.cluster.position, self.clock.now())
+
+    def load(self, since=None, until=None):
+        return load_of_store(self.cluster, since, until)
+
+
+def run_times(load):
+    return {
+        each.name.rpartition("/")[2]: [pods.run_us and pods.run_us / SECOND for pods in each.pods]
+        for each in load.jobs
+    }
+
+
+def test_run_times_are_seen_or_those_of_like_jobs(sqlite_store):
+    story = Story(sqlite_store, *nodes(2), *job("ended", 8), pod("service", gpu=1)).then(100).delete("ended")
+    story.then(0, *job("goes-on", 8)).then(0, *job("waits", 8)).then(500, node("late"))
+    assert run_times(story.load()) == {"ended": [100], "service": [None], "goes-on": [500], "waits": [100]}
+
+
+def test_a_run_time_that_was_measured_keeps_its_part_of_a_second(sqlite_store):
+    story = (
+        Story(sqlite_store, *nodes(1)).then(0.75, *job("a", 8)).then(0, *job("b", 8)).then(1.5).delete("a")
+    )
+    assert run(story.load()).wait_seconds.max == 1.5
+
+
+def test_jobs_that_ran_when_the_window_began_are_in_place(sqlite_store):
+    story = Story(sqlite_store, *nodes(2), *job("a", 8, 2, runs=100)).then(40)
+    since = story.now()
+    until = story.then(10, *job("b", 8, runs=5)).now()
+    load = story.then(100, *job("after", 1, runs=5)).load(since, until)
+    assert [each.is_in_place for each in load.jobs] == [True, False]
+    assert (run(load).jobs, run(load).wait_seconds.max) == (1, 50)
+    assert run(load, count=3).wait_seconds.max == 0
+
+
+def test_a_successor_makes_its_gang_run_longer_and_another_late_member_is_a_job(sqlite_store):
+    story = Story(sqlite_store, *nodes(3), *job("g", 8, 2)).then(10).delete("g-1")
+    story.then(5, pod("g-2", gpu=8, group="g")).then(5, pod("g-3", gpu=8, group="g")).then(30)
+    assert run_times(story.delete("g-0").delete("g-2").delete("g-3").load()) == {"g": [50], "g-3": [30]}
+
+
+def test_a_gated_job_is_submitted_when_its_gates_go(sqlite_store):
+    story = Story(
+        sqlite_store, *nodes(1), pod("a", gates=["example.com/x"]), pod("b", gates=["example.com/x"])
+    )
+    load = story.then(0, pod("orphan", group="none")).then(30, pod("a")).load()
+    assert [(each.submitted_us, each.waited_us) for each in load.jobs] == [(START + 30 * SECOND, 0)]
+    assert sorted(load.left_out.values()) == [1, 1]
+
+
+def test_a_victim_runs_again_from_its_start(sqlite_store):
+    story = Story(sqlite_store, priority_class("high", 100), *nodes(1), *job("low", 8, runs=100))
+    story.then(10, *job("vip", 8, runs=20, terminationGracePeriodSeconds=0, **HIGH)).then(
+        55, *job("last", 8, runs=1)
+    )
+    # vip starts at 40, after the grace period, and ends at 60. Then low runs until 160.
+    assert run(story.then(500).load()).wait_seconds.max == 160 - 65
+
+
+def test_added_nodes_get_the_pods_of_daemon_sets(sqlite_store):
+    daemon = pod("daemon", gpu=1, node="n0")
+    daemon["metadata"]["ownerReferences"] = [
+        {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "d", "uid": "d"}
+    ]
+    load = Story(sqlite_store, *nodes(1), daemon, *job("whole", 8, runs=1), *job("most", 7, runs=1)).load()
+    assert (run(load, count=3).jobs, run(load, count=3).never_started) == (2, 1)
+
+
+def test_only_nodes_of_one_kind_vary(sqlite_store):
+    load = Story(sqlite_store, *nodes(2, per_rack=1), node("plain"), *job("a", 8, 3, runs=1)).load()
+    with pytest.raises(CannotPlan, match=r"2 kinds of node: say with --like .* n0 \(2 like it\), plain"):
+        pool_like(load, None)
+    assert [run(load, count=count, like="n1").never_started for count in (2, 3)] == [1, 0]
+
+
+def test_a_job_that_fits_no_node_is_left_out(sqlite_store):
+    story = Story(sqlite_store, *nodes(1), *job("huge", 9))
+    with pytest.raises(CannotPlan, match=r"no job to plan with .*; 1 fit no node, such as Pod/default/huge"):
+        without_misfits(story.load())
+    assert len(without_misfits(story.then(0, pod("fine", annotations={RUN_SECONDS: "1"})).load()).jobs) == 1
+
+
+@pytest.mark.parametrize("first", [1, 17, 40, 300])
+@pytest.mark.parametrize("missed", [set(), {41, 44}, set(range(1000))])
+def test_the_search_ends_with_a_number_that_is_enough_and_one_fewer_that_is_not(first, missed):
+    met = {}
+    wanted = [first]
+    while wanted:
+        met |= {nodes: nodes >= 40 and nodes not in missed for nodes in wanted}
+        wanted = next_to_try(met, most=500)
+    if len(missed) == 1000:
+        assert (enough(met), max(met)) == (None, 500)
+    else:
+        assert (met[enough(met)], met[enough(met) - 1], enough(met) + 1 in met) == (True, False, True)
+    assert len(met) < 45
+
+
+def test_a_goal_is_not_met_while_a_job_never_starts(sqlite_store):
+    load = Story(sqlite_store, *nodes(1), *job("a", 8, 2, runs=1), *job("b", 1, runs=1)).load()
+    assert [Goal("max", 60).is_met_by(run(load, count=count)) for count in (1, 3)] == [False, True]
