@@ -11,8 +11,10 @@ from ganger.domain.explaining.node_map.mapping import node_map
 from ganger.domain.explaining.queue_listing import list_queue
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.stored_manifests import FOLLOWERS
 from ganger.queries.why.because import because
 from ganger.queries.why.question import why
@@ -20,6 +22,7 @@ from ganger.store.log import EventLog
 from ganger.testing.manifests import group, pod
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 from support.questions.asking import in_log
+from support.running.binding_world import BindingWorld
 from support.suite.rounds import rounds
 
 
@@ -191,3 +194,23 @@ def test_a_remedy_after_which_the_group_is_gone_is_not_tested(ask):
     cluster.submit([group("g", 1), misspelt]).delete("PodGroup", "default/g")
     told = ask(cluster.run(0), "PodGroup/g", budget=SearchBudget(20))
     assert [each.proved for each in told.would_help if each.kind == "renameResource"] == [False]
+
+
+def test_under_ganger_schedule_the_jobs_are_named(sqlite_store):
+    world = BindingWorld(EventLog(sqlite_store, "real"), {"a": 1, "b": 1})
+    world.commit([ev.SchedulerConfigured(gpu=GpuPolicy(hold_after_us=0))])
+    for name, size in (("old", 1), ("big", 2), ("small", 1)):
+        owner = {"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": name, "controller": True}
+        labels = {GANG_NAME: name, GANG_MINIMUM: str(size)}
+        for number in range(size):
+            world.add_pod(
+                f"{name}-{number}", {"restartPolicy": "Never"}, labels=labels, ownerReferences=[owner]
+            )
+        world.watch()
+        world.decide()
+
+    def told(name):
+        return texts(why(world.cluster, kind_named("Pod"), f"ns/{name}-0", budget=SearchBudget(20)))
+
+    assert told("big")["holdsNodes"] == "it holds 1 of the 2 nodes that it needs: Job ns/old is left on a"
+    assert "b is held for Job big, which has waited" in told("small")["heldForAnother"]
