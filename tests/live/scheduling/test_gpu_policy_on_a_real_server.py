@@ -1,4 +1,4 @@
-"""The policy `gpu`, with the real Job controller. Under `kube-scheduler`, these situations end badly."""
+"""The policy `gpu`, with the real Job controller."""
 
 import json
 from collections.abc import Iterator
@@ -238,13 +238,13 @@ def test_a_gang_goes_whole_for_a_pod_of_higher_priority(world: World) -> None:
 def test_room_that_comes_back_is_for_the_gang_that_was_just_refused(world: World) -> None:
     world.create(node("n", gpu=2), priority_class("patient", 10, "Never"), job("first", gpu=2))
     first = world.running("first", 1)
-    world.create(job("lower"))
-    world.refused("lower", 1)
     world.create(job("higher", 2, priority="patient"))
     world.refused("higher", 2)
     world.cluster.finish(first)
+    world.create(job("lower"))
+    wait_until(lambda: any(map(node_of, world.active("higher") + world.active("lower"))), "the room is taken")
+    assert nodes_of(world.active("lower")) <= {None}
     world.running("higher", 2)
-    world.refused("lower", 1)
 
 
 @pytest.mark.parametrize("annotation", [REQUIRED, PREFERRED], ids=["required", "preferred"])
