@@ -71,6 +71,8 @@ class Clusters:
     def __init__(self, store: Store, default: str, *, clock: Callable[[], Clock], work: bool) -> None:
         self.store = store
         self.default = default
+        self.is_saved = False
+        """Whether the store has what a file said, so that nothing will change."""
         self.metrics = Metrics()
         self._clock = clock
         self.openers = ThreadPoolExecutor(OPENERS, "clusters")

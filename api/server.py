@@ -6,10 +6,9 @@ import logging
 import resource
 import signal
 import socket
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 from functools import partial
-from types import FrameType
 from typing import Final, NamedTuple, cast
 
 import uvicorn
@@ -27,7 +26,7 @@ from ganger.api.monitoring.scheduler_metrics import add_scheduler
 from ganger.live.recording.progress import RecorderProgress
 from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.store.engine import open_store
-from ganger.worker.clocks import SystemClock
+from ganger.worker.clocks import Clock, SystemClock, VirtualClock
 
 _GARBAGE_LIMIT: Final = 50_000
 """How many new objects the garbage collector waits for. It looks through them in some milliseconds, while all
@@ -67,24 +66,27 @@ def serve(
     worker: bool,
     recorder: RecorderProgress | None = None,
     scheduler: SchedulerFigures | None = None,
+    as_of: int | None = None,
 ) -> int:
     """Serve until SIGTERM or SIGINT, and return 0. The metrics include those of `recorder` and `scheduler`.
 
     First the whole log of `cluster_name` is checked: raises CorruptLog with the position of the first damaged
-    event, and StoreError. It logs its URL.
+    event, and StoreError. It logs its URL. With `as_of`, the cluster is a saved one, whose time stands still.
     """
     _allow_connections()
     options, listener, policy = endpoint
     with closing(open_store(store_url, create=not options.read_only, read_only=options.read_only)) as store:
-        clusters = Clusters(store, cluster_name, clock=SystemClock, work=worker and not options.read_only)
-        with _stoppable(), closing(clusters):
+        clock: Callable[[], Clock] = SystemClock if as_of is None else partial(VirtualClock, as_of)
+        clusters = Clusters(store, cluster_name, clock=clock, work=worker and not options.read_only)
+        clusters.is_saved = as_of is not None
+        with _kept_signals() as signals, closing(clusters):
             if recorder is not None:
                 clusters.metrics.registry.register(RecorderMetrics(cluster_name, recorder))
             if scheduler is not None:
                 add_scheduler(clusters.metrics, scheduler)
             url = url_of(listener, tls=options.tls_cert is not None)
             log.info("serving cluster %s of %s at %s", cluster_name, store.where, url)
-            server = _Server(clusters, options, policy)
+            server = _Server(clusters, options, policy, signals)
             _freeze_present_objects()
             with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
                 runner.run(server.serve(sockets=[listener]))
@@ -95,8 +97,11 @@ def serve(
 class _Server(uvicorn.Server):
     """uvicorn, except that answers which follow a log are ended first: they would never end by themselves."""
 
-    def __init__(self, clusters: Clusters, options: ServerOptions, policy: AccessPolicy) -> None:
+    def __init__(
+        self, clusters: Clusters, options: ServerOptions, policy: AccessPolicy, signals: list[int]
+    ) -> None:
         self._clusters = clusters
+        self._signals = signals
         super().__init__(
             uvicorn.Config(
                 create_app(clusters, options.allowed_hosts, policy),
@@ -111,6 +116,10 @@ class _Server(uvicorn.Server):
                 timeout_graceful_shutdown=GRACE_S,
             )
         )
+
+    async def on_tick(self, counter: int) -> bool:
+        """Whether to stop: also for a signal that came before uvicorn had its handlers."""
+        return bool(self._signals) or await super().on_tick(counter)
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         self._clusters.end_following()
@@ -133,16 +142,14 @@ def _freeze_present_objects() -> None:
 
 
 @contextmanager
-def _stoppable() -> Iterator[None]:
-    """Ignore SIGTERM and SIGINT in the context. uvicorn raises them again once it has stopped, but then there
-    is still something to close."""
-    before = {each: signal.signal(each, _ignore) for each in (signal.SIGTERM, signal.SIGINT)}
+def _kept_signals() -> Iterator[list[int]]:
+    """SIGTERM and SIGINT are only added to the list in the context. uvicorn raises them again once it has
+    stopped, but then there is still something to close."""
+    kept: list[int] = []
+    stops = (signal.SIGTERM, signal.SIGINT)
+    before = {each: signal.signal(each, lambda number, _: kept.append(number)) for each in stops}
     try:
-        yield
+        yield kept
     finally:
         for each, handler in before.items():
             signal.signal(each, handler)
-
-
-def _ignore(number: int, frame: FrameType | None) -> None:
-    pass

@@ -60,6 +60,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "db": "Back up or restore the store, show or upgrade its schema.",
     },
     "Running clusters": {
+        "ui": "Open the web page of a saved or running cluster.",
         "record": "Record a running cluster, so that you can ask about its past.",
         "schedule": "Schedule the gangs of a running cluster, and record it.",
         "disagreements": "Print where ganger and the scheduler of a cluster decide differently.",

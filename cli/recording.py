@@ -41,12 +41,14 @@ class _Scheduling(Protocol):
 
 
 @contextmanager
-def recording(recorder: Follower, ending: Ending) -> Iterator[None]:
-    """`recorder` runs and reports in the context. Its error ends `ending`, and is raised afterwards."""
+def recording(recorder: Follower, ending: Ending, *, reports: bool = True) -> Iterator[None]:
+    """`recorder` runs in the context. Its error ends `ending`, and is raised afterwards."""
     ending.working = True
     done = Event()
     with ThreadPoolExecutor(2) as threads:
-        tasks = threads.submit(recorder.run), threads.submit(_report, recorder.progress, done)
+        tasks = [threads.submit(recorder.run)]
+        if reports:
+            tasks.append(threads.submit(_report, recorder.progress, done))
         for task in tasks:
             task.add_done_callback(lambda _: ending.end())
         try:
@@ -106,7 +108,7 @@ def serve_until(ending: Ending, serve: Callable[[], object]) -> None:
     def stop_server() -> None:
         with suppress(click.exceptions.Exit):  # a signal that came before the server had its handlers
             ending.wait()
-        while not served.wait(0.2):  # a server that is still starting ignores signals
+        while not served.wait(0.2):  # a server that is still starting has no handlers yet
             os.kill(os.getpid(), signal.SIGTERM)
 
     with ThreadPoolExecutor(1) as threads:

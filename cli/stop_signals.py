@@ -24,14 +24,18 @@ class Ending:
     the process at once.
     """
 
-    def __init__(self) -> None:
-        self.working = False
+    def __init__(self, *, working: bool = False) -> None:
+        self.working = working
         self._ends: SimpleQueue[Exception | int | None] = SimpleQueue()  # a handler may use no other queue
         self._number: int | None = None
 
     def end(self, error: Exception | None = None) -> None:
         """End the work, because it is done or because of `error`."""
         self._ends.put(error)
+
+    def has_come(self) -> bool:
+        """Whether `wait` would return at once."""
+        return not self._ends.empty()
 
     def wait(self) -> None:
         """Wait for the end of the work. Raises the error that ended it, and Exit after a signal."""

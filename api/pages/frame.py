@@ -106,8 +106,8 @@ class PageFrame:
         self._values["ended"] = rfc3339(state.at) if is_over else None
 
     def follow(self, subjects: Sequence[str]) -> None:
-        """Let the open page follow the events about `subjects`, unless it shows the past."""
-        if self._values["at"] is None:
+        """Let the open page follow the events about `subjects`, unless it shows the past or a file."""
+        if self._values["at"] is None and not self._values["is_saved"]:
             self._values["stream"] = self.now.events(subjects, after=self.position)
 
     def searched_for(self, name: str) -> None:
@@ -163,6 +163,7 @@ def _frame(request: Request, at: str | None) -> dict[str, object]:
         "kinds": LISTED,
         "has_queues": False,
         "is_real": False,
+        "is_saved": request.app.state.clusters.is_saved,
         "position": None,
         "stream": None,
     }

@@ -108,6 +108,7 @@ class Recorder:
             self._gaps.resume(self._resources, unended, self._writer.written_at)
         versions |= {scope: "" for scope in versions if self._is_outdated(scope)}
         unlisted = {scope for scope in map(Scope.of, self._collections) if not versions.get(scope)}
+        self._unlisted = set(unlisted)
         decided_on = filter(is_decided_on, map(Scope.of, self._collections))
         self._awaited = frozenset(() if steering is None else decided_on)
         self._advice = RecorderAdvice(cluster, self._gaps, unlisted | self._awaited)
@@ -155,6 +156,10 @@ class Recorder:
     def stop(self) -> None:
         """Have `run` write what has arrived, and return. For any thread."""
         self._stopped.set()
+
+    def has_listed(self) -> bool:
+        """Whether the first list of each kind is in the log, or has failed. For any thread."""
+        return not self._unlisted
 
     def wake(self) -> None:
         """Have the next turn begin now. For any thread."""
@@ -235,6 +240,8 @@ class Recorder:
             case WatchBroke():
                 self._resources.add(scope.resource)
                 self._gaps.broke(arrival)
+        if isinstance(arrival, ListEnded) or (isinstance(arrival, WatchBroke) and arrival.problem):
+            self._unlisted.discard(scope)
 
     def _end_list(self, scope: Scope, version: str) -> None:
         self._flush_events()

@@ -79,6 +79,16 @@ def test_what_was_acknowledged_survives_a_kill(tmp_path: Path) -> None:
         assert server.stop() == 0
 
 
+def test_a_signal_right_after_its_first_line_stops_it(tmp_path: Path) -> None:
+    with start(tmp_path) as process:
+        try:
+            assert "serving" in process.stderr.readline()
+            process.terminate()
+            assert process.wait(TIMEOUT_S) == 0
+        finally:
+            process.kill()
+
+
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_it_stops_while_somebody_follows(tmp_path: Path, number: int) -> None:

@@ -1,0 +1,125 @@
+"""`ganger ui`."""
+
+import logging
+import signal
+import time
+import webbrowser
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from threading import Thread
+from types import FrameType
+from typing import TYPE_CHECKING
+
+import click
+
+from ganger.api.auth.server_options import ServerOptions
+from ganger.cli import options
+from ganger.cli.console import note, notes_from
+from ganger.cli.settings import DEFAULT_CLUSTER, ObservedCluster, Settings, pass_settings
+from ganger.cli.stop_signals import Ending
+
+if TYPE_CHECKING:
+    from ganger.live.recording.recorder import Recorder
+    from ganger.worker.cluster import Cluster
+
+
+@click.command()
+@options.observed_options("-f")
+@click.option(
+    "-n",
+    "--namespace",
+    "namespaces",
+    type=options.NamespaceName(),
+    multiple=True,
+    help="Follow only this namespace of a running cluster; can be repeated. Default: all.",
+)
+@click.option(
+    "--port",
+    type=options.WholeNumber(0, 65535),
+    metavar="PORT",
+    default=0,
+    help="Port to listen on. Default: any free port.",
+)
+@click.option("--no-browser", is_flag=True, help="Only print the address.")
+@pass_settings
+def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_browser: bool) -> None:
+    """Open the web page of a saved or running cluster.
+
+    It only reads, listens on loopback, and runs until it is interrupted. It leaves no file behind.
+    """
+    if (observed := settings.observed) is None:
+        raise click.UsageError("give -f FILE or --context NAME; `ganger serve` has the page of a store")
+    if observed.files and namespaces:
+        raise click.UsageError("-n is for a running cluster, not for a file")
+    from ganger.api.listening import url_of
+    from ganger.api.server import open_endpoint, serve
+    from ganger.cli.observing import open_observed
+    from ganger.cli.recording import recording, serve_until
+
+    logging.basicConfig(format="%(message)s")  # of the server's log, only warnings
+    with _unwinding(), ExitStack() as opened:
+        serving = ServerOptions(host="127.0.0.1", port=port, read_only=True)
+        endpoint = opened.enter_context(open_endpoint(serving, DEFAULT_CLUSTER))
+        if observed.files:
+            cluster, recorder = opened.enter_context(open_observed(observed)), None
+        else:
+            cluster, recorder = _followed(observed, namespaces, opened)
+        store = cluster.log.store.where
+        as_of = cluster.clock.now() if recorder is None else None
+        ending = opened.enter_context(Ending(working=True))
+        if recorder is not None:
+            opened.enter_context(recording(recorder, ending, reports=False))
+            while not recorder.has_listed():  # or the page would say that nothing waits
+                if ending.has_come():
+                    ending.wait()
+                    return
+                time.sleep(0.05)
+        url = f"{url_of(endpoint.listener)}/ui"
+        print(url, flush=True)
+        if not no_browser:
+            Thread(target=_browse, args=(url,), daemon=True).start()  # some browsers return only at their end
+        serve_until(ending, lambda: serve(store, DEFAULT_CLUSTER, endpoint, worker=False, as_of=as_of))
+
+
+def _followed(
+    observed: ObservedCluster, namespaces: tuple[str, ...], opened: ExitStack
+) -> "tuple[Cluster, Recorder]":
+    """A record in a folder that goes with `opened`, and its recorder, which does not run yet."""
+    from ganger.cli.open_cluster import open_for_writing
+    from ganger.live.api_server.client import ApiClient
+    from ganger.live.api_server.opening import find_access
+    from ganger.live.recording.recorder import Recorder
+
+    access = find_access(observed.context, observed.kubeconfig, overrides=observed.overrides)
+    client = opened.enter_context(closing(ApiClient(access)))
+    store = Path(opened.enter_context(TemporaryDirectory(prefix="ganger-")), "followed.db")
+    cluster = opened.enter_context(open_for_writing(Settings(str(store), DEFAULT_CLUSTER), durable=False))
+    opened.enter_context(notes_from("ganger.recorder"))
+    recorder = Recorder(cluster, client, namespaces=namespaces)
+    note(f"following {client.who}")
+    return cluster, recorder
+
+
+def _browse(url: str) -> None:
+    if not webbrowser.open(url):
+        note(f"no browser was found: open {url}")
+
+
+@contextmanager
+def _unwinding() -> Iterator[None]:
+    """SIGTERM and a closed terminal end the context as Ctrl-C does, so that temporary folders are removed."""
+
+    def interrupt(number: int, frame: FrameType | None) -> None:
+        raise KeyboardInterrupt
+
+    before = {each: signal.getsignal(each) for each in (signal.SIGTERM, signal.SIGHUP)}
+    signal.signal(signal.SIGTERM, interrupt)
+    if before[signal.SIGHUP] != signal.SIG_IGN:  # as under nohup
+        signal.signal(signal.SIGHUP, lambda *_: signal.raise_signal(signal.SIGTERM))
+    try:
+        yield
+    finally:
+        for each, handler in before.items():
+            signal.signal(each, handler)

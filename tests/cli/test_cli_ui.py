@@ -1,0 +1,102 @@
+"""`ganger ui` as users run it."""
+
+import signal
+import socket
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import httpx2
+import pytest
+
+from ganger.domain.kube.kinds import NODE, POD
+from support.api_servers.changing_api_server import ChangingApiServer
+from support.api_servers.scripted_api_server import write_kubeconfig
+from support.commands.cli_world import Ganger
+from support.commands.forking import Forked
+from support.commands.serving import GANGER, TIMEOUT_S
+from support.objects.build import node, pod
+from support.paths import REPO
+from support.running.api_world import PODS
+from support.stores.growing import wait_for
+
+SAVED = str(REPO / "examples" / "clusters" / "kueue-lent.json")
+
+
+@contextmanager
+def running(folder: Path, *words: str, browser: str = "") -> Iterator[Forked]:
+    """It runs in an empty folder, which is also that of temporary files, and has to leave it empty."""
+    (own := folder / "own").mkdir()
+    environment = {"PATH": str(own), "TMPDIR": str(own), "BROWSER": browser}
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+    with Forked([GANGER, "ui", *words], cwd=own, env=environment, text=True, **pipes) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+    assert list(own.iterdir()) == []
+
+
+def client_of(process: Forked) -> httpx2.Client:
+    url = process.stdout.readline()
+    assert url.startswith("http://127.0.0.1:"), process.stderr.read()
+    return httpx2.Client(base_url=url.removesuffix("/ui\n"), trust_env=False, timeout=TIMEOUT_S)
+
+
+def stop(process: Forked, number: int = signal.SIGTERM) -> int:
+    process.send_signal(number)
+    return process.wait(TIMEOUT_S)
+
+
+def test_a_file_is_shown_as_of_its_own_time(tmp_path: Path) -> None:
+    with running(tmp_path, "-f", SAVED) as process, client_of(process) as client:
+        read, told = process.stderr.readline(), process.stderr.readline()
+        page = client.get("/ui").text
+
+        assert told.startswith("no browser was found: open http://127.0.0.1:")
+        assert "As saved:" in page
+        assert read.partition("as of ")[2][:20] in page
+        assert "data-stream" not in page
+        assert client.post(PODS, json=pod("new")).status_code == 403
+        assert stop(process, signal.SIGINT) == 0
+        assert process.stderr.read() == ""
+
+
+@pytest.mark.sampled(every=2)
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
+def test_it_opens_the_browser_and_stops_at_once(tmp_path: Path, number: int) -> None:
+    with running(tmp_path, "-f", SAVED, browser="/bin/echo opened %s") as process:
+        url = process.stdout.readline()
+        assert process.stdout.readline() == f"opened {url}"
+        assert stop(process, number) in (0, 130)
+
+
+def test_a_signal_while_it_reads_leaves_nothing(tmp_path: Path) -> None:
+    with running(tmp_path, "-f", "-") as process:
+        wait_for(lambda: list((tmp_path / "own").iterdir()))
+        assert stop(process) == 130
+
+
+def test_it_follows_a_cluster(tmp_path: Path) -> None:
+    with ChangingApiServer().running() as server:
+        server.put(NODE, node("n1"))
+        server.put(POD, pod("early"))
+        words = "--no-browser", "--kubeconfig", str(write_kubeconfig(tmp_path, server.url)), "-n", "default"
+        with running(tmp_path, *words) as process, client_of(process) as client:
+            assert client.get(f"{PODS}/early").is_success
+            assert "data-stream" in client.get("/ui").text
+            server.put(POD, pod("late"))
+            wait_for(lambda: client.get(f"{PODS}/late").is_success)
+            assert client.delete(f"{PODS}/late").status_code == 403
+            assert stop(process) == 0
+
+
+def test_wrong_use_is_one_line(ganger: Ganger, folder: Path) -> None:
+    (folder / "notes.txt").write_text("no cluster\n")
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        port = str(taken.getsockname()[1])
+        assert f"cannot listen on 127.0.0.1:{port}" in ganger.error("ui", "-f", SAVED, "--port", port)
+    assert "notes.txt" in ganger.error("ui", "-f", "notes.txt")
+    assert "-n is for a running cluster" in ganger.error("ui", "-f", SAVED, "-n", "team")
+    assert "give -f FILE or --context NAME" in ganger.error("ui")
