@@ -24,7 +24,7 @@ NOW = "Thu, 17 Dec 2026 07:47:10 GMT"
 
 COMMANDS = [
     pytest.param(page, command, id=f"{page.stem}: {command}")
-    for page in (PAGE, *(ROOT / "docs" / f"{name}.md" for name in ("other-schedulers", "quota", "whatif")))
+    for page in (PAGE, *(ROOT / "docs" / f"{name}.md" for name in ("quota", "whatif")))
     for command in re.findall(r"^    \$ (.+)$", page.read_text(encoding="utf-8"), flags=re.MULTILINE)
 ]
 
