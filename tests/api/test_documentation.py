@@ -1,32 +1,45 @@
+import json
 import re
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import msgspec
 import pytest
+import yaml
 from jsonpointer import JsonPointer
 
 from ganger.api import schemas
 from support.objects.build import node, pod
+from support.paths import REPO
 from support.running.api_world import BOOK, NODES, PODS, Api
 
-ROUTES = Path(__file__).parents[2] / "docs" / "api.md"
+PAGE = (REPO / "docs" / "api.md").read_text(encoding="utf-8")
 
 
-def _documented() -> set[tuple[str, str]]:
-    """Every method and path in the tables of the page; `/status` and the like are written out."""
-    rows = re.findall(r"^\| ([A-Z, ]+) \| `([^`]+)` \|", ROUTES.read_text(), flags=re.MULTILINE)
-    return {(method, path) for methods, path in rows for method in methods.split(", ")}
+def test_the_manual_names_only_paths_of_the_application(api: Api) -> None:
+    named = set(re.findall(r"`(/[\w/.]+)`", PAGE)) - {BOOK, "/clusters/NAME"}
+    assert named - set(api.app.openapi()["paths"]) == {"/docs", "/openapi.json"}
 
 
-def test_the_page_of_routes_has_exactly_those_of_the_application(api: Api) -> None:
-    served = {
-        (method.upper(), path)
-        for path, operations in api.app.openapi()["paths"].items()
-        for method in operations
-    }
-    assert _documented() == served
+def test_the_requests_of_the_manual_are_answered_as_it_shows(api: Api) -> None:
+    files = [REPO / "examples" / "quickstart" / f"{name}.yaml" for name in ("nodes", "tune", "train")]
+    api.served.cluster.apply([each for file in files for each in yaml.safe_load_all(file.read_text())])
+    api.settle()
+
+    story, why = (api.get(path) for path in re.findall(r"curl -s '?localhost:8470([^'\s]+)", PAGE))
+
+    (shown,) = re.findall(r"```json\n(.*?)```", PAGE, flags=re.DOTALL)
+    assert _shortened(story, like=json.loads(shown)) == json.loads(shown)
+    assert why["started"] is False
+
+
+def _shortened(value: Any, like: Any) -> Any:
+    """`value` with only the fields that `like` has."""
+    if isinstance(like, dict):
+        return {key: _shortened(value[key], inner) for key, inner in like.items()}
+    if isinstance(like, list):
+        return [_shortened(*pair) for pair in zip(value, like, strict=True)]
+    return value
 
 
 def test_every_route_says_what_it_is_and_how_it_refuses(api: Api) -> None:

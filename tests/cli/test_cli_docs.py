@@ -13,6 +13,8 @@ from support.commands.cli_world import Ganger
 TEXT = (Path(__file__).resolve().parents[2] / "docs" / "cli.md").read_text(encoding="utf-8")
 GENERAL, *SECTIONS = re.split(r"^### `ganger ([a-z -]+)`$", TEXT, flags=re.MULTILINE)
 DOCUMENTED = dict(zip(SECTIONS[::2], SECTIONS[1::2], strict=True))
+SHARED = re.findall(r"^\| (`-.*?) \| .* \| ([a-z, -]+) \|$", GENERAL.partition("## Shared")[2], re.MULTILINE)
+"""The options that are described once, each row with its commands."""
 
 
 def commands() -> Iterator[tuple[str, click.Command]]:
@@ -40,11 +42,23 @@ def test_every_command_is_documented_and_no_other() -> None:
     assert list(DOCUMENTED) == [name for name, _ in commands()]
 
 
+def documented_options(name: str) -> set[str]:
+    """Those in its section, in the shared rows that name it, and of a command that it extends."""
+    texts = [DOCUMENTED[name], *(options for options, names in SHARED if name in names.split(", "))]
+    extended = re.findall(r"all options of \[`ganger ([a-z -]+)`\]", DOCUMENTED[name])
+    return set(re.findall(r"(?<![\w-])--[a-z][a-z-]*", " ".join(texts))).union(
+        *map(documented_options, extended)
+    )
+
+
 @pytest.mark.parametrize(("name", "command"), [pytest.param(*each, id=each[0]) for each in commands()])
 def test_every_option_is_documented_and_no_other(name: str, command: click.Command) -> None:
-    listed = set(re.findall(r"(?<![\w-])--[a-z][a-z-]*", DOCUMENTED[name]))
+    assert documented_options(name) == long_options(command)
 
-    assert listed - ({"--at"} if name == "simulate" else set()) == long_options(command)
+
+def test_shared_options_name_only_commands() -> None:
+    assert SHARED
+    assert {name for _, names in SHARED for name in names.split(", ")} <= set(DOCUMENTED)
 
 
 def test_the_global_options_are_documented() -> None:

@@ -42,7 +42,12 @@ _ROW = re.compile(r"^\| `(\w+)` \| ([^|]*) \|", re.MULTILINE)
 
 def _documented() -> dict[str, list[str]]:
     text = (DOCS / "events.md").read_text(encoding="utf-8")
-    return {name: re.findall(r"`(\w+)`", fields) for name, fields in _ROW.findall(text)}
+    (kinds,) = re.findall(r"KIND is one of ([^.]+)\.", text)
+    return {
+        name.replace("KIND", kind.strip()): re.findall(r"`(\w+)`", fields)
+        for name, fields in _ROW.findall(text)
+        for kind in kinds.split(",")
+    }
 
 
 _PARTS: dict[str, type[msgspec.Struct]] = {
@@ -66,9 +71,8 @@ _PARTS: dict[str, type[msgspec.Struct]] = {
 
 
 def test_the_role_in_the_docs_allows_to_list_what_is_needed() -> None:
-    text = (DOCS / "cli.md").read_text(encoding="utf-8")
-    (role,) = re.findall(r"```yaml\n(apiVersion: rbac.*?)```", text, flags=re.DOTALL)
-    rules = yaml.safe_load(role)["rules"]
+    assert "](../deploy/cli-role.yaml)" in (DOCS / "cli.md").read_text(encoding="utf-8")
+    rules = yaml.safe_load((REPO / "deploy" / "cli-role.yaml").read_text(encoding="utf-8"))["rules"]
     allowed = {(group, name) for rule in rules for group in rule["apiGroups"] for name in rule["resources"]}
     assert allowed == set(RESOURCES)
     assert all(rule["verbs"] == ["list"] for rule in rules)
