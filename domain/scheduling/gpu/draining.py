@@ -30,6 +30,8 @@ from ganger.domain.state.state import State
 
 _NOT_STARTED: Final = LATEST + 1
 _HAS_ROOM: Final = LATEST + 2
+# A hold has failed if it has lasted this many times the age of every Pod in its way.
+_TURNOVERS: Final = 4
 
 
 class Share(NamedTuple):
@@ -47,6 +49,7 @@ class Wanted(NamedTuple):
     shape: PodShape
     pods: int
     since_us: int
+    holds_since_us: int | None = None
 
 
 def ends_by_itself(pod: Pod) -> bool:
@@ -71,6 +74,8 @@ def soonest_for_shape(
     """Room for what is `wanted`, all in one of `domains`; empty if there would never be enough.
 
     Of the nodes that are no older than the oldest one needed, it takes those with the fewest free GPUs.
+    Under a stream of similar jobs, that hold would follow the newest ones for ever, and leave each node
+    before it has drained. So a hold that has failed stays where nothing has started for longest.
     """
     ask = usage.ask(wanted.shape)
     if ask.unknown or not len(usage):
@@ -85,14 +90,23 @@ def soonest_for_shape(
         ranked = rows[key.argsort(kind="stable")]
         return ranked[: pods[ranked].cumsum().searchsorted(wanted.pods) + 1]
 
+    def last_start(row: int) -> int:
+        return max(map(_started, _youngest_first(state, [usage.names[row]], wanted.gang)), default=-1)
+
+    since = wanted.holds_since_us
+    recent = _HAS_ROOM if since is None else state.at - (state.at - since) // _TURNOVERS
     choices = []
     for rows in [np.flatnonzero(usable)] if domains is None else (each[usable[each]] for each in domains):
         if pods[rows].sum() >= wanted.pods:
-            oldest = int(started[first_for_all(rows, -started[rows])[-1]])
-            young = rows[started[rows] >= oldest]
-            just_taken = [_just_taken(state, usage.names[row], wanted) for row in young.tolist()]
-            were_free = free[young] + np.array(just_taken)
-            chosen = first_for_all(young, were_free)
+            youngest = first_for_all(rows, -started[rows])
+            oldest = int(started[youngest[-1]])
+            if len(youngest) > 1 and recent <= oldest < _HAS_ROOM:
+                young = rows[started[rows] >= recent]
+                chosen = first_for_all(young, np.array([last_start(row) for row in young.tolist()]))
+            else:
+                young = rows[started[rows] >= oldest]
+                just_taken = [_just_taken(state, usage.names[row], wanted) for row in young.tolist()]
+                chosen = first_for_all(young, free[young] + np.array(just_taken))
             choices.append((-oldest, int(free[chosen].sum()), chosen.tolist()))
     best = min(choices)[2] if choices else []
     return [Share(usage.names[row], wanted.shape, int(pods[row])) for row in best]
@@ -113,7 +127,7 @@ def _ages(state: State, usage: NodeUsage, wanted: Wanted) -> tuple[Numbers, Numb
 
     They are kept from one call to the next, which looks only at the nodes that have changed.
     """
-    gang, shape, count, _ = wanted
+    gang, shape, count = wanted.gang, wanted.shape, wanted.pods
     columns = usage.columns
     asked = [(columns.column[PODS], 1), *usage.ask(shape).columns]
     named = [(columns.resources[column], amount) for column, amount in asked]

@@ -43,7 +43,7 @@ def holds(state: State, policy: GpuPolicy, now: int, kept: Sequence[Reservation]
             continue
         usage = usage_with_nominated(state, entity.priority, pods)
         reserve(usage, [share for each in kept for share in each.shares])
-        if shares := _soonest(state, usage, entity, pods):
+        if shares := _soonest(state, usage, entity, pods, begin_of_hold(policy, entity)):
             found.append(
                 Reservation(entity.name, entity.priority, Purpose.LONG_WAIT, tuple(shares), entity.timestamp)
             )
@@ -93,7 +93,9 @@ def _to_try(state: State, entity: Entity, pods: Sequence[Pod]) -> GroupToTry:
     return GroupToTry(alone, members=tuple(members))
 
 
-def _soonest(state: State, usage: NodeUsage, entity: Entity, pods: Sequence[Pod]) -> list[Share]:
+def _soonest(
+    state: State, usage: NodeUsage, entity: Entity, pods: Sequence[Pod], begin: int | None
+) -> list[Share]:
     """By numbers where resources alone decide, which is far faster than by trying."""
     root = _to_try(state, entity, pods)
     shapes = {shape for _, shape in root.all_members()}
@@ -104,9 +106,8 @@ def _soonest(state: State, usage: NodeUsage, entity: Entity, pods: Sequence[Pod]
     ):
         return soonest_for_tree(state, usage, entity.name, root, rules=pod_rules_apply(state, pods))
     domains = None if key is None else usage.columns.domains(key)
-    wanted = Wanted(
-        entity.name, replace(plain.pop(), peer=None), root.group.min_count - root.bound, entity.timestamp
-    )
+    missing = root.group.min_count - root.bound
+    wanted = Wanted(entity.name, replace(plain.pop(), peer=None), missing, entity.timestamp, begin)
     return soonest_for_shape(
         state, usage, wanted, None if domains is None else map(domains.rows_of, range(len(domains)))
     )

@@ -2,6 +2,7 @@
 
 import pytest
 
+from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.cycle import next_due
 from ganger.domain.scheduling.gpu.draining import in_the_way
 from ganger.domain.scheduling.gpu.reservations import reservations
@@ -25,6 +26,16 @@ def test_a_large_gang_starts_although_small_jobs_keep_coming(policy, starts):
         big = [job("big", 8, 4)] if number == 1 else []
         cluster.submit(job(f"small-{number}", 1, runs=15), *big).run(10)
     assert bool(cluster.nodes_of("big")) is starts
+
+
+def test_a_hold_does_not_follow_a_stream_of_similar_jobs_for_ever():
+    cluster = GpuCluster(*nodes(8), holdAfter="10s")
+    for number in range(150):
+        big = job("big", 8, 4) if number == 32 else []
+        cluster.apply([*job(f"small-{number}", 4, runs=16 + number * 7 % 5), *big])
+        cluster.let_nodes_act().decide()
+        cluster.now += SECOND
+    assert cluster.nodes_of("big")
 
 
 def test_it_holds_the_nodes_with_the_youngest_jobs_from_its_deadline_on():
