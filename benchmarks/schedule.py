@@ -48,7 +48,7 @@ def _binding(nodes: int, gangs: int, runs: int) -> Row:
         for run in range(runs):
             with cluster.kube_scheduler() as process:
                 theirs.append(_seconds_to_bind(cluster, process, "default-scheduler", gangs))
-            with cluster.ganger(f"{folder}/{run}.db") as process:
+            with cluster.ganger(f"{folder}/{run}.db", "--policy", "gpu") as process:
                 ours.append(_seconds_to_bind(cluster, process, "ganger", gangs))
             cluster.client.delete(_LEASE).raise_for_status()  # or the next store has to wait for it
             print(f"kube-scheduler {theirs[-1]:.1f} s, ganger {ours[-1]:.1f} s", file=sys.stderr)
