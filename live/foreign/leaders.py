@@ -42,7 +42,7 @@ def leader_in(pod: KeptPod) -> Leader | None:
     metadata, labels = pod.metadata, pod.metadata.labels or {}
     if labels.get(_WORKER_INDEX) == "0" and (gang := LeaderWorkerSet().implied_by(pod)):
         of_set = f"{metadata.namespace}/{labels.get(LEADER_WORKER_SET_NAME)}"
-        return Leader(metadata.name, of_set, gang.minimum)
+        return Leader(metadata.name, of_set, gang.minimum or 0)
     return Leader(metadata.name) if labels.get(_JOB_INDEX) == "0" and JOB_SET_NAME in labels else None
 
 
