@@ -67,7 +67,8 @@ def main() -> int:
         "\nAll checks passed. Try next:\n"
         f"  .venv/bin/ganger --store {STORE} queue --at {at_first}\n"
         f"  .venv/bin/ganger --store {STORE} describe {kind} {name}\n"
-        f"  .venv/bin/ganger --store {STORE} serve    # and open http://127.0.0.1:8470"
+        f"  .venv/bin/ganger --store {STORE} serve\n"
+        f"  # and open http://127.0.0.1:8470/ui?at={at_first}, the moment at which {name} began to wait"
     )
     return 0
 

@@ -10,6 +10,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
 from ganger.api.pages import words
+from ganger.api.pages.quota_bars import bar_of
 from ganger.api.pages.stages import stages_of, tone_of
 from ganger.domain.explaining.figures import title
 from ganger.domain.kube.readable_amounts import readable_quantity
@@ -74,6 +75,7 @@ _environment.filters |= {
     "with_gpus": words.with_gpus,
     "with_unit": words.amount_with_unit,
     "amount": _amount,
+    "quota_bar": bar_of,
     "breakable": _breakable,
     "tried_when": tried_when,
     "waiting": waiting_line,

@@ -76,6 +76,9 @@ def test_the_tree_has_the_figures_and_the_jobs(api, tmp_path, moment):
     assert list(_gpus(api.get(f"{BOOK}/quota?queue=n04-b"))) == ["n04-org", "n04-b"]
     assert api.client.get(f"{BOOK}/quota?queue=other").status_code == 404
     assert 'href="/ui/quota"' in api.client.get("/ui").text
+    bars = re.findall(r'<svg role="img" aria-label="([^"]*)"', api.client.get("/ui/quota").text)
+    assert bars[::2] == ["100% used", "100% lent", "50% used, 50% borrowed"]
+    assert bars[1::2] == ["1% used, 99% idle", "100% idle", "2% used, 98% idle"]
     page = api.client.get("/ui/quota?queue=n04-b").text
     assert ("Job n04/old" in Page(page).text, "train" in page) == (True, False)
     assert api.client.get(re.search(r'href="([^"]*/old)"', page)[1]).status_code == 200

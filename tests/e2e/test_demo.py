@@ -40,6 +40,8 @@ def test_the_demo_holds_and_its_log_can_be_passed_on(tmp_path: Path) -> None:
     assert re.search(r"^pretrain +Gang +2 +3 +3 +3 ", second, re.MULTILINE)
     assert "CompositePodGroup default/wide" in second
     assert "All checks passed" in done.stdout
+    (opens_at,) = re.findall(r"open http://\S+/ui\?at=(\d+)", done.stdout)
+    assert "kalos-" in ganger(tmp_path, "demo.db", "queue", "--at", opens_at)
 
     if IN_CI:  # it takes half a minute, and other tests pass on small logs
         _pass_on(tmp_path)
