@@ -1,10 +1,9 @@
-"""The README and the pages about real clusters: each output on them is what the command prints."""
+"""The pages about real clusters: each output on them is what the command prints."""
 
 import gzip
 import json
 import re
 import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -115,26 +114,6 @@ def test_the_page_shows_what_a_command_prints(
     )
     assert done.returncode in (0, 1), done.stdout
     golden_block(page, f"$ {command}", done.stdout)
-
-
-def test_the_readme_shows_lines_of_the_answer(tmp_path: Path) -> None:
-    """A line with `…` alone stands for lines that are left out."""
-    readme = (ROOT / "README.md").read_text(encoding="utf-8")
-    ((command, shown),) = re.findall(r"^    \$ (.+)\n((?:    .*\n)+)", readme, flags=re.MULTILINE)
-    (tmp_path / "examples").symlink_to(ROOT / "examples")
-    environment = {
-        "HOME": str(tmp_path),
-        "PATH": str(Path(sys.executable).parent),
-        "PYTHONPATH": str(ROOT),
-        "TZ": "UTC",
-    }
-    done = subprocess.run(
-        command.split(), cwd=tmp_path, env=environment, capture_output=True, text=True, check=False
-    )
-    lines = [line.removeprefix("    ") for line in shown.splitlines(keepends=True)]
-    pattern = "".join(r"(?:.*\n)+" if line.strip() == "…" else re.escape(line) for line in lines)
-    assert done.returncode == 1, done.stderr
-    assert re.fullmatch(pattern, done.stdout), done.stdout
 
 
 def test_the_saved_file_answers_as_the_cluster_does(prod: ScriptedApiServer, tmp_path: Path) -> None:

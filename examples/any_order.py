@@ -1,0 +1,29 @@
+"""A stateful Hypothesis test: change a cluster in any order, and check its log after each step.
+
+`ClusterMachine` checks that the log folds to the running State, and that nothing waits which could start.
+Copy this file, and add rules and invariants of your own.
+"""
+
+from contextlib import closing
+from tempfile import TemporaryDirectory
+
+from hypothesis import HealthCheck, settings
+from hypothesis.stateful import run_state_machine_as_test
+
+from ganger.store.engine import open_store
+from ganger.store.log import EventLog, stream_names
+from ganger.testing.machine import ClusterMachine
+
+SETTINGS = settings(
+    max_examples=10,
+    stateful_step_count=15,
+    deadline=None,
+    database=None,
+    suppress_health_check=list(HealthCheck),
+)
+
+if __name__ == "__main__":
+    with TemporaryDirectory() as folder, closing(open_store(f"{folder}/test.db", create=True)) as store:
+        run_state_machine_as_test(lambda: ClusterMachine(store), settings=SETTINGS)
+        events = [EventLog(store, name).head().position for name in stream_names(store)]
+    print(f"passed: {len(events)} clusters, {sum(events)} events")

@@ -1,0 +1,65 @@
+"""The lines of the README run as they are printed, and print what it shows."""
+
+import json
+import re
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from support.commands.forking import search_path
+from support.paths import REPO
+from support.suite.golden import GoldenBlock
+from support.suite.rounds import sample
+
+README = REPO / "README.md"
+TEXT = README.read_text(encoding="utf-8")
+BLOCKS = [re.sub(r"(?m)^    ", "", block) for block in re.findall(r"(?<=\n\n)(?:    .*\n|\n(?=    ))+", TEXT)]
+SET_UP, AUDIT, STATEFUL = (block for block in BLOCKS if not block.startswith("$ "))
+"""SET_UP is not run here: test_wheel.py installs a clone, and test_demo.py runs the demo."""
+SHOWN = [block.splitlines()[0] for block in BLOCKS if block.startswith("$ ")]
+
+
+def run(script: str, folder: Path) -> subprocess.CompletedProcess[str]:
+    (folder / "examples").symlink_to(REPO / "examples")
+    environment = {"HOME": str(folder), "PATH": search_path(), "PYTHONPATH": str(REPO), "TZ": "UTC"}
+    return subprocess.run(
+        ["bash", "-c", script], cwd=folder, env=environment, capture_output=True, text=True, check=False
+    )
+
+
+@pytest.mark.parametrize("line", sample(SHOWN, every=3), ids=lambda line: line.split()[2])
+def test_it_shows_what_a_command_prints(line: str, tmp_path: Path, golden_block: GoldenBlock) -> None:
+    done = run(line.removeprefix("$ "), tmp_path)
+
+    assert done.returncode == (1 if " why " in line else 0), done.stderr
+    golden_block(README, line, done.stdout)
+
+
+def test_the_audit_has_the_attempts(tmp_path: Path) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = str(free.getsockname()[1])
+    # A fork would not get the signal that the shell sends to its stand-in.
+    done = run(f"PATH={Path(sys.executable).parent}:$PATH\n{AUDIT.replace('8470', port)}wait $!", tmp_path)
+
+    assert done.returncode == 0, done.stderr
+    address, history = done.stdout.splitlines()
+    assert address == f"http://127.0.0.1:{port}/ui"
+    assert "GroupAttempted" in [item["event"]["type"] for item in json.loads(history)["items"]]
+
+
+def test_the_state_machine_passes(tmp_path: Path) -> None:
+    """The environment of the tests stands in for the one that the first line installs."""
+    _, test = STATEFUL.splitlines()
+    (tmp_path / ".testing").symlink_to(sys.prefix)
+
+    done = run(test, tmp_path)
+
+    assert re.fullmatch(r"passed: \d+ clusters, [1-9]\d* events\n", done.stdout), done.stderr
+
+
+def test_it_is_short_and_begins_with_its_commands() -> None:
+    assert len(TEXT.split()) < 900
+    assert all(line in TEXT.partition("\n## ")[0] for line in SET_UP.splitlines())
