@@ -26,7 +26,11 @@ from ganger.worker.cluster import Cluster
 
 
 def overview_at(
-    cluster: Cluster, moment: Moment | None, namespace: str | None, sees: Callable[[str], bool] = sees_all
+    cluster: Cluster,
+    moment: Moment | None,
+    namespace: str | None,
+    sees: Callable[[str], bool] = sees_all,
+    on_started: Callable[[Case], None] = lambda _: None,
 ) -> UnstartedJobs:
     """`unstarted_jobs` at a `moment`, or now. Raises Expired if the log does not reach it."""
     cluster.read_beginning()
@@ -40,7 +44,7 @@ def overview_at(
     return UnstartedJobs(
         at=LogMoment(position=state.position, time=rfc3339_micro(now)),
         namespace=namespace,
-        items=tuple(unstarted_jobs(cluster, state, now, namespace, sees)),
+        items=tuple(unstarted_jobs(cluster, state, now, namespace, sees, on_started)),
         lacks=(
             *_lacks(state, namespace),
             *(() if has_pods else (f"{NO_PODS}. So a job that is not listed may wait, too",)),
@@ -51,16 +55,25 @@ def overview_at(
 
 
 def unstarted_jobs(
-    cluster: Cluster, state: State, now: int, namespace: str | None, sees: Callable[[str], bool] = sees_all
+    cluster: Cluster,
+    state: State,
+    now: int,
+    namespace: str | None,
+    sees: Callable[[str], bool] = sees_all,
+    on_started: Callable[[Case], None] = lambda _: None,
 ) -> list[UnstartedJob]:
     """The jobs of `namespace`, or of all, that one `sees` and that are not known to have started.
 
-    They are grouped by the code of their headline, the largest group first. `state` must not change.
+    They are grouped by the code of their headline, the largest group first. `on_started` gets each of the
+    other jobs. `state` must not change.
     """
     many = ManyJobs(cluster, state, now)
-    cases = (many.case_of(ref) for ref in all_jobs(cluster, state, namespace) if sees(ref.subject))
-    checked = (many.checked(case) for case in cases if not plainly_runs(case))
-    found = [_judged(case, findings, sees) for case, findings in checked if not has_started(case, findings)]
+    found = []
+    for case in (many.case_of(ref) for ref in all_jobs(cluster, state, namespace) if sees(ref.subject)):
+        if plainly_runs(case) or has_started(*(checked := many.checked(case))):
+            on_started(case)
+        else:
+            found.append(_judged(*checked, sees))
     sizes = Counter(each.code for each in found)
     return sorted(found, key=lambda each: (-sizes[each.code], each.code))
 

@@ -67,6 +67,7 @@ def access_rules() -> Mapping[str, AccessRule]:
         f"POST {_OWN}/replay": _always(PathRight("post", f"{_OWN}/replay"), right_to_see()),
         f"POST {_OWN}/whatif": _always(ResourceRight("create", "pods", subresource="whatif"), right_to_see()),
         **{f"GET {path}": _always(_PAGES) for path in ("/", "/ui/clusters", "/ui/find", "/ui/decisions")},
+        "GET /ui": lambda request: [_PAGES, *_to_see_asked(request)],
         "GET /ui/why": lambda request: [_PAGES, *_overview(request)],
         "GET /ui/quota": _always(_PAGES, PathRight("get", f"{_OWN}/quota")),
         "GET /ui/{kind}": _list_page,
@@ -112,9 +113,12 @@ def _subresources(names: Sequence[str], request: Request) -> list[Right]:
 
 
 def _overview(request: Request) -> list[Right]:
+    return [PathRight("get", f"{_OWN}/why"), *_to_see_asked(request)]
+
+
+def _to_see_asked(request: Request) -> Iterator[Right]:
     """An empty list for a namespace that the user does not see would say that all is well there."""
-    namespaces = filter(None, request.query_params.getlist("namespace"))
-    return [PathRight("get", f"{_OWN}/why"), *map(right_to_see, namespaces)]
+    return map(right_to_see, filter(None, request.query_params.getlist("namespace")))
 
 
 def _also_of_job(names: Sequence[str], request: Request) -> list[Right]:

@@ -31,8 +31,8 @@ from ganger.worker.error_status import status_code
 At = Annotated[str | None, BeforeValidator(lambda text: text or None), Query(description=f"as of {FORMS}")]
 """An empty form field means now."""
 
-_OF_CHART = ("from", "to", "resource")
-"""The parameters of the cluster over time, which stay when the moment changes."""
+_OF_VIEW = ("from", "to", "resource", "namespace", "cause", "sort")
+"""The parameters of the chart and of the list of jobs, which stay when the moment changes."""
 
 
 class PageRoute(PastRoute):
@@ -40,7 +40,7 @@ class PageRoute(PastRoute):
     long."""
 
     def slots(self, request: Request) -> Slots | None:
-        explains = "name" in request.path_params or self.path == f"{ROOT}/why"
+        explains = "name" in request.path_params
         return slots_of(request).questions if explains else super().slots(request)
 
     def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
@@ -98,10 +98,9 @@ class PageFrame:
         self.position = state.position
         self.moment = Moment(state.position, now)
         self.now = Links(request, None)
-        self.chosen = _given(request, "at", "level", *_OF_CHART)
+        self.chosen = _given(request, "at", "level", *_OF_VIEW)
         self._values = _frame(request, at) | {"position": state.position, "time": rfc3339(now)}
         self._values |= {"changed": self.changed, "has_queues": has_queues(state)}
-        self._values["is_real"] = state.observed is not None
         is_over = at is None and state.position > 0 and now - state.at > DAY
         self._values["ended"] = rfc3339(state.at) if is_over else None
 
@@ -159,10 +158,9 @@ def _frame(request: Request, at: str | None) -> dict[str, object]:
         "user": access_of(request).user,
         "searched": "",
         "at": at,
-        "of_chart": _given(request, *_OF_CHART),
+        "of_view": _given(request, *_OF_VIEW),
         "kinds": LISTED,
         "has_queues": False,
-        "is_real": False,
         "is_saved": request.app.state.clusters.is_saved,
         "position": None,
         "stream": None,

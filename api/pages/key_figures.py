@@ -70,15 +70,12 @@ def figures_of_run(answer: Explanation, progress: JobProgress, ended: int | None
         )
 
 
-def figures_of_cluster(totals: Totals) -> Iterator[KeyFigure]:
-    """The numbers of a whole cluster."""
+def figure_of_cluster(totals: Totals) -> KeyFigure:
+    """How much of its scarcest resource is in use."""
     resource = min(totals.resources, key=scarce_first)
     amounts = totals.resources[resource]
     every = f"{readable(resource, amounts.allocatable)} {unit(resource)}"
-    yield KeyFigure(readable(resource, amounts.in_use), f"of {every} in use")
-    yield KeyFigure(readable(resource, amounts.waiting), f"{unit(resource)} requested and waiting")
-    yield KeyFigure(so_many(totals.pods_running, "Pod"), f"on nodes, {so_many(totals.gangs_running, 'gang')}")
-    yield KeyFigure(so_many(totals.pods_waiting, "Pod"), f"pending, {so_many(totals.gangs_waiting, 'gang')}")
+    return KeyFigure(readable(resource, amounts.in_use), f"of {every} in use in the cluster")
 
 
 def _attempts(answer: Explanation) -> Iterator[KeyFigure]:

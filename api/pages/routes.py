@@ -1,8 +1,8 @@
 """The routes of the pages, under `/ui`."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cache, partial
-from itertools import islice
+from itertools import groupby, islice
 from typing import Annotated, Final, NamedTuple
 
 from fastapi import APIRouter, Query, Request
@@ -17,8 +17,9 @@ from ganger.api.errors import bad_value
 from ganger.api.pages import find, static_files, would_help
 from ganger.api.pages.frame import At, PageFrame, page_router
 from ganger.api.pages.gantt import gantt_part
+from ganger.api.pages.job_list import ORDERS, JobsQuery, job_list
 from ganger.api.pages.key_figures import (
-    figures_of_cluster,
+    figure_of_cluster,
     figures_of_end,
     figures_of_run,
     figures_of_wait,
@@ -28,12 +29,10 @@ from ganger.api.pages.links import Links
 from ganger.api.pages.lists import LISTED, listing, members_of
 from ganger.api.pages.live import WHOLE_CLUSTER, followed_subjects
 from ganger.api.pages.node_map import map_part
-from ganger.api.pages.overview import overview_part, runs_of
 from ganger.api.pages.slider import chart_part
 from ganger.api.pages.templating import LATER, with_later_parts
 from ganger.api.pages.would_help import help_part
 from ganger.api.queries import state_for, state_in
-from ganger.api.routers.overview import seen_overview
 from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
 from ganger.domain.errors import NotFound
@@ -48,7 +47,6 @@ from ganger.queries.past.history import Entry, decision_of, entries, events_of
 from ganger.queries.past.job_progress import JobProgress, last_phases, progress_of
 from ganger.queries.quota.listing import FEW_JOBS, with_depths
 from ganger.queries.quota.tree import part_of, quota_of
-from ganger.queries.waiting.queue import queue_of
 from ganger.queries.why.answer.explanation import LEVELS, Explanation
 from ganger.queries.why.kept_help import HelpQuestion, served_budget
 from ganger.queries.why.question import why, why_job
@@ -60,8 +58,6 @@ ROWS: Final = 200
 
 MEMBERS: Final = 50
 """Most members of a group, or Pods on a node, that a page names."""
-
-After = Annotated[int, Query(ge=0)]
 
 
 class _ObjectQuery(BaseModel):
@@ -95,29 +91,23 @@ def home(request: Request, clusters: AllClusters) -> Response:
 
 
 @router.get("")
-def queue(request: Request, served: Existing, at: At = None, after: After = 0) -> Response:
-    """The queue, by lane, without the first `after` entities."""
-    with state_in(served.cluster, at) as (state, now):
-        every = queue_of(served.cluster, state, now).waiters
-        totals = totals_of(state)
-        page = PageFrame(request, served.cluster, at, state, now)
+@router.get("/why")
+def jobs(request: Request, served: Existing, query: Annotated[JobsQuery, Query()]) -> Response:
+    """The first page. Alerts link to it as `/why`."""
+    if query.sort.removeprefix("-") not in ORDERS:
+        raise bad_value(
+            "sort", query.sort, f"must be one of {', '.join(ORDERS)}, with or without - before it"
+        )
+    with state_in(served.cluster, query.at) as (state, now):
+        in_use = figure_of_cluster(totals_of(state))
+        page = PageFrame(request, served.cluster, query.at, state, now)
         page.follow(WHOLE_CLUSTER)
-    waiters = every[after : after + ROWS]
-    more = after + ROWS if len(every) > after + ROWS else None
-    answer = page.html(
-        "queue.html",
-        title="Overview",
-        figures=list(figures_of_cluster(totals)),
-        after=after,
-        later=LATER,
-        waiters=waiters,
-        total=len(every),
-        more=more,
+    listed = partial(job_list, request, served.cluster, page.moment, query, in_use)
+    return with_later_parts(
+        page.html("jobs.html", title="Jobs", later=LATER),
+        partial(page.later_part, "job_list.html", listed),
+        partial(chart_part, served.cluster, page),
     )
-    sees = sight_of(request)
-    seen = [each for each in every if sees(each.entity)]
-    overview = [] if after else [partial(overview_part, served.cluster, page, seen, sees)]
-    return with_later_parts(answer, partial(chart_part, served.cluster, page), *overview)
 
 
 @router.get("/decisions")
@@ -134,28 +124,6 @@ def decisions(
     last = page.position if before is None else min(before - 1, page.position)
     found = list(islice(_decisions(request, served.cluster, last), ROWS + 1))
     return page.html("decisions.html", title="Decisions", decisions=found[:ROWS], more=len(found) > ROWS)
-
-
-@router.get("/why")
-def unstarted(request: Request, served: Existing, at: At = None, namespace: str = "") -> Response:
-    """The jobs that have not started, by cause, in one `namespace` or in all."""
-    with state_in(served.cluster, at) as (state, now):
-        page = PageFrame(request, served.cluster, at, state, now)
-    page.repeat(only=namespace)
-    jobs = seen_overview(request, served.cluster, None if at is None else page.moment, namespace or None)
-    causes: dict[str, list[tuple[str, str]]] = {}
-    for each in jobs.items:
-        causes.setdefault(each.code, []).append((each.job.subject, each.findings[0].text))
-    shown = [(code, len(rows), rows[:ROWS]) for code, rows in causes.items()]
-    return page.html(
-        "unstarted.html",
-        title="Not started",
-        total=len(jobs.items),
-        lacks=jobs.lacks,
-        verb=jobs.verb,
-        has_read_pods=jobs.has_read_pods,
-        causes=shown,
-    )
 
 
 @router.get("/quota")
@@ -268,7 +236,7 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
         level=level,
         after=after,
         members=members,
-        history=runs_of(entries(stored[:ROWS], subject, cluster.event)),
+        history=_runs_of(entries(stored[:ROWS], subject, cluster.event)),
         more=stored[ROWS - 1].position if len(stored) > ROWS else None,
         **_top(cluster, explanation, progress),
     )
@@ -278,6 +246,11 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
     question = HelpQuestion(kind, key, None if at is None else page.moment)
     tips = [partial(help_part, request, served, page, question)] if waits else []
     return with_later_parts(answer, *chart, *tips) if chart or tips else answer
+
+
+def _runs_of(history: Iterable[Entry]) -> list[list[Entry]]:
+    """The entries, with those of one type and one time together, such as the creation of all members."""
+    return [list(run) for _, run in groupby(history, lambda entry: (entry.type, entry.at))]
 
 
 def _top(cluster: Cluster, answer: Explanation, progress: JobProgress | None) -> dict[str, object]:

@@ -1,5 +1,6 @@
 """`why` without a name: all jobs that have not started."""
 
+from collections.abc import Callable
 from typing import Annotated
 
 from fastapi import APIRouter, Query, Request
@@ -16,6 +17,7 @@ from ganger.api.tenants.answers import sight_of
 from ganger.queries.overview import overview_at
 from ganger.queries.overview_items import UnstartedJobs
 from ganger.queries.times.moments import Moment
+from ganger.queries.why.case.case import Case
 from ganger.worker.cluster import Cluster
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
@@ -33,10 +35,14 @@ def unstarted(request: Request, served: Existing, namespace: Only = None, at: At
 
 
 def seen_overview(
-    request: Request, cluster: Cluster, at: Moment | None, namespace: str | None
+    request: Request,
+    cluster: Cluster,
+    at: Moment | None,
+    namespace: str | None,
+    on_started: Callable[[Case], None] = lambda _: None,
 ) -> UnstartedJobs:
     """The jobs that have not started, as far as the user sees them."""
-    jobs = overview_at(cluster, at, namespace, sight_of(request.scope))
+    jobs = overview_at(cluster, at, namespace, sight_of(request.scope), on_started)
     if namespace is None and not access_of(request).sees_all:
         jobs = replace(jobs, lacks=(*jobs.lacks, "only the namespaces in which you may list Pods were asked"))
     return jobs

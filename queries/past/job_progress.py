@@ -1,7 +1,7 @@
 """How far a gang or a Pod has come: how large it is, when it started, and how its Pods ended."""
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from ganger.domain.explaining.waiting.contention import started
@@ -51,16 +51,6 @@ def progress_of(state: State, subject: str) -> JobProgress | None:
     leaves = set(state.leaves_of(record.kind, record.key))
     pods = [pod for pod in state.pods.values() if pod.group in leaves]
     return _progress(subject, pods) if pods else None
-
-
-def longest_waits(state: State, limit: int, sees: Callable[[str], bool]) -> list[JobProgress]:
-    """Of the gangs and single Pods that the user `sees`, those that waited longest before they started."""
-    jobs: dict[str, list[Pod]] = {}
-    for pod in state.pods.values():
-        jobs.setdefault(state.entity_name(pod), []).append(pod)
-    found = (_progress(subject, pods) for subject, pods in jobs.items() if sees(subject))
-    waited = (each for each in found if each.waited)
-    return sorted(waited, key=lambda each: (-each.waited, each.subject))[:limit]
 
 
 def last_phases(log: EventLog, subject: str, until: int) -> Counter[str]:

@@ -134,9 +134,6 @@ def test_a_simulated_cluster_has_no_such_metrics(api):
 
 
 def test_the_page_lists_the_jobs_by_cause_and_leads_to_each(recorded):
-    first = recorded.client.get("/ui").text
-    assert "Nothing waits" not in first
-    assert 'href="/ui/why"' in first
     every = Page(recorded.client.get("/ui/why?namespace=").text).text
     assert "3 jobs have not started" in every
     assert "creation.serviceAccountMissing 3 jobs" in every
@@ -150,10 +147,11 @@ def test_the_page_lists_the_jobs_by_cause_and_leads_to_each(recorded):
     assert "Cannot tell whether a job in namespace idle waits" in without_pods
 
 
-def test_a_tenant_gets_the_page_of_its_own_jobs_alone(recorded, tmp_path):
+@pytest.mark.parametrize("path", ["/ui", "/ui/why"])
+def test_a_tenant_gets_the_page_of_its_own_jobs_alone(recorded, tmp_path, path):
     require_tokens(recorded, tmp_path, ada={"namespaces": ["own"]})
-    page = recorded.client.get("/ui/why", headers=bearer("ada")).raise_for_status().text
+    page = recorded.client.get(path, headers=bearer("ada")).raise_for_status().text
     assert "zz" not in page
     assert "1 job has not started" in Page(page).text
     assert "only the namespaces in which you may list Pods" in page
-    assert recorded.client.get("/ui/why?namespace=zzone", headers=bearer("ada")).status_code == 403
+    assert recorded.client.get(f"{path}?namespace=zzone", headers=bearer("ada")).status_code == 403

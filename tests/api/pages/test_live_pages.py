@@ -135,6 +135,15 @@ def test_a_burst_causes_few_updates_and_a_row_keeps_focus(page: Page, cluster: C
     assert sum(map(_is_answer, requests)) < len(names) / 3
 
 
+def test_the_first_page_follows_the_cluster_and_keeps_its_filter(page: Page, cluster: Cluster) -> None:
+    cluster.apply([pod("other", cpu="9", namespace="theirs")])
+    _open(page, cluster, "?namespace=default")
+    expect(page.locator("#waiting tbody a")).to_have_text(["g"])
+    cluster.apply([node("n2", cpu="1")])
+    expect(page.locator("#running tbody a")).to_have_text(["g"])
+    expect(page.locator("#waiting")).to_have_count(0)
+
+
 def test_a_hidden_tab_closes_its_stream_and_catches_up(page: Page) -> None:
     page.goto("/ui/nodes")
     expect(page.locator("#live")).to_have_text("live")

@@ -1,4 +1,4 @@
-"""The story on a page: the headline, the large numbers, the jobs that had the nodes, and the overview."""
+"""The story on a page: the headline, the large numbers, and the jobs that had the nodes."""
 
 import re
 
@@ -130,19 +130,6 @@ def test_only_a_gang_that_ended_well_is_a_success(
     if deleted:
         _delete_gang(started)
     assert said in _text(started)
-
-
-def test_the_first_page_says_which_jobs_wait_longest_and_why(waiting: Api) -> None:
-    waiting.post(PODS, pod("orphan", cpu="1", group="absent"))
-    text = _text(waiting, "/ui")
-    assert "2 jobs wait" in text
-    assert re.search(r"default/g 5 hours 2 Unschedulable: .* default/absent 0 seconds 1 Gated: ", text)
-
-
-def test_the_first_page_says_what_happened_if_nothing_waits(started: Api) -> None:
-    text = _text(started, "/ui")
-    for said in ("Nothing waits.", "default/g 5 hours 2 Pods, 2 cpu", "Scheduled, 2 placed"):
-        assert said in text
 
 
 @pytest.mark.parametrize(

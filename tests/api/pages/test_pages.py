@@ -67,7 +67,7 @@ def _same_moment(link: str, start: str) -> bool:
     return (
         is_page
         and asked.get("at") == meant.get("at")
-        and not asked.keys() & {"level", "from", "resource", "change"}
+        and not asked.keys() & {"level", "from", "resource", "change", "sort", "cause"}
     )
 
 
@@ -323,6 +323,13 @@ def test_a_page_is_whole_when_the_search_for_help_is_refused(
     assert "This is not known: the server is busy" in _page(rejected, f"/ui{GANG}").text
 
 
+def test_the_first_page_cannot_tell_while_the_server_is_busy(
+    rejected: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(frame, "run_in_threadpool", Mock(side_effect=TooManyRequests("the server is busy")))
+    assert "Cannot tell whether a job waits: the server is busy" in _page(rejected, "/ui").text
+
+
 @pytest.mark.parametrize("level", [2, 3])
 def test_a_deeper_level_tells_of_nodes(rejected: Api, level: int) -> None:
     page = _page(rejected, f"/ui{GANG}?level={level}")
@@ -330,9 +337,8 @@ def test_a_deeper_level_tells_of_nodes(rejected: Api, level: int) -> None:
     assert f"/ganger/v1{GANG}/why" in page.links
 
 
-def test_the_queue_and_the_decisions(rejected: Api) -> None:
-    queue, decisions = _page(rejected, "/ui"), _page(rejected, "/ui/decisions")
-    assert "unschedulable 1 PodGroup default/g 0 2 1" in queue.text
+def test_the_decisions(rejected: Api) -> None:
+    decisions = _page(rejected, "/ui/decisions")
     assert "attempt 1: Unschedulable" in decisions.text
     assert f"/ui{GANG}?at=5" in decisions.links
 
@@ -353,7 +359,7 @@ def test_findings_that_many_decisions_share_are_read_once(
 
 
 def test_an_empty_cluster_has_pages(api: Api) -> None:
-    assert "The queue is empty." in _page(api, "/ui").text
+    assert "No job waits to start." in _page(api, "/ui").text
     assert "There are no decisions yet." in _page(api, "/ui/decisions").text
     assert "There are none." in _page(api, "/ui/pods").text
 
@@ -385,16 +391,6 @@ def test_a_long_list_goes_on(api: Api) -> None:
     ]
 
 
-def test_a_long_queue_goes_on(api: Api) -> None:
-    api.served.cluster.apply([pod(f"p{number:03}", cpu="1") for number in range(ROWS + 1)])
-    first = _page(api, "/ui")
-    assert f"{ROWS + 1} in the queue." in first.text
-    (more,) = [link for link in first.links if "after=" in link]
-    assert [link for link in _page(api, more).links if "/namespaces/" in link] == [
-        f"/ui/namespaces/default/pods/p{ROWS}"
-    ]
-
-
 def test_a_long_history_goes_on(api: Api) -> None:
     api.post(NODES, node("n1", cpu="1"))
     for number in range(ROWS):
@@ -414,6 +410,7 @@ def test_a_long_history_goes_on(api: Api) -> None:
         pytest.param("/ui/nodes/n?level=9", 400, "level: Invalid value: 9", id="level"),
         pytest.param("/ui/nodes/n?level=x", 400, "level: Invalid value", id="no number"),
         pytest.param("/ui?at=soon", 400, 'at: Invalid value: "soon"', id="no moment"),
+        pytest.param("/ui?sort=size", 400, 'sort: Invalid value: "size": must be one of job', id="no order"),
         pytest.param("/ui?at=9", 410, "position 9 is in the future", id="future"),
         pytest.param("/ui/find?object=g+31+Feb", 400, 'at: Invalid value: "31 Feb"', id="no such day"),
         pytest.param("/clusters/nobody/ui", 404, 'clusters "nobody" not found', id="no such cluster"),

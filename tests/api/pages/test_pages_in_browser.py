@@ -132,6 +132,14 @@ def test_a_button_copies_the_commands(chromium: Browser, url: str, is_secure: bo
         assert copied == first.locator("pre").text_content()
 
 
+def test_the_bar_of_links_is_one_row_on_a_desk(chromium: Browser, url: str) -> None:
+    with chromium.new_context(viewport={"width": 1280, "height": 800}, base_url=url) as context:
+        page = context.new_page()
+        page.goto("/clusters/queues/ui")
+        boxes = [each.bounding_box() for each in page.locator("header :is(a, input, button)").all()]
+        assert max(box["y"] for box in boxes) < min(box["y"] + box["height"] for box in boxes)
+
+
 def test_commands_show_without_scripts(chromium: Browser, url: str) -> None:
     with chromium.new_context(java_script_enabled=False, base_url=url) as context:
         page = context.new_page()

@@ -1,0 +1,100 @@
+"""The first page: its counts, its filter, its order and its pages."""
+
+import re
+from collections import Counter
+from pathlib import Path
+
+import pytest
+from prometheus_client.parser import text_string_to_metric_families
+
+from ganger.api.pages.job_list import JOBS
+from ganger.domain.kube.times import SECOND
+from ganger.live.files import Tally, opened_source
+from ganger.live.following import follow
+from support.objects.build import group, node, pod
+from support.pages.html_pages import Page
+from support.paths import REPO
+from support.running.api_world import BOOK, Api
+from support.suite.rounds import sample
+
+CLUSTERS = REPO / "examples" / "clusters"
+NAMES = ("kueue-lent", "jobset", "kai", "kueue", "leaderworkerset", "native", "volcano")
+DUMPS = [CLUSTERS / f"{name}.json" for name in NAMES]
+    CLUSTERS / f"{name}.json" for name in "kueue-lent jobset kai kueue leaderworkerset native volcano".split()
+]
+
+
+def _page(api: Api, path: str) -> Page:
+    return Page(api.client.get(path).raise_for_status().text)
+
+
+def _names(page: Page) -> list[str]:
+    return [link.partition("?")[0].rpartition("/")[2] for link in page.links if "/namespaces/" in link]
+
+
+@pytest.mark.parametrize("dump", sample(DUMPS, every=4), ids=lambda each: each.stem)
+def test_the_counts_are_those_of_why_and_of_the_metrics(api: Api, dump: Path) -> None:
+    with opened_source(dump, dump.name, Tally()) as source:
+        assert follow(api.served.cluster, api.clock, [source]) == []
+    api.clusters.metrics.jobs.patience_s, api.clusters.metrics.jobs.pause = 60, 0
+    told, page = api.get(f"{BOOK}/why")["items"], _page(api, "/ui")
+    jobs, gpus = Counter[str](), 0
+    for family in text_string_to_metric_families(api.client.get("/metrics").text):
+        for each in family.samples:
+            if each.name == "ganger_unstarted_jobs":
+                jobs[each.labels["code"]] += int(each.value)
+            gpus += int(each.value) if each.name == "ganger_unstarted_gpus" else 0
+    shown = {code: int(count) for code, count in re.findall(r"([a-z]+\.\w+) (\d+) jobs?\b", page.text)}
+    assert told
+    assert shown == +jobs == Counter(each["findings"][0]["code"] for each in told)
+    assert re.search(rf" {len(told)} jobs? (has not|have not|may not have) started", page.text)
+    assert gpus == sum(each["gpus"] for each in told)
+    assert re.findall(r"(\d+) GPUs? requested and waiting", page.text) == ([str(gpus)] if gpus else [])
+    assert sorted(_names(page)[: len(told)]) == sorted(each["job"]["name"] for each in told)
+
+
+@pytest.fixture
+def busy(api: Api) -> Api:
+    """`runs` has the node. `old`, `gated` and the gang `big` come after it, an hour apart."""
+    gated = pod("gated", gpu=1, namespace="team", schedulingGates=[{"name": "kueue.x-k8s.io/admission"}])
+    gang = [group("big", 2), *(pod(name, gpu=8, group="big") for name in "ab")]
+    for objects in ([node("n", gpu=8), pod("runs", gpu=8)], [pod("old", gpu=4)], [gated], gang):
+        api.served.cluster.apply(objects)
+        api.settle()
+        api.clock.advance_to(api.clock.now() + 3_600 * SECOND)
+    return api
+
+
+def test_a_row_has_age_gpus_stage_and_cause(busy: Api) -> None:
+    text = _page(busy, "/ui").text
+    assert re.search(r"old Pod in default 3 hours 4 scheduling .*it requests 4 GPUs", text)
+    assert "runs Pod in default 4 hours 8 1 of 1 running" in text
+    assert "21 GPUs requested and waiting 3 hours is the longest wait 1 job runs 8 of 8 GPUs in use" in text
+
+
+@pytest.mark.parametrize(
+    ("query", "names"),
+    [
+        ("", "old gated big runs"),
+        ("sort=-age", "big gated old runs"),
+        ("sort=gpus", "big old gated runs"),
+        ("sort=job", "big old gated runs"),
+        ("sort=stage", "gated big old runs"),
+        ("sort=-cause", "big old gated runs"),
+        ("namespace=team", "gated"),
+        ("cause=scheduling.resources", "old big"),
+        ("cause=scheduling.resources&namespace=team", ""),
+        ("at=2", "runs"),
+    ],
+)
+def test_filter_and_order(busy: Api, query: str, names: str) -> None:
+    assert _names(_page(busy, f"/ui?{query}")) == names.split()
+
+
+def test_a_long_list_goes_on_with_its_filter_and_order(api: Api) -> None:
+    names = [f"p{number:03}" for number in range(JOBS + 1)]
+    api.served.cluster.apply([*(pod(name, cpu="1") for name in names), pod("a", namespace="a")])
+    first = _page(api, "/ui?namespace=default&sort=-job")
+    assert f"1 to {JOBS} of {JOBS + 1} jobs" in first.text
+    (more,) = [link for link in first.links if "after=" in link]
+    assert _names(first) + _names(_page(api, more)) == names[::-1]
