@@ -4,7 +4,6 @@ Needs /proc, so it runs on Linux only.
 """
 
 import json
-import os
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -18,7 +17,7 @@ import psycopg
 
 from benchmarks.databases import postgres
 from benchmarks.harness import Row
-from benchmarks.workbench import serving
+from benchmarks.workbench import cpu_s, serving
 from ganger.store.engine import upgrade_store
 from ganger.worker.pool import LINGER_S, LOOK_S
 
@@ -93,9 +92,9 @@ def _answer(port: int, method: str, path: str, body: str | None = None) -> None:
 
 
 def _at_rest(process: int, connections: Callable[[], int]) -> Cost:
-    used = _cpu_s(process)
+    used = cpu_s(process)
     time.sleep(WATCHED_S)
-    cpu = 100 * (_cpu_s(process) - used) / WATCHED_S
+    cpu = 100 * (cpu_s(process) - used) / WATCHED_S
     status = dict(line.split(":", 1) for line in Path(f"/proc/{process}/status").read_text().splitlines())
     return Cost(
         cpu=cpu,
@@ -104,12 +103,6 @@ def _at_rest(process: int, connections: Callable[[], int]) -> Cost:
         files=sum(1 for _ in Path(f"/proc/{process}/fd").iterdir()),
         connections=connections(),
     )
-
-
-def _cpu_s(process: int) -> float:
-    """The cpu time of a process in seconds."""
-    fields = Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def _connections(url: str) -> int:

@@ -1,14 +1,19 @@
-"""The web pages on the log of the demo, from a real server: time to the first byte, and size."""
+"""The web pages from a real server: time and size on the log of the demo, and the cpu of a large cluster."""
 
+import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from contextlib import chdir, contextmanager
+from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 from urllib.request import Request, urlopen
 
+from benchmarks.busy_dump import write_dump
 from benchmarks.harness import THE_COST, Row
-from benchmarks.workbench import serving
+from benchmarks.startup import GANGER, usage_of
+from benchmarks.workbench import cpu_s, serving
 from examples import demo
 
 RUNS = 7
@@ -26,6 +31,35 @@ def measure() -> list[Row]:
     return [
         Row("P30", "first byte of a gang's page", "the page Decisions", slowest, THE_COST),
         Row("P31", "the largest page, compressed", "", largest, " kB"),
+        *first_page(),
+    ]
+
+
+def first_page() -> list[Row]:
+    """The cpu for the whole first page of 5,000 nodes and 501 waiting gangs: the first time, and again."""
+    with TemporaryDirectory() as folder:
+        write_dump(file := Path(folder, "5000.json"), 5000)
+        why = usage_of((GANGER, "why", "-A", "-f", file.name), folder).seconds
+        command = [sys.executable, "-c", GANGER, "ui", "--no-browser", "-f", str(file)]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
+            try:
+                assert server.stdout is not None
+                page = server.stdout.readline().strip()
+
+                def cpu_of(url: str) -> float:
+                    before = cpu_s(server.pid)
+                    _fetch(url)
+                    return cpu_s(server.pid) - before
+
+                _fetch(page)
+                first = cpu_s(server.pid) / why
+                jobs = f"{page.removesuffix('/ui')}/ganger/v1/why"
+                again = median(cpu_of(page) / cpu_of(jobs) for _ in range(3))
+            finally:
+                server.terminate()
+    return [
+        Row("P32", "`ganger ui -f` with its first page, 5,000 nodes", "`why -A -f`", first, THE_COST),
+        Row("P33", "that page again", "`why -A` from the same server", again, THE_COST),
     ]
 
 

@@ -1,9 +1,11 @@
 """What several benchmarks set up: a store, a server, and gangs of equal Pods."""
 
+import os
 import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
@@ -36,6 +38,12 @@ def serving(store: str, *options: str) -> Iterator[tuple[int, int]]:
         finally:
             server.terminate()
             server.communicate()
+
+
+def cpu_s(process: int) -> float:
+    """The cpu time of a process in seconds."""
+    fields = Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def gang(name: str, size: int, *, cpu: str = "100m", memory: str = "500Mi", **spec: Any) -> list[Manifest]:

@@ -20,8 +20,6 @@ from support.suite.rounds import sample
 CLUSTERS = REPO / "examples" / "clusters"
 NAMES = ("kueue-lent", "jobset", "kai", "kueue", "leaderworkerset", "native", "volcano")
 DUMPS = [CLUSTERS / f"{name}.json" for name in NAMES]
-    CLUSTERS / f"{name}.json" for name in "kueue-lent jobset kai kueue leaderworkerset native volcano".split()
-]
 
 
 def _page(api: Api, path: str) -> Page:
