@@ -54,7 +54,7 @@ def test_the_counts_are_those_of_why_and_of_the_metrics(api: Api, dump: Path) ->
 @pytest.fixture
 def busy(api: Api) -> Api:
     """`runs` has the node. `old`, `gated` and the gang `big` come after it, an hour apart."""
-    gated = pod("gated", gpu=1, namespace="team", schedulingGates=[{"name": "kueue.x-k8s.io/admission"}])
+    gated = pod("gated", gpu=1, namespace="team", schedulingGates=[{"name": "example.com/wait"}])
     gang = [group("big", 2), *(pod(name, gpu=8, group="big") for name in "ab")]
     for objects in ([node("n", gpu=8), pod("runs", gpu=8)], [pod("old", gpu=4)], [gated], gang):
         api.served.cluster.apply(objects)
@@ -77,7 +77,6 @@ def test_a_row_has_age_gpus_stage_and_cause(busy: Api) -> None:
         ("sort=-age", "big gated old runs"),
         ("sort=gpus", "big old gated runs"),
         ("sort=job", "big old gated runs"),
-        ("sort=stage", "gated big old runs"),
         ("sort=-cause", "big old gated runs"),
         ("namespace=team", "gated"),
         ("cause=scheduling.resources", "old big"),
@@ -87,6 +86,12 @@ def test_a_row_has_age_gpus_stage_and_cause(busy: Api) -> None:
 )
 def test_filter_and_order(busy: Api, query: str, names: str) -> None:
     assert _names(_page(busy, f"/ui?{query}")) == names.split()
+
+
+def test_stages_are_in_the_order_of_a_start(busy: Api) -> None:
+    busy.served.cluster.apply([pod("awakes", node="n")])
+    assert _names(_page(busy, "/ui?sort=stage"))[-2:] == ["awakes", "runs"]
+    assert _names(_page(busy, "/ui?sort=-stage"))[0] == "awakes"
 
 
 def test_a_long_list_goes_on_with_its_filter_and_order(api: Api) -> None:

@@ -82,7 +82,7 @@ def test_a_log_of_one_moment_has_its_amounts_and_no_chart(api: Api) -> None:
     api.post(NODES, node("n1", cpu="4"))
 
     assert _links(api, "/ui") == ([], [])
-    assert "0 of 4 cpu in use, 0 waiting" in _text(api, "/ui")
+    assert "<b>0</b> of 4 cpu in use" in _text(api, "/ui")
 
 
 def test_the_last_column_stays_marked_while_the_clock_runs(waited: Api) -> None:

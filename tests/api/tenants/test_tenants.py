@@ -432,7 +432,7 @@ def test_a_name_stays_hidden_after_its_object_is_pruned(api: Api) -> None:
     prune(cluster, cluster.position)
     for url in (PODS, f"{OURS}/pods/a/why", f"{OURS}/pods/a/history", "/ui/namespaces/default/pods/a"):
         assert "waits for (hidden)" in _checked(api, secrets_of(api), "GET", url).text
-    assert "it was refused, but fits now" in _checked(api, secrets_of(api), "GET", "/ui").text
+    assert "1 Pod fits on n1" in _checked(api, secrets_of(api), "GET", "/ui").text
 
 
 FREE_TEXTS = (
