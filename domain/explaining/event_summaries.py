@@ -54,9 +54,7 @@ def summary_of(
         case ev.PodBound() | ev.PodNominated() | ev.PodEvicted() | ev.BindingFailed():
             return _named("Pod", payload.pod, subject, _pod_placed(payload))
         case ev.PodAssumed(node=node):
-            return _named(
-                "Pod", payload.pod, subject, f"has room on {node}, waits for its volumes or devices"
-            )
+            return _named("Pod", payload.pod, subject, f"has room on {node}, and is not bound yet")
         case ev.VolumeChosen(node=node, volume=volume):
             gets = f"a new volume for {node}" if volume is None else f"the volume {volume}"
             return _named("PersistentVolumeClaim", payload.claim, subject, f"gets {gets}")

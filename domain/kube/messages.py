@@ -50,6 +50,8 @@ def disruption(scheduler: str, kind: str) -> str:
     return f"{scheduler}: preempting to accommodate a higher priority {kind}"
 
 
+HELD_ROOM_MESSAGE = "Room that is held for another job counts as used."
+"""ganger's own, in the condition of a refused Pod."""
 RELEASED_MESSAGE = "Released, since its gang has stayed below its minimum and another can use its room"
 """The Event on such a Pod, in place of `preempted_by`."""
 

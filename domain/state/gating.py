@@ -21,7 +21,7 @@ GANG_MINIMUM: Final = "pod-group.scheduling.sigs.k8s.io/min-available"
 
 _LEADER_WORKER_SET: Final = "leaderworkerset.sigs.k8s.io"
 _MINIMUM_RULE: Final = "must be a whole number of at least 1"
-_BELOW_MINIMUM = Hold(
+BELOW_MINIMUM = Hold(
     Lane.GATED, "GangScheduling", "waiting for minCount pods from a gang to appear in scheduling queue"
 )
 
@@ -48,7 +48,7 @@ def hold_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Po
     if state.schedules and state.of_other_schedulers(root):
         return None  # the attempt fails, and so says that the names differ
     if not state.forest.ready(root) and not leaders_are_enough(state, root):
-        return _BELOW_MINIMUM if root.kind == POD_GROUP else _without_quorum(root)
+        return BELOW_MINIMUM if root.kind == POD_GROUP else _without_quorum(root)
     if waiting.terminating == len(waiting.pending):
         return _terminating(oldest)
     held = _held_for_claims(state)

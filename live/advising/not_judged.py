@@ -31,6 +31,7 @@ _IN_SENTENCES: Final = {
     RESOURCE_CLAIMS: "its resource claims",
     QUOTA: "the quota of its queue",
     UNREAD_PODS: "the Pods of other namespaces, which were not read,",
+    "plugins of ganger": "room that ganger schedule holds for another job",
 }
 
 

@@ -10,11 +10,11 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.state import State
 from ganger.live.creation.as_created import as_created
+from ganger.live.creation.job_events import events_of_job
 from ganger.live.creation.refusals import CreationRefusal, creation_refusal
 from ganger.live.creation.wrong_amounts import wrong_amount
 from ganger.live.jobs.reader import PodRole
 from ganger.live.jobs.view import JobView
-from ganger.live.read_kinds.events import events_about
 from ganger.live.read_kinds.objects import objects_of_kind
 from ganger.live.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 
@@ -82,7 +82,7 @@ def _wrong_policy(state: State, namespace: str) -> str | None:
 def _refusals(state: State, job: JobView) -> tuple[CreationRefusal, ...]:
     created = max((pod.created_us for pod in job.pods), default=0)
     newest = (
-        next(filter(None, map(creation_refusal, events_about(state, job.ref.namespace, part.uid))), None)
+        next(filter(None, map(creation_refusal, events_of_job(state, job, part.uid))), None)
         for part in job.parts
     )
     words = (part.facts.word for part in job.parts if part.facts and not part.facts.has_ended)

@@ -112,7 +112,7 @@ def member_of(pod: KeptPod, group: str | None, schedules: Sequence[str]) -> Gang
         created=metadata.creation_timestamp or "",
         required=required_by(pod),
         names_no_gang=not is_bound and adapter is None,
-        leader=leader_in(pod) if schedules and not (is_bound or is_terminating) else None,
+        leader=None if is_bound or is_terminating else leader_in(pod),
     )
 
 

@@ -46,8 +46,11 @@ def missing_members(state: State, pods: Sequence[Pod]) -> str | None:
 
 
 def _has_minimum(state: State, tree: Tree) -> bool:
+    """A leader counts with the Pods that follow it."""
     if tree.group.kind == POD_GROUP:
-        return len(state.members_of(tree.group.key).bound) >= tree.group.min_count
+        bound, lacks = state.members_of(tree.group.key).bound, state.vacancies.get(tree.group.subject)
+        followers = sum(each.node is None and each.pod in bound for each in lacks.expected) if lacks else 0
+        return len(bound) + followers >= tree.group.min_count
     return sum(_has_minimum(state, child) for child in tree.children) >= tree.group.min_count
 
 

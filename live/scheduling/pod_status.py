@@ -38,8 +38,9 @@ class WantedOfPod(NamedTuple):
         return status
 
 
-def wanted_of(state: State, entity: Entity, pod: Pod, short: str = "") -> WantedOfPod | None:
-    """None if `pod` has nothing to say. `short` is the sentence for a gang that is bound in part.
+def wanted_of(state: State, entity: Entity, pod: Pod, short: str = "", held: str = "") -> WantedOfPod | None:
+    """None if `pod` has nothing to say. `short` is the sentence for a gang that is bound in part,
+    and `held` that for a refusal beside held room.
 
     The API server itself writes the condition of a Pod with scheduling gates.
     """
@@ -50,8 +51,8 @@ def wanted_of(state: State, entity: Entity, pod: Pod, short: str = "") -> Wanted
         condition = Condition("False", UNSCHEDULABLE, _why_held(state, entity), entity.timestamp)
     elif condition is None or condition.reason == GATED:
         return None if pod.nominated is None else WantedOfPod(pod.key, pod.uid, None, pod.nominated)
-    elif condition.reason == UNSCHEDULABLE and (labels := _domains_of(state, pod)):
-        condition = replace(condition, message=f"{condition.message.removesuffix('.')}. {labels}")
+    elif condition.reason == UNSCHEDULABLE and (more := f"{_domains_of(state, pod)} {held}".strip()):
+        condition = replace(condition, message=f"{condition.message.removesuffix('.')}. {more}")
     if short:
         condition = Condition("False", condition.reason, f"{short}; {condition.message}", condition.since)
     return WantedOfPod(pod.key, pod.uid, condition, pod.nominated)

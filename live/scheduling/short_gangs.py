@@ -1,7 +1,7 @@
 """Finds the gangs that are short: some members are bound, but fewer than the minimum.
 
 If no member is pending, those that have succeeded count. A gang is not judged while members are being bound
-or deleted.
+or deleted, or while room is kept for the Pods that follow a leader.
 """
 
 from collections import Counter
@@ -9,6 +9,8 @@ from functools import cache
 from typing import Final
 
 from ganger.domain.kube.times import SECOND
+from ganger.domain.scheduling.gpu.reservation import Purpose
+from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.state import State
@@ -39,8 +41,12 @@ class ShortGangs:
         succeeded = cache(
             lambda: Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
         )
+        led = {each.entity for each in reservations(state, now) if each.purpose is Purpose.FOLLOWERS}
         changed = []
         for name in names:
+            if name in led:  # that can end by time alone
+                self._suspects[name], self._due_us = None, now + LOOK_AFTER_US
+                continue
             root, sentence = state.group_of(name), ""
             pods = [] if root is None or root.parent else state.bound_below(root.kind, root.key)
             if any(pod.assumed is not None or pod.deletion is not None for pod in pods):

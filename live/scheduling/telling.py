@@ -10,9 +10,15 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final, TypeAlias
 
 from ganger.domain.explaining.kube_events import FAILED, NOTE_BYTES, PREEMPTED, RELEASED, SCHEDULED, What, cut
-from ganger.domain.kube.messages import RELEASED_MESSAGE, preempted_by, successfully_assigned
+from ganger.domain.kube.messages import (
+    HELD_ROOM_MESSAGE,
+    RELEASED_MESSAGE,
+    preempted_by,
+    successfully_assigned,
+)
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
+from ganger.domain.scheduling.gpu.reservations import against
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -178,8 +184,9 @@ class Teller:
 
     def _tell_pods(self, state: State, entity: Entity, now: int) -> None:
         short = self._short.sentences.get(entity.name, "")
+        held = HELD_ROOM_MESSAGE if against(state, entity.name, entity.priority, now) else ""
         for pod in state.pending_of(entity):
-            wanted = wanted_of(state, entity, pod, short)
+            wanted = wanted_of(state, entity, pod, short, held)
             if wanted is not None:
                 self._pods.want(pod.key, wanted)
                 if entity.hold is not None and wanted.condition is not None:

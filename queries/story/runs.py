@@ -30,7 +30,7 @@ _HAPPENED: Final = {
     "Deleted": "deleted",
     "Bound": "bound",
     "Placed": "bound",
-    "Assumed": "given room, to wait for volumes or devices",
+    "Assumed": "given room",
     "Nominated": "nominated",
     "Evicted": "preempted",
 }
@@ -86,7 +86,7 @@ class Run:
 
     def _counted(self) -> str:
         """`128 Pods were created`."""
-        kind = self.first.type
+        kind = "PodBound" if isinstance(self.payloads[0], ev.BindingCompleted) else self.first.type
         end = next((each for each in _HAPPENED if kind.endswith(each)), None)
         if end is None:
             return f"{so_many(len(self.payloads), 'event')} of type {kind}"

@@ -46,7 +46,10 @@ _SEEN_LATE: Final = 5 * SECOND
 
 @dataclass(eq=False, slots=True)
 class _Life:
-    """A Pod, as it was when it was last seen. `template` is None for one that a run cannot have."""
+    """A Pod, as it was when it was last seen. `template` is None for one that a run cannot have.
+
+    `group` stays when a terminating Pod leaves its gang. `leads_in` is the label of a leader's own domain.
+    """
 
     pod: objects.Pod
     template: int | None
@@ -56,6 +59,8 @@ class _Life:
     bound_us: int | None = None
     ended_us: int | None = None
     job: "_Seen | None" = None
+    group: str | None = None
+    leads_in: str | None = None
 
 
 @dataclass
@@ -68,6 +73,8 @@ class _Seen:
     groups: dict[str, tuple[objects.Group, int]] = field(default_factory=dict)
     ready_us: int | None = None
     started_us: int | None = None
+    awaited: int = 0
+    """How many members it has once its leaders' followers are made."""
 
     def take(self, life: _Life) -> bool:
         """Make it a member, or the successor of one. False if it comes after the start and follows none."""
@@ -111,7 +118,7 @@ class _Reading:
         self._orphans: set[str] = set()
         self._nodes: list[tuple[str, int]] = []
         self._daemons: dict[str, list[int]] = {}
-        self._has_volumes = self._nodes_changed = False
+        self._has_volumes = self._has_domains = self._nodes_changed = False
         alive = [pod for pod in state.pods.values() if not pod.terminal]
         manifests = cluster.manifests_at([pod.manifest for pod in alive])
         for pod in sorted(alive, key=lambda pod: pod.arrival):
@@ -182,8 +189,22 @@ class _Reading:
             life.ready_us = at
         if life.bound_us is None and pod.bound_to is not None:
             life.bound_us = at
+            self._keep_in_domain(life, pod.bound_to)
+        if pod.group is None and life.group is not None:
+            return
+        life.group = pod.group
         if not life.is_of_node and (life.job is None or life.job.started_us is None):
             self._follow_job(life)
+
+    def _keep_in_domain(self, life: _Life, node: str) -> None:
+        """The followers of a leader select the domain of its node. So in a run, it has to go there too."""
+        key, nodes = life.leads_in, self._state.nodes
+        if key is not None and node in nodes and (domain := nodes.facts(node).labels.get(key)) is not None:
+            manifest = self._cluster.manifest_at(life.pod.manifest)
+            selector = {**(manifest["spec"].get("nodeSelector") or {}), key: domain}
+            spec = {**manifest["spec"], "nodeSelector": selector}
+            life.template = self._template_of(life.pod, {**manifest, "spec": spec})
+            self._has_domains = True
 
     def _follow_job(self, life: _Life) -> None:
         state, pod = self._state, life.pod
@@ -205,7 +226,9 @@ class _Reading:
         for group in groups:
             if job.started_us is None or group.subject not in job.groups:
                 job.groups[group.subject] = group, self._group_template(group)
-        is_complete = job.ready_us is None and (not groups or state.forest.ready(groups[0]))
+        if groups and (followers := groups[-1].followers_of(pod)) is not None:
+            life.leads_in, job.awaited = followers.topology_key, groups[-1].min_count
+        is_complete = job.ready_us is None and (not groups or job.awaited or state.forest.ready(groups[0]))
         if is_complete and all(each.ready_us is not None or each.ended_us for each in job.members):
             job.ready_us = max(each.ready_us or 0 for each in job.members)
         if job.started_us is None and life.bound_us is not None:
@@ -231,7 +254,7 @@ class _Reading:
                 each.bound_us for each in job.members if each.ready_us is None and each.bound_us is not None
             ]
             submitted = max(running) if running else job.ready_us
-            if submitted is None:
+            if submitted is None or len(job.members) < job.awaited:
                 left_out["never had all their Pods, or kept their gates"] += 1
             elif any(each.template is None for each in job.members):
                 left_out["claim devices"] += self._until is None or submitted <= self._until
@@ -265,7 +288,7 @@ class _Reading:
                 continue  # it was taken back before its gang started
             is_there = is_in_place and life.ready_us is None
             run_us = usual.of(life, [life.ended_us, *ends], self._state.at)
-            group = numbers.get(f"{objects.POD_GROUP}/{life.pod.group}")
+            group = numbers.get(f"{objects.POD_GROUP}/{life.group}")
             node, since = (life.pod.node, life.bound_us) if is_there else (None, None)
             pods[Pods(life.template, 1, run_us, group, node, since, life.pod.run_us is None)] += 1
         waited = None if job.started_us is None or is_in_place else max(job.started_us - submitted, 0)
@@ -278,6 +301,7 @@ class _Reading:
         return [
             *(f"the queues of {name}: in a run, only nodes keep a job waiting" for name in systems),
             *(["volumes: a Pod can go to any node"] if self._has_volumes else []),
+            *(["exclusive topology: a job needs the racks that it had"] if self._has_domains else []),
             *(
                 ["nodes that came and went: a run has the most that there were"]
                 if self._nodes_changed

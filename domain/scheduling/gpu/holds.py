@@ -53,6 +53,13 @@ def holds(state: State, policy: GpuPolicy, now: int, kept: Sequence[Reservation]
     return found
 
 
+def fits_when_others_end(state: State, entity: Entity) -> bool:
+    """Whether there are nodes that `entity` could hold, were it the only one."""
+    pods = members_of(state, entity)
+    usage = usage_with_nominated(state, entity.priority, pods)
+    return bool(pods) and bool(_eligible(usage, pods).any()) and bool(_soonest(state, usage, entity, pods))
+
+
 def begin_of_hold(policy: GpuPolicy, entity: Entity) -> int | None:
     """From when on `entity` may hold nodes; None: never."""
     return None if policy.hold_after_us is None else entity.timestamp + policy.hold_after_us

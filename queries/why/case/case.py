@@ -16,11 +16,11 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.reducer import given_back
 from ganger.domain.state.state import State
 from ganger.live.advising.scheduler_verdicts import Refusal
+from ganger.live.creation.job_events import events_of_job
 from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.view import JobView
 from ganger.live.jobs.viewing import view_of
 from ganger.live.read_kinds.declaration import ReadKind
-from ganger.live.read_kinds.events import events_about
 from ganger.live.read_kinds.objects import is_kind_read, object_of, objects_of_kind
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit
 from ganger.queries.why.trial.second_opinion import SharedCopy
@@ -160,4 +160,4 @@ class Case:
 
     def said(self, uid: str) -> Sequence[Quoted]:
         """The kept Kubernetes Events about the object of this namespace with `uid`, the newest first."""
-        return events_about(self.state, self.ref.namespace, uid)
+        return events_of_job(self.state, self.job, uid)

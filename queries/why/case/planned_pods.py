@@ -9,11 +9,14 @@ from itertools import count, islice
 from typing import NamedTuple
 
 from msgspec import Raw
+from msgspec.structs import replace
 
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Payload, PodAdded, PodDeleted, PodGroupAdded, PodGroupUpdated, PodUpdated
+from ganger.domain.state.gating import leaders_are_enough
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -46,6 +49,8 @@ class PlannedJob(NamedTuple):
     roles: Mapping[str, PodRole] = {}
     gang: str | None = None
     left_out: tuple[str, ...] = ()
+    is_led: bool = False
+    """Whether only leaders wait, which are tried with the Pods that follow them."""
 
     @property
     def pods(self) -> list[Pod]:
@@ -104,7 +109,25 @@ class _Planner:
         self._roles: dict[str, PodRole] = {}
         self._left_out: dict[str, None] = {}
 
+    def _as_leaders(self) -> PlannedJob | None:
+        """Followers never wait together with their leaders. Only the policy `gpu` starts such a gang."""
+        if len(self._leaves) != 1 or not self._leaves[0].followers or self._placings:
+            return None
+        trial = self._trial.fork()
+        if trial.state.observed is not None and trial.state.others_decide:
+            trial.assume(
+                trial.state.observed.handed_to(tuple(pod.spec.scheduler for pod in self._waiting[:1]))
+            )
+        if trial.state.policy is None:
+            trial.assume([replace(trial.state.config, gpu=GpuPolicy())])
+        entity = trial.state.queue.entities.get(self._leaves[0].subject)
+        if entity is None or entity.hold is not None or not leaders_are_enough(trial.state, self._leaves[0]):
+            return None
+        return PlannedJob(trial, entity, is_led=True)
+
     def plan(self) -> PlannedJob:
+        if (leaders := self._as_leaders()) is not None:
+            return leaders
         roles = [role for role in self._job.missing if role.number] or self._roles_of_gang()
         sets, reason = self._sets_of(roles)
         label, refusal = Constraint() if reason else self._constraint(roles)

@@ -5,6 +5,8 @@ from typing import TYPE_CHECKING
 
 from ganger.domain.explaining.figures import CauseKind, Gate
 from ganger.domain.findings.finding import Quoted
+from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
+from ganger.domain.state.gating import BELOW_MINIMUM
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.unread_claims import unread_for_devices
 from ganger.live.advising.same_cause import causes_in
@@ -45,6 +47,22 @@ class Reported:
     def messages(self) -> list[str]:
         """All that is said now of why it, or a member, does not start."""
         return [] if self.refusal is None else messages_about(self.cluster, self.state, self.unit.record)
+
+    @property
+    def names_held_room(self) -> bool:
+        """Whether `ganger schedule` has refused it while room was held for others."""
+        return any(HELD_ROOM_MESSAGE in each for each in self.messages)
+
+    @property
+    def refuses_leaders(self) -> bool:
+        """Whether `ganger schedule` has tried it with its followers, as only the policy `gpu` does."""
+        is_led = self.group is not None and bool(self.group.followers)
+        return is_led and bool(self.messages) and not self.awaits_members
+
+    @property
+    def awaits_members(self) -> bool:
+        """Whether its scheduler says that it tries no Pod of the gang until more exist."""
+        return any(BELOW_MINIMUM.text in each for each in self.messages)
 
     @property
     def said(self) -> Quoted | None:

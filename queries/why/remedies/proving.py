@@ -93,10 +93,21 @@ class _RemedyTests:
             self._budget.spend()
             with interrupted_by(self._budget):
                 after = self._case.after(remedy.edits)
-                return remedy if after is None else _with_victims(_judged(remedy, _left_in(after)), after)
+                return (
+                    remedy if after is None else _with_victims(_judged(remedy, self._left_in(after)), after)
+                )
         except CutOff:
             self._cut_off = True
             return remedy
+
+    def _left_in(self, after: Case) -> list[Finding]:
+        """What the checks find on a copy, but for the lack of the Pods which its controller would now make.
+
+        A copy makes all Pods of a changed template at once. Their operator does not, so a circle stays.
+        """
+        if after.job.missing:
+            return [each for each in findings_of(after) if each.code != "scheduling.minimum"]
+        return [*(each for each in self._findings if each.code == "controller.circle"), *findings_of(after)]
 
     def _searched(self) -> Iterator[Remedy]:
         from ganger.queries.why.case.planned_pods import is_about_job, planned, selected_by_queue
@@ -143,7 +154,7 @@ class _RemedyTests:
         after = self._case.after(remedy.edits) if needs_checks else None
         if after is None:
             return replace(_judged(remedy, others), remains=())
-        left = _left_in(after)
+        left = self._left_in(after)
         if remedy.evicts:  # no check waits for the victims to end
             left = [each for each in left if each.stage is not Stage.SCHEDULING]
         return _judged(remedy, left)
@@ -170,13 +181,6 @@ def _is_for_search(finding: Finding) -> bool:
     if (finding.code, finding.status) == ("scheduling.minimum", Effect.WOULD_BLOCK):
         return False  # its queue counts the members, and has no minCount to change
     return finding.stage is Stage.SCHEDULING and (finding.needs_change or finding.holds)
-
-
-def _left_in(after: Case) -> list[Finding]:
-    """What the checks find on a copy, but for the lack of the Pods which its controller would now make."""
-    return [
-        each for each in findings_of(after) if not (each.code == "scheduling.minimum" and after.job.missing)
-    ]
 
 
 def _judged(remedy: Remedy, left: Sequence[Finding]) -> Remedy:

@@ -113,7 +113,7 @@ CASES = [
     pytest.param(
         ev.PodAssumed(pod="default/a", uid="u", node="n1"),
         POD,
-        "has room on n1, waits for its volumes or devices",
+        "has room on n1, and is not bound yet",
         id="PodAssumed",
     ),
     pytest.param(

@@ -7,12 +7,19 @@ import msgspec
 import pytest
 
 from ganger.domain.admission.check_stored import StoredManifests
+from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import BadRequest
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.state.gating import BELOW_MINIMUM
 from ganger.live.observer import Observation, Observer
-from ganger.queries.why.question import why
+from ganger.live.scheduling.last_check import missing_members
+from ganger.live.scheduling.short_gangs import ShortGangs
+from ganger.queries.why.question import why, why_job
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.files.importing import import_log
@@ -20,10 +27,12 @@ from ganger.testing import manifests
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.worker.cluster import Cluster
 from support.objects.leaders import JOB_SET, LWS, RACK, group_of_set, job_of_set
+from support.questions.asking import answer, codes
 from tests.live.scheduling.test_gang_terms import DELETED, Gang
 from tests.live.scheduling.test_rules import pod, stored
 
 NODES = "a1 a2 b1 b2 b3 c1 c2 c3".split()
+SET = "LeaderWorkerSet/default/serve"
 each_operator = pytest.mark.parametrize("make", [job_of_set, group_of_set])
 
 
@@ -141,6 +150,95 @@ def test_under_kube_scheduler_the_gang_waits_for_itself_and_why_names_the_policy
     assert b"use --policy gpu: it binds the first Pods" in msgspec.json.encode(told)
 
 
+def _why_of_set(world, store):
+    return why_job(stored(world, store), Ref.of(SET), now=world.now, budget=SearchBudget(200))
+
+
+def _tested(told):
+    return [each.kind for each in told.would_help if each.proved]
+
+
+@pytest.mark.parametrize(("size", "tested"), [(3, ["usePolicyGpu"]), (4, [])])
+def test_only_the_policy_is_shown_to_break_the_circle(sqlite_store, size, tested):
+    world, unit = Racks("kube-scheduler"), group_of_set("serve", size)
+    world.see(unit.job)
+    world.bind(unit.leader)
+    told = _why_of_set(world, sqlite_store)
+    assert _tested(told) == tested
+    assert [each.status == "cleared" for each in told.findings if each.code == "scheduling.room"] == [
+        size == 3
+    ]
+
+
+def test_a_leader_is_told_which_job_is_in_its_rack(sqlite_store):
+    world, unit = Racks(), group_of_set("serve", 3)
+    world.see(unit.job, *(pod(f"on-{name}", on=name, phase="Running") for name in ("b1", "c1")))
+    world.bind(unit.leader)
+    told = _why_of_set(world, sqlite_store)
+    assert {"addNodes", "delete"} <= set(_tested(told))
+    assert "lowerMinimum" not in [each.kind for each in told.would_help]
+
+
+def test_a_gang_that_fits_no_empty_rack_is_promised_no_hold(sqlite_store):
+    world, unit = Racks(), group_of_set("serve", 4)
+    world.see(unit.job)
+    world.bind(unit.leader)
+    told = _why_of_set(world, sqlite_store)
+    (hold,) = (each for each in told.findings if each.code == "scheduling.holdsLater")
+    assert (hold.clauses, told.outlook) == (("it would not fit if the other jobs ended",), "unknown")
+
+
+def _refused(manifest, message):
+    condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}
+    return {**manifest, "status": {"phase": "Pending", "conditions": [condition]}}
+
+
+def _without_store(subject, *objects):
+    racks = [manifests.node(name, gpu=1, labels={RACK: name[0]}) for name in NODES]
+    return answer([*racks, *objects], subject)
+
+
+def test_without_the_store_a_refused_leader_is_tried_with_its_followers():
+    unit = group_of_set("serve", 4)
+    told = _without_store(SET, unit.job, _refused(unit.leader, "minCount (4) cannot be satisfied"))
+    assert codes(told)[0] == ("scheduling.room", "blocks")
+    assert told.findings[0].clauses[0].startswith("0/3 racks fit")
+    assert not {"controller.circle", "scheduling.notJudged"} & dict(codes(told)).keys()
+
+
+@pytest.mark.parametrize(("more", "code"), [(HELD_ROOM_MESSAGE, "heldForAnother"), ("", "notJudged")])
+def test_without_the_store_the_condition_tells_of_held_room(more, code):
+    message = f"0/8 nodes are available: 8 Insufficient nvidia.com/gpu. {more}"
+    told = _without_store("Pod/default/small", _refused(pod("small"), message))
+    (found,) = (each for each in told.findings if each.code.startswith("scheduling."))
+    assert found.code == f"scheduling.{code}"
+    assert "ganger schedule holds" in found.text
+
+
+def test_without_the_store_no_pod_of_a_gang_that_lacks_members_is_said_to_fit():
+    unit = job_of_set("train", 3)
+    del unit.job["spec"]["template"]["metadata"]["annotations"]
+    told = _without_store("Job/default/train-w-0", unit.job, _refused(unit.leader, BELOW_MINIMUM.text))
+    assert not {"scheduling.fits", "scheduling.notJudged"} & dict(codes(told)).keys()
+
+
+def test_a_scheduler_that_takes_over_binds_the_assumed_leaders():
+    world, unit = Racks(), job_of_set("train", 3)
+    world.see(unit.job, unit.leader)
+    assert missing_members(world.state, [world.pod("train-w-0-0")])
+    world.run()
+    assert missing_members(world.state, [world.pod("train-w-0-0")]) is None
+
+
+def test_a_gang_is_short_only_when_its_followers_are_overdue():
+    world, unit, short = Racks(), job_of_set("train", 3), ShortGangs()
+    world.see(unit.job)
+    world.bind(unit.leader)
+    short.suspect(world.state, "default/train", world.now)
+    assert short.changes(world.state, world.now + 5 * SECOND) == []
+    assert short.changes(world.state, world.now + 121 * SECOND) == ["PodGroup/default/train"]
+
+
 def test_room_is_kept_for_a_member_that_leaves_its_gang_before_it_has_ended():
     world = Racks()
     first, *others = world.pods("old")
@@ -169,13 +267,15 @@ def test_a_leader_waits_if_its_workers_cannot_be_made():
 
 
 @each_operator
-def test_a_recorder_logs_no_followers(make):
+@pytest.mark.parametrize("scheduler", ["ganger", "default-scheduler"])
+def test_a_recorder_logs_followers_only_of_a_leader_for_ganger(make, scheduler):
     observer, unit = Observer(), make("train", 3)
+    unit.leader["spec"]["schedulerName"] = scheduler
     seen = [
         Observation("ADDED", each["apiVersion"].rpartition("/")[0], each["kind"], each) for each in unit[:2]
     ]
     logged = msgspec.json.encode([payload for each in seen for payload in observer.observe(each, 0)])
-    assert (b'"minCount":3' in logged, b"followers" in logged) == (True, False)
+    assert (b'"minCount":3' in logged, b"followers" in logged) == (True, scheduler == "ganger")
 
 
 def test_a_redacted_log_has_no_names_of_the_term_and_replays(sqlite_store):

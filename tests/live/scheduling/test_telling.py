@@ -10,7 +10,7 @@ from starlette.testclient import TestClient
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.api.monitoring.scheduler_metrics import metrics_of
 from ganger.domain.explaining.kube_events import NOTE_BYTES, SCHEDULED
-from ganger.domain.kube.messages import RELEASED_MESSAGE
+from ganger.domain.kube.messages import HELD_ROOM_MESSAGE, RELEASED_MESSAGE
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import BindingCompleted, BindingFailed, SchedulerConfigured
@@ -402,6 +402,19 @@ def test_a_hold_is_told_when_its_time_has_come_and_not_again_when_it_moves(world
     assert measured("ganger_holding_gangs", purpose="longWait") == 1
     assert measured("ganger_holding_gangs", purpose="lostMember") == 0
     assert measured("ganger_policy_info", policy="gpu") == 1
+
+
+def test_a_pod_that_is_refused_beside_held_room_says_so(world):
+    _under_gpu(world, hold_after_us=0)
+    for pods in (
+        [_pod("secret/on-n", 5, nodeName="n", restartPolicy="Never"), *_gang(1, 8)],
+        [_pod("ml/p", 1)],
+    ):
+        world.put(*pods)
+        world.decide()
+        world.settle()
+    assert world.condition("ml/p")["message"].endswith(f". {HELD_ROOM_MESSAGE}")
+    assert HELD_ROOM_MESSAGE not in world.condition("ml/g0")["message"]
 
 
 def test_kept_room_and_a_release_are_told_and_counted(world):

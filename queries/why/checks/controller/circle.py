@@ -4,9 +4,14 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Final
 
+from msgspec.structs import replace
+
+from ganger.domain.admission.configuration.write import configuration_of
+from ganger.domain.findings.edits import Configure
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.harm import USE_POLICY
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.state.objects import Group
 from ganger.live.jobs.reader import Order, is_active
 from ganger.queries.why.case.case import Case
@@ -48,7 +53,7 @@ def _short_gang(case: Case, order: Order) -> tuple[Group, int] | None:
 def _is_held_for_members(case: Case) -> bool:
     """A group alone does not show that: the default scheduler ignores those of other systems."""
     unit = case.unit
-    if unit is None or any(pod.spec.gates for pod in unit.pods):
+    if unit is None or unit.reported.refuses_leaders or any(pod.spec.gates for pod in unit.pods):
         return False
     is_said = any(word in message for message in unit.reported.messages for word in _OF_GANGS)
     return is_said or unit.standing is Standing.GATED
@@ -56,9 +61,11 @@ def _is_held_for_members(case: Case) -> bool:
 
 def _circle(case: Case, ordered: Ref, order: Order, gang: Group, first: int) -> Finding:
     remedies = []
-    if gang.followers and case.state.policy is None:  # only where ganger schedules does a gang have them
+    if gang.followers and case.state.policy is None:  # only Pods for ganger have them
         way_out = "use --policy gpu: it binds the first Pods where the others would fit"
-        remedies.append(Remedy(kind=USE_POLICY, phrase=(way_out,)))
+        document = configuration_of(replace(case.state.config, gpu=GpuPolicy()))
+        edits = (Configure(document),) if case.state.schedules else ()
+        remedies.append(Remedy(kind=USE_POLICY, phrase=(way_out,), edits=edits))
     if order.way_out:
         remedies.append(Remedy(kind="changeOrder", phrase=("submit ", ordered, f" {order.way_out}")))
     remedies.append(

@@ -24,7 +24,9 @@ class FitsOrNotJudged(Check):
         if unit is None or unit.is_logged:
             return
         if unit.standing is Standing.FITS:
-            if not is_held_by_gang_queue(case):
+            is_led = case.state.policy is None and unit.group is not None and unit.group.followers
+            is_untried = is_led or (case.job.missing and unit.reported.awaits_members)
+            if not (is_untried or unit.reported.names_held_room or is_held_by_gang_queue(case)):
                 yield _fits(case, unit)
         elif unit.standing is Standing.UNKNOWN and unit.dry_run.unread is not None:
             yield _cannot_tell(case, unit, unit.dry_run.unread)

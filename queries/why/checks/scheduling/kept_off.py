@@ -37,19 +37,40 @@ class KeptOff(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         if not (taken := case.once(_taken)):
+            yield from _as_reported(case)
             return
         clauses = [_clause(case, *each) for each in taken[:_SAID]]
         if len(taken) > _SAID:
             clauses.append((f"room is held for {so_many(len(taken) - _SAID, 'more gang')}",))
         is_cause = case.once(is_kept_off)
         ends = all(each.until_us is not None for each, _ in taken)
-        kept_off = its_pods(case, len(case.job.pending), "is kept off held nodes", "are kept off held nodes")
         yield Finding(
             code=self.codes[0],
             status=Effect.BLOCKS if is_cause and not ends else Effect.WAITS,
-            summary=kept_off if is_cause else ("some room is for another gang",),
+            summary=_kept_off(case) if is_cause else ("some room is for another gang",),
             clauses=tuple(clauses),
             objects=tuple(Ref("Node", "", node) for _, nodes in taken[:_SAID] for node in nodes[:_SAID]),
+            held_by_others=True,
+        )
+
+
+def _kept_off(case: Case) -> Phrase:
+    return its_pods(case, len(case.job.pending), "is kept off held nodes", "are kept off held nodes")
+
+
+def _as_reported(case: Case) -> Iterator[Finding]:
+    """Without the store of `ganger schedule`, only the condition of a Pod tells of held room."""
+    unit = case.unit
+    if unit is not None and unit.reported.names_held_room and unit.standing is Standing.FITS:
+        yield Finding(
+            code=KeptOff.codes[0],
+            status=Effect.WAITS,
+            summary=_kept_off(case),
+            clauses=(
+                ("there is free room, but ganger schedule holds some for another job",),
+                ("`ganger why` on its store names that job",),
+            ),
+            said=unit.reported.said,
             held_by_others=True,
         )
 

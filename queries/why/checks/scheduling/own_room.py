@@ -9,12 +9,13 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.scheduling.gpu.draining import in_the_way
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
-from ganger.domain.scheduling.gpu.holds import begin_of_hold
+from ganger.domain.scheduling.gpu.holds import begin_of_hold, fits_when_others_end
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.objects import Pod
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.controller.parts import going_parts
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 from ganger.queries.why.checks.scheduling.kept_off import expected, jobs_of, refused_entity, until
 
@@ -40,7 +41,9 @@ class OwnRoom(Check):
             yield _holds(case, own)
         else:
             where = f"for {expected(own)} on {named(compressed(own.nodes))}, {until(own)}"
-            yield _finding("roomKept", "room is kept for it", (where,), *_left(case, own)[1])
+            rules = [(facts.order.rule,) for _, facts in going_parts(case) if facts.order]
+            why = rules[:1] if own.purpose is Purpose.FOLLOWERS else []
+            yield _finding("roomKept", "room is kept for it", (where,), *why, *_left(case, own)[1])
 
 
 def _left(case: Case, own: Reservation) -> tuple[int, list[Phrase]]:
@@ -72,10 +75,10 @@ def _holds_later(case: Case) -> Iterator[Finding]:
     needed = 1 if root is None or root.kind != "PodGroup" else root.min_count
     if FreeRoom(state, is_empty=True).places(pods) < min(needed, len(pods)):
         return
-    when = f"it may hold some from {rfc3339(begins)}"
-    if begins <= case.now:
-        is_second = any(each.purpose is Purpose.LONG_WAIT for each in reservations(state, case.now))
-        when = f"{'another gang is first, or ' if is_second else ''}it would not fit if the other jobs ended"
+    if not fits_when_others_end(state, entity):
+        when = "it would not fit if the other jobs ended"
+    else:
+        when = "another gang is first" if begins <= case.now else f"it may hold some from {rfc3339(begins)}"
     yield _finding("holdsLater", "it holds no nodes", (when,))
 
 

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from ganger.live.foreign.adapter import Adapter
 
 _WHY_NO_PODS: Final = ("creation.invalidTemplate", "creation.limitRange")
+_LED: Final = "its leader and the Pods that follow it"
 
 
 class RoomAhead(Check):
@@ -54,7 +55,8 @@ class RoomAhead(Check):
         ):
             return
         elif job.missing:
-            yield from _if_planned(case, Effect.WOULD_BLOCK)
+            is_refused = unit is not None and unit.reported.refuses_leaders
+            yield from _if_planned(case, Effect.BLOCKS if is_refused else Effect.WOULD_BLOCK)
         elif unit is not None and standing is Standing.FITS and len(unit.pods) < len(job.pending):
             # Its first Pod fits. That says nothing of the others.
             yield from (each for each in _if_planned(case, Effect.BLOCKS) if each.needs_change)
@@ -78,6 +80,10 @@ def _if_planned(case: Case, status: Effect) -> Iterator[Finding]:
         ]
         if doubts:
             yield _cannot_tell(f"{opinion.room} by what ganger judges, but {doubts[0]}")
+        elif plan.is_led:
+            yield _room(
+                Effect.CLEARED, f"there is room for {_LED}", (f"{opinion.room}, and those that follow",)
+            )
         else:
             yield _room(Effect.CLEARED, _room_for(opinion), (opinion.room,))
     elif case.state.observed is not None and (nodes := unread_nodes(case.cluster, case.state)) is not None:
@@ -89,7 +95,8 @@ def _if_planned(case: Case, status: Effect) -> Iterator[Finding]:
         told = explain(
             opinion.after, plan.entity.kind, plan.entity.key, now=case.now, attempt=opinion.recorded
         )
-        yield about_cause(_room(status, _room_for(opinion), *cause_clauses(told), *_flavors(case)), told)
+        summary = f"there is no room for {_LED}" if plan.is_led else _room_for(opinion)
+        yield about_cause(_room(status, summary, *cause_clauses(told), *_flavors(case)), told)
 
 
 def _kueue_changes_room(case: Case) -> bool:

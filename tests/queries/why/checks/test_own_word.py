@@ -96,6 +96,18 @@ def test_there_is_no_circle_if_the_workers_are_made_at_once():
     assert "controller.circle" not in dict(codes(answer(objects, subject)))
 
 
+@pytest.mark.parametrize("is_own", [True, False])
+def test_a_name_that_is_taken_is_no_cause_if_the_job_has_that_object(is_own):
+    objects, _, subject = changed("jobset-quota-of-jobs", "JobSet")
+    objects = [each for each in objects if each["kind"] != "ResourceQuota"]
+    name = next(each["metadata"]["name"] for each in objects if each["kind"] == "Job") if is_own else "other"
+    for each in objects:
+        if each.get("reason") == "JobCreationFailed":
+            each["message"] = f'job "{name}" creation failed with error: jobs.batch "{name}" already exists'
+    quoted = [each.said.message for each in answer(objects, subject).findings if each.said]
+    assert any("already exists" in each for each in quoted) is not is_own
+
+
 def test_an_unknown_warning_is_the_cause_unless_a_pod_is_newer():
     objects, _, subject = changed("jobset-quota-of-jobs", "JobSet")
     objects = [each for each in objects if each["kind"] != "ResourceQuota"]

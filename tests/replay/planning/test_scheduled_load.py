@@ -1,0 +1,36 @@
+"""The load of a store of `ganger schedule`, in which Pods leave their gangs and follow leaders."""
+
+from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.log.events import SchedulerConfigured
+from ganger.replay.planning.recorded_load import load_of_store
+from ganger.replay.planning.run import run_load
+from support.objects.leaders import job_of_set
+from tests.live.scheduling.test_followers import Racks
+from tests.live.scheduling.test_gang_terms import DELETED, Gang
+from tests.live.scheduling.test_rules import stored
+
+
+def test_a_gang_that_is_deleted_while_it_waits_keeps_its_pods(sqlite_store):
+    world = Gang(gpus=3)
+    pods = world.pods("g")
+    world.see(*pods)
+    assert world.run() == []
+    for each in pods:
+        world.see({**each, "metadata": each["metadata"] | DELETED})
+    world.see(*pods, change="DELETED")
+    (job,) = load_of_store(stored(world, sqlite_store), None, None).jobs
+    assert [(each.count, each.group) for each in job.pods] == [(4, 0)]
+
+
+def test_leaders_go_to_the_racks_of_their_followers(sqlite_store):
+    world, units = Racks(), [job_of_set("train", 3, index=n, replicas=2) for n in range(2)]
+    too_large = job_of_set("large", 4)
+    world.see(too_large.job, too_large.leader, *(each.job for each in units))
+    assert world.bind(*(each.leader for each in units)) == ["b1", "c1"]
+    world.bind(*units[0].followers("b"), *units[1].followers("c"))
+    load = load_of_store(stored(world, sqlite_store), None, None)
+    (job,) = load.jobs
+    racks = sorted(value for each in job.pods for _, value in load.shapes()[each.template].node_selector)
+    assert (racks, sum(load.left_out.values())) == (["b"] * 3 + ["c"] * 3, 1)
+    run = run_load(load, load.nodes, SchedulerConfigured(gpu=GpuPolicy()), policy="gpu", count=8)
+    assert (run.jobs, run.never_started) == (1, 0)
