@@ -259,7 +259,7 @@ class _Reading:
             elif any(each.template is None for each in job.members):
                 left_out["claim devices"] += self._until is None or submitted <= self._until
             elif self._until is None or submitted <= self._until:
-                jobs.append(self._job(job, submitted, usual, is_in_place=bool(running)))
+                jobs.append(self._job(job, submitted, begin, usual, is_in_place=bool(running)))
         manifests = self._cluster.manifests_at([position for _, position in self._nodes])
         return Load(
             begin_us=begin,
@@ -274,7 +274,9 @@ class _Reading:
             limits=tuple(self._limits()),
         )
 
-    def _job(self, job: _Seen, submitted: int, usual: "_UsualRunTimes", *, is_in_place: bool) -> Job:
+    def _job(
+        self, job: _Seen, submitted: int, begin: int, usual: "_UsualRunTimes", *, is_in_place: bool
+    ) -> Job:
         numbers = {subject: number for number, subject in enumerate(job.groups)}
         groups = tuple(
             Group(template, group.kind, numbers.get(f"{objects.COMPOSITE}/{group.above}"))
@@ -291,7 +293,9 @@ class _Reading:
             group = numbers.get(f"{objects.POD_GROUP}/{life.group}")
             node, since = (life.pod.node, life.bound_us) if is_there else (None, None)
             pods[Pods(life.template, 1, run_us, group, node, since, life.pod.run_us is None)] += 1
-        waited = None if job.started_us is None or is_in_place else max(job.started_us - submitted, 0)
+        waited = (
+            None if job.started_us is None or is_in_place else max(job.started_us - max(submitted, begin), 0)
+        )
         counted = tuple(msgspec.structs.replace(each, count=count) for each, count in pods.items())
         return Job(job.name, submitted, counted, groups, waited)
 

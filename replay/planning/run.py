@@ -92,7 +92,7 @@ class _Running:
         """What follows from the last events: ended jobs go, and victims come back."""
         self._waiting = self._used = self._gpu_us = 0
         self._first_us: int | None = None
-        self._counted_us = load.begin_us
+        self._begin_us = self._counted_us = load.begin_us
         cluster.append([config.for_scheduler(DEFAULT_SCHEDULER)])
         cluster.append([ev.NodeAdded(key=node.name, object=msgspec.Raw(node.manifest)) for node in nodes])
         daemons = [(node.name, each) for node in nodes for each in node.daemons]
@@ -210,7 +210,8 @@ class _Running:
         if active.is_waiting:
             active.is_waiting = False
             self._waiting -= 1
-            self.waits.append((self._clock.now() - active.job.submitted_us, active.gpus))
+            since = max(active.job.submitted_us, self._begin_us)  # no run can shorten the wait before it
+            self.waits.append((self._clock.now() - since, active.gpus))
 
     def _ended(self, state: State, key: str) -> None:
         self._count_use()

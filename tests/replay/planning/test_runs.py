@@ -112,6 +112,14 @@ def test_jobs_that_ran_when_the_window_began_are_in_place(sqlite_store):
     assert run(load, count=3).wait_seconds.max == 0
 
 
+def test_the_wait_before_the_window_does_not_count(sqlite_store):
+    story = Story(sqlite_store, *nodes(1), *job("a", 8, runs=100)).then(0, *job("b", 8, runs=5)).then(40)
+    since = story.now()
+    load = story.then(100).load(since)
+    assert (load.jobs[1].waited_us, run(load).wait_seconds.max) == (60 * SECOND, 60)
+    assert run(load, count=2).wait_seconds.max == 0
+
+
 def test_a_successor_makes_its_gang_run_longer_and_another_late_member_is_a_job(sqlite_store):
     story = Story(sqlite_store, *nodes(3), *job("g", 8, 2)).then(10).delete("g-1")
     story.then(5, pod("g-2", gpu=8, group="g")).then(5, pod("g-3", gpu=8, group="g")).then(30)
