@@ -7,7 +7,7 @@ from ganger.domain.kube.durations import go_duration
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.replay.planning.goal import Goal
-from ganger.replay.planning.plan import Enough, Plan
+from ganger.replay.planning.plan import Enough, Plan, Recorded
 from ganger.replay.planning.run import Run
 from ganger.replay.planning.waits import WaitSeconds
 
@@ -47,7 +47,7 @@ def plan_lines(
     rows += (_row(run, goal) for run in runs)
     lines = [*align(rows), "", _summary(plan, goal)]
     if was is not None and first is not None:
-        lines.append(_error(was.wait_seconds, first))
+        lines.append(_error(was, first))
     left_out = "; ".join(f"{count} {reason}" for reason, count in plan.left_out.items())
     lines.append(
         f"The load has {so_many(runs[0].jobs, 'job')}." + (f" Left out: {left_out}." if left_out else "")
@@ -102,11 +102,13 @@ def _outcome(run: Run) -> str:
     return f"jobs wait {_length(waits.mean)} on average and {_length(waits.max)} at most{never}"
 
 
-def _error(was: WaitSeconds, run: Run) -> str:
-    if was == run.wait_seconds:
+def _error(recorded: Recorded, run: Run) -> str:
+    was, more = recorded.wait_seconds, run.never_started - recorded.never_started
+    if was == run.wait_seconds and not more:
         return "With the same nodes and policy, a run has exactly the waits of the store."
     pairs = (("mean", was.mean, run.wait_seconds.mean), ("p95", was.p95, run.wait_seconds.p95))
     errors = (
         f"{name} by {'+' if ran >= real else '-'}{_length(abs(ran - real))}" for name, real, ran in pairs
     )
-    return f"The first two rows differ by the error of the model: {', '.join(errors)}."
+    never = f", never started by {more:+}" if more else ""
+    return f"The first two rows differ by the error of the model: {', '.join(errors)}{never}."

@@ -12,6 +12,7 @@ from xml.etree import ElementTree
 import pytest
 
 from ganger.replay.planning import plan as planning
+from ganger.testing.manifests import node, pod
 from real_cluster.cluster import real_cluster
 from real_cluster.short_jobs import NODES, record_short_jobs
 from reference.gpu_policy import made_up_trace
@@ -26,6 +27,12 @@ pytestmark = pytest.mark.processes
 def trace(folder):
     made_up_trace(folder / "trace", jobs=60, nodes=4)
     return "trace"
+
+
+def test_a_run_that_starts_a_job_which_never_started_is_not_exact(ganger, folder):
+    (folder / "objects.json").write_text(json.dumps({"kind": "List", "items": [node("n"), pod("p")]}))
+    ganger("log", "import", "objects.json")
+    assert "p95 by +0s, never started by -1." in ganger.out("plan", "--workers", "1")
 
 
 def test_a_store_is_shown_beside_its_runs_and_is_not_changed(ganger, folder, trace):
