@@ -154,7 +154,7 @@ class ClusterMachine(RuleBasedStateMachine):
             pod for pod in self.state.pods.values() if pod.node and not pod.terminal and pod.deletion is None
         ]
         if bound:
-            pod = data.draw(st.sampled_from(bound), "Pod")
+            pod = data.draw(st.sampled_from(bound), label="Pod")
             assert pod.node is not None
             failed = ev.BindingFailed(
                 pod=pod.key, uid=pod.uid, group=pod.group, node=pod.node, message="no route to the node"
