@@ -57,7 +57,7 @@ def fits_when_others_end(state: State, entity: Entity) -> bool:
     """Whether there are nodes that `entity` could hold, were it the only one."""
     pods = members_of(state, entity)
     usage = usage_with_nominated(state, entity.priority, pods)
-    return bool(pods) and bool(_eligible(usage, pods).any()) and bool(_soonest(state, usage, entity, pods))
+    return bool(pods and _eligible(usage, pods).any() and _soonest(state, usage, entity, pods, None))
 
 
 def begin_of_hold(policy: GpuPolicy, entity: Entity) -> int | None:
