@@ -138,7 +138,7 @@ def _filtered_pages(api: Api, past: int) -> set[str]:
             query = parse_qs(urlsplit(link).query)
             is_other_moment = query.get("at", [str(past)]) != [str(past)]
             is_variant = (
-                query.keys() & {"from", "resource"}
+                query.keys() & {"from", "resource", "sort"}
                 or query.get("level", ["3"]) != ["3"]
                 or ALIKE.search(link)
             )

@@ -29,7 +29,7 @@ def main() -> None:
             for name, (path, size, mode) in PICTURES.items():
                 page = chromium.new_page(viewport=size, color_scheme=mode)
                 page.goto(server.url + path)
-                page.screenshot(path=FOLDER / f"{name}.png", full_page=size is DESK)
+                page.screenshot(path=FOLDER / f"{name}.png", full_page=name == "gang")
                 print(FOLDER / f"{name}.png")
 
 
