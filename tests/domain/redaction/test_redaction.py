@@ -17,6 +17,7 @@ OURS: dict[str, object] = {
     "agreement": "",
     "answer": "",
     "fault": "",
+    "order": "",
     **dict.fromkeys(
         ("filter", "name", "outcome", "policy", "resource", "retry", "scheduler", "siblings"), ""
     ),

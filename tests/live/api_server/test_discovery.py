@@ -26,13 +26,12 @@ def _without_aggregation(server: ScriptedApiServer) -> None:
     server.answer("/apis", "discovery/apis").answer("/apis/policy/v1", "discovery/apis-group-not-served")
     server.answer(f"{SCHEDULING}/v1beta1", "discovery/apis-scheduling-v1beta1")
     server.answer(f"{SCHEDULING}/v1alpha3", "discovery/apis-scheduling-v1alpha3")
-    classes = {"name": "priorityclasses", "kind": "PriorityClass", "namespaced": False, "verbs": ["list"]}
-    server.answer(f"{SCHEDULING}/v1", made({"resources": [classes]}))
-    for group in (RESOURCE, STORAGE):
+    for group in (RESOURCE, STORAGE, "scheduling.k8s.io"):
         resources = [
             {"name": kind.plural, "kind": kind.name, "namespaced": kind.namespaced, "verbs": ["list"]}
+            | {"shortNames": kind.short}
             for kind in KINDS
-            if kind.group == group
+            if kind.group == group and "v1" in kind.versions
         ]
         server.answer(f"/apis/{group}/v1", made({"resources": resources}))
 
