@@ -1,6 +1,6 @@
 """`ganger plan`."""
 
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -163,10 +163,16 @@ def _load(
     from ganger.replay.planning.load import load_of_trace
     from ganger.replay.planning.recorded_load import config_of_store, load_of_store
     from ganger.replay.simulating.traces import read_trace
+    from ganger.store.errors import StoreMissing
 
     if trace is not None:
         return load_of_trace(read_trace(trace)), None
-    with open_for_reading(settings) as cluster:
+    with ExitStack() as stack:
+        try:
+            cluster = stack.enter_context(open_for_reading(settings))
+        except StoreMissing:
+            ways = "name a TRACE, or with --store that of `ganger record` or `ganger schedule`"
+            raise CannotDo(f"there is no store to plan with: {ways}") from None
         first, last = (
             moment_of(cluster, since, "--since", may_precede=True),
             moment_of(cluster, until, "--until"),

@@ -12,6 +12,7 @@ from ganger.live.jobs.owners import kind_word
 
 MISSING_LIST_RULE: Final = "Missing in a ClusterRole: `list` on "
 """In `lacks` of an observed cluster, it comes before the resources that were forbidden."""
+_IF_STARTED: Final = ", unless it has only just started"
 
 
 def unread_kinds(state: State, pods: Sequence[Pod]) -> list[Kind]:
@@ -43,7 +44,7 @@ def rule_for(state: State, kinds: Sequence[Kind]) -> str | None:
         return None
     if observed.source == "watch" and (NODE.name, "") in state.listed:  # only a recorder lists and watches
         resources = ", ".join(kind.resource for kind in kinds)
-        return f"the ClusterRole of the recorder needs `list` and `watch` on {resources}"
+        return f"the ClusterRole of the recorder needs `list` and `watch` on {resources}{_IF_STARTED}"
     refused = _refused_resources(state)
     resources = ", ".join(kind.resource for kind in kinds if kind.resource in refused)
     return f"your ClusterRole needs `list` on {resources}" if resources else None

@@ -99,6 +99,10 @@ def test_bad_input(ganger, trace, words, error):
     assert error in ganger.error("plan", *words)
 
 
+def test_without_a_store_it_names_what_it_can_plan_with(ganger):
+    assert "there is no store to plan with: name a TRACE" in ganger.error("plan")
+
+
 def test_ctrl_c_prints_the_runs_that_have_ended(ganger, trace, monkeypatch):
     def then_interrupt(futures):
         yield futures[0]
