@@ -58,8 +58,8 @@ def first_page() -> list[Row]:
             finally:
                 server.terminate()
     return [
-        Row("P32", "`ganger ui -f` with its first page, 5,000 nodes", "`why -A -f`", first, THE_COST),
-        Row("P33", "that page again", "`why -A` from the same server", again, THE_COST),
+        Row("P86", "`ganger ui -f` with its first page, 5,000 nodes", "`why -A -f`", first, THE_COST),
+        Row("P87", "that page again", "`why -A` from the same server", again, THE_COST),
     ]
 
 
