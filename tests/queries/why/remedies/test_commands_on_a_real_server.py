@@ -31,8 +31,19 @@ PATHS = {
     "LimitRange": "/api/v1/namespaces/{}/limitranges",
     "ResourceQuota": "/api/v1/namespaces/{}/resourcequotas",
     "Job": "/apis/batch/v1/namespaces/{}/jobs",
+    "PyTorchJob": "/apis/kubeflow.org/v1/namespaces/{}/pytorchjobs",
 }
 """In the order of creation. A Job adopts its Pods, so they are on the nodes of the report."""
+ANY_FIELDS = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+PYTORCH_JOBS = {
+    "metadata": {"name": "pytorchjobs.kubeflow.org"},
+    "spec": {
+        "group": "kubeflow.org",
+        "scope": "Namespaced",
+        "names": {"kind": "PyTorchJob", "plural": "pytorchjobs"},
+        "versions": [{"name": "v1", "served": True, "storage": True, "schema": ANY_FIELDS}],
+    },
+}
 
 
 @pytest.fixture
@@ -57,6 +68,9 @@ def plane(tmp_path_factory):
     folder = tmp_path_factory.mktemp("plane")
     controllers = "job,garbagecollector,resourcequota,serviceaccount"
     with real_api_server(folder, controllers=controllers, scheduler=True) as server:
+        server.post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", PYTORCH_JOBS)
+        jobs = PATHS["PyTorchJob"].format("default")
+        wait_until(lambda: server.client.get(jobs).is_success, "PyTorchJobs are served")
         yield server, folder
 
 
