@@ -50,6 +50,7 @@ def fork_for_each(listener: socket.socket) -> socket.socket:
         connection, _ = listener.accept()
         if os.fork() == 0:
             signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+            signal.signal(signal.SIGHUP, signal.SIG_DFL)  # also if the tests run under nohup
             return connection
         connection.close()
     os._exit(0)
