@@ -65,20 +65,28 @@ class Clusters:
     """Opens clusters of `store`, after a check of their whole log; `default` is opened at once.
 
     `clock` makes a clock for each cluster. With `work`, `workers` schedule the Pods of all clusters of the
-    store.
+    store. A `saved` cluster is the default one, which this process has just read from a file: it is neither
+    checked nor folded again, and nothing will change.
     """
 
-    def __init__(self, store: Store, default: str, *, clock: Callable[[], Clock], work: bool) -> None:
+    def __init__(
+        self,
+        store: Store,
+        default: str,
+        *,
+        clock: Callable[[], Clock],
+        work: bool,
+        saved: Cluster | None = None,
+    ) -> None:
         self.store = store
         self.default = default
-        self.is_saved = False
-        """Whether the store has what a file said, so that nothing will change."""
+        self.is_saved = saved is not None
         self.metrics = Metrics()
         self._clock = clock
         self.openers = ThreadPoolExecutor(OPENERS, "clusters")
         self._writers = ThreadPoolExecutor(WRITERS, "requests")
         self._opening: dict[str, threading.Lock] = {}
-        self._open: dict[str, Served] = {}
+        self._open = {} if saved is None else {default: self._serve(saved)}
         self._closed = False
         self.open(default)
         self.health = Health(self._check_store)
@@ -104,7 +112,7 @@ class Clusters:
         with self._opening.setdefault(name, threading.Lock()):  # others need not wait for a long log
             served = self._open.get(name)
             if served is None:
-                served = self._open[name] = self._serve(name)
+                served = self._open[name] = self._serve(self._checked(name))
             return served
 
     def end_following(self) -> None:
@@ -131,13 +139,16 @@ class Clusters:
         check_writable(self.store)
         self.store.clock_skew.check(wall_us, steady_us)
 
-    def _serve(self, name: str) -> Served:
+    def _checked(self, name: str) -> Cluster:
         verify(EventLog(self.store, name), progress=self._check_open)
         cluster = Cluster.open(self.store, name, clock=self._clock())
         if cluster.state.position == 0 and not CLUSTER_NAME.fullmatch(name):
             raise bad_value("cluster", name, CLUSTER_NAME_RULE)
+        return cluster
+
+    def _serve(self, cluster: Cluster) -> Served:
         self.metrics.watch(cluster)
-        tail = Tail(self.store, name)
+        tail = Tail(self.store, cluster.log.stream)
         kept = KeptHelp(cluster)
         return Served(
             cluster, Requests(cluster, self._writers), tail, Broadcast(cluster, tail), kept, HelpTrials(kept)

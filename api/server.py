@@ -6,7 +6,7 @@ import logging
 import resource
 import signal
 import socket
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import Final, NamedTuple, cast
@@ -26,7 +26,9 @@ from ganger.api.monitoring.scheduler_metrics import add_scheduler
 from ganger.live.recording.progress import RecorderProgress
 from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.store.engine import open_store
-from ganger.worker.clocks import Clock, SystemClock, VirtualClock
+from ganger.worker.clocks import SystemClock
+from ganger.worker.cluster import Cluster
+from ganger.worker.listed_cluster import ListedCluster
 
 _GARBAGE_LIMIT: Final = 50_000
 """How many new objects the garbage collector waits for. It looks through them in some milliseconds, while all
@@ -66,32 +68,47 @@ def serve(
     worker: bool,
     recorder: RecorderProgress | None = None,
     scheduler: SchedulerFigures | None = None,
-    as_of: int | None = None,
 ) -> int:
     """Serve until SIGTERM or SIGINT, and return 0. The metrics include those of `recorder` and `scheduler`.
 
     First the whole log of `cluster_name` is checked: raises CorruptLog with the position of the first damaged
-    event, and StoreError. It logs its URL. With `as_of`, the cluster is a saved one, whose time stands still.
+    event, and StoreError. It logs its URL.
     """
-    _allow_connections()
-    options, listener, policy = endpoint
-    with closing(open_store(store_url, create=not options.read_only, read_only=options.read_only)) as store:
-        clock: Callable[[], Clock] = SystemClock if as_of is None else partial(VirtualClock, as_of)
-        clusters = Clusters(store, cluster_name, clock=clock, work=worker and not options.read_only)
-        clusters.is_saved = as_of is not None
-        with _kept_signals() as signals, closing(clusters):
-            if recorder is not None:
-                clusters.metrics.registry.register(RecorderMetrics(cluster_name, recorder))
-            if scheduler is not None:
-                add_scheduler(clusters.metrics, scheduler)
-            url = url_of(listener, tls=options.tls_cert is not None)
-            log.info("serving cluster %s of %s at %s", cluster_name, store.where, url)
-            server = _Server(clusters, options, policy, signals)
-            _freeze_present_objects()
-            with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-                runner.run(server.serve(sockets=[listener]))
+    read_only = endpoint.options.read_only
+    with closing(open_store(store_url, create=not read_only, read_only=read_only)) as store:
+        clusters = Clusters(store, cluster_name, clock=SystemClock, work=worker and not read_only)
+        _run(clusters, endpoint, recorder, scheduler)
     log.info("stopped")
     return 0
+
+
+def serve_saved(cluster: Cluster, endpoint: Endpoint) -> None:
+    """As `serve`, for the cluster of a file, whose time stands still."""
+    if isinstance(cluster, ListedCluster):
+        cluster.write_log()
+    store, name = cluster.log.store, cluster.log.stream
+    _run(Clusters(store, name, clock=lambda: cluster.clock, work=False, saved=cluster), endpoint)
+
+
+def _run(
+    clusters: Clusters,
+    endpoint: Endpoint,
+    recorder: RecorderProgress | None = None,
+    scheduler: SchedulerFigures | None = None,
+) -> None:
+    _allow_connections()
+    options, listener, policy = endpoint
+    with _kept_signals() as signals, closing(clusters):
+        if recorder is not None:
+            clusters.metrics.registry.register(RecorderMetrics(clusters.default, recorder))
+        if scheduler is not None:
+            add_scheduler(clusters.metrics, scheduler)
+        url = url_of(listener, tls=options.tls_cert is not None)
+        log.info("serving cluster %s of %s at %s", clusters.default, clusters.store.where, url)
+        server = _Server(clusters, options, policy, signals)
+        _freeze_present_objects()
+        with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+            runner.run(server.serve(sockets=[listener]))
 
 
 class _Server(uvicorn.Server):

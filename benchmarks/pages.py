@@ -17,6 +17,7 @@ from benchmarks.workbench import cpu_s, serving
 from examples import demo
 
 RUNS = 7
+STARTS = 5
 GANG = "/ui/namespaces/default/podgroups/kalos-192"
 MOMENTS = ("", "2026-01-14T07:00:00Z", "2026-01-24T02:00:00Z")
 """Now, soon after the gang was created, and shortly before it started."""
@@ -39,28 +40,33 @@ def first_page() -> list[Row]:
     """The cpu for the whole first page of 5,000 nodes and 501 waiting gangs: the first time, and again."""
     with TemporaryDirectory() as folder:
         write_dump(file := Path(folder, "5000.json"), 5000)
-        why = usage_of((GANGER, "why", "-A", "-f", file.name), folder).seconds
-        command = [sys.executable, "-c", GANGER, "ui", "--no-browser", "-f", str(file)]
-        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
-            try:
-                assert server.stdout is not None
-                page = server.stdout.readline().strip()
-
-                def cpu_of(url: str) -> float:
-                    before = cpu_s(server.pid)
-                    _fetch(url)
-                    return cpu_s(server.pid) - before
-
-                _fetch(page)
-                first = cpu_s(server.pid) / why
-                jobs = f"{page.removesuffix('/ui')}/ganger/v1/why"
-                again = median(cpu_of(page) / cpu_of(jobs) for _ in range(3))
-            finally:
-                server.terminate()
+        command = (GANGER, "why", "-A", "-f", file.name)
+        runs = [(usage_of(command, folder).seconds, *_pages_of(file)) for _ in range(STARTS)]
+    why_s, start_s, again = map(median, zip(*runs, strict=True))
+    first = start_s / why_s
     return [
         Row("P86", "`ganger ui -f` with its first page, 5,000 nodes", "`why -A -f`", first, THE_COST),
         Row("P87", "that page again", "`why -A` from the same server", again, THE_COST),
     ]
+
+
+def _pages_of(file: Path) -> tuple[float, float]:
+    """The seconds of cpu from the start of `ganger ui` to its first page; then a page against `why -A`."""
+    command = [sys.executable, "-c", GANGER, "ui", "--no-browser", "-f", str(file)]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
+
+        def cpu_of(url: str) -> float:
+            before = cpu_s(server.pid)
+            _fetch(url)
+            return cpu_s(server.pid) - before
+
+        try:
+            assert server.stdout is not None
+            page = server.stdout.readline().strip()
+            _fetch(page)
+            return cpu_s(server.pid), cpu_of(page) / cpu_of(f"{page.removesuffix('/ui')}/ganger/v1/why")
+        finally:
+            server.terminate()
 
 
 @contextmanager

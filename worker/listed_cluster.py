@@ -5,9 +5,10 @@ database or the hash chain, such as a fork, makes the log write itself into a st
 """
 
 from bisect import bisect_right
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import groupby, islice
+from typing import Any
 
 from ganger.domain.log.envelope import encode_line
 from ganger.domain.log.events import Event, Payload, subjects
@@ -130,8 +131,15 @@ class ListedCluster(Cluster):
         self._events += events
         return events
 
+    def write_log(self) -> None:
+        """From now on `log` is the written one, which has hashes, and which threads can share."""
+        self.log = EventLog(self.log.store, self.log.stream)
+
     def event(self, position: int) -> Event:
         return self._events[position - 1] if 0 < position <= len(self._events) else super().event(position)
+
+    def manifests_at(self, positions: Collection[int]) -> dict[int, dict[str, Any]]:
+        return {position: self.manifest_at(position) for position in positions}
 
     def _read(self, after: int, until: int | None = None) -> Iterator[Event]:
         return iter(self._events[after:until])

@@ -63,6 +63,15 @@ def test_a_file_is_shown_as_of_its_own_time(tmp_path: Path) -> None:
         assert process.stderr.read() == ""
 
 
+def test_the_log_of_a_file_has_its_hashes_and_takes_no_fork(tmp_path: Path) -> None:
+    with running(tmp_path, "--no-browser", "-f", SAVED) as process, client_of(process) as client:
+        head = client.get("/ganger/v1/log/head").json()
+        assert len(head["hash"]) == 64
+        assert client.get(f"/ganger/v1/log/{head['position']}").json()["hash"] == head["hash"]
+        assert client.post("/ganger/v1/whatif", json={"save": "copy"}).status_code == 403
+        assert stop(process) == 0
+
+
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
 def test_it_opens_the_browser_and_stops_at_once(tmp_path: Path, number: int) -> None:

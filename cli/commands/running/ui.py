@@ -4,8 +4,9 @@ import logging
 import signal
 import time
 import webbrowser
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from threading import Thread
@@ -22,7 +23,6 @@ from ganger.cli.stop_signals import Ending
 
 if TYPE_CHECKING:
     from ganger.live.recording.recorder import Recorder
-    from ganger.worker.cluster import Cluster
 
 
 @click.command()
@@ -54,7 +54,7 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
     if observed.files and namespaces:
         raise click.UsageError("-n is for a running cluster, not for a file")
     from ganger.api.listening import url_of
-    from ganger.api.server import open_endpoint, serve
+    from ganger.api.server import open_endpoint, serve, serve_saved
     from ganger.cli.observing import open_observed
     from ganger.cli.recording import recording, serve_until
 
@@ -62,12 +62,13 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
     with _unwinding(), ExitStack() as opened:
         serving = ServerOptions(host="127.0.0.1", port=port, read_only=True)
         endpoint = opened.enter_context(open_endpoint(serving, DEFAULT_CLUSTER))
+        run: Callable[[], object]
         if observed.files:
-            cluster, recorder = opened.enter_context(open_observed(observed)), None
+            recorder = None
+            run = partial(serve_saved, opened.enter_context(open_observed(observed)), endpoint)
         else:
-            cluster, recorder = _followed(observed, namespaces, opened)
-        store = cluster.log.store.where
-        as_of = cluster.clock.now() if recorder is None else None
+            store, recorder = _followed(observed, namespaces, opened)
+            run = partial(serve, store, DEFAULT_CLUSTER, endpoint, worker=False)
         ending = opened.enter_context(Ending(working=True))
         if recorder is not None:
             opened.enter_context(recording(recorder, ending, reports=False))
@@ -80,13 +81,13 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
         print(url, flush=True)
         if not no_browser:
             Thread(target=_browse, args=(url,), daemon=True).start()  # some browsers return only at their end
-        serve_until(ending, lambda: serve(store, DEFAULT_CLUSTER, endpoint, worker=False, as_of=as_of))
+        serve_until(ending, run)
 
 
 def _followed(
     observed: ObservedCluster, namespaces: tuple[str, ...], opened: ExitStack
-) -> "tuple[Cluster, Recorder]":
-    """A record in a folder that goes with `opened`, and its recorder, which does not run yet."""
+) -> "tuple[str, Recorder]":
+    """A store in a folder that goes with `opened`, and its recorder, which does not run yet."""
     from ganger.cli.open_cluster import open_for_writing
     from ganger.live.api_server.client import ApiClient
     from ganger.live.api_server.opening import find_access
@@ -99,7 +100,7 @@ def _followed(
     opened.enter_context(notes_from("ganger.recorder"))
     recorder = Recorder(cluster, client, namespaces=namespaces)
     note(f"following {client.who}")
-    return cluster, recorder
+    return str(store), recorder
 
 
 def _browse(url: str) -> None:
