@@ -10,6 +10,7 @@ from ganger.domain.explaining.waiting.contention import entity_waits_since
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import so_many
+from ganger.domain.state.asks import asks_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.pre_bind import assumed_pods, not_ready
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
@@ -145,9 +146,9 @@ def what_helps(state: State, entity: Entity) -> str:
             return f"{when}a node is added or removed, or Pods on a suitable node change"
         case ChangeKind.CLAIM | ChangeKind.ANY:
             return f"{when}a volume, a device, a claim or a node changes, or a Pod leaves a node"
-        case ChangeKind.RULE if state.asks_of(entity).keys:
+        case ChangeKind.RULE if asks_of(state, entity).keys:
             return f"{when}any node changes, or any Pod on a node"
-        case ChangeKind.RULE if all(shape.peer is None for shape in state.asks_of(entity).shapes):
+        case ChangeKind.RULE if all(shape.peer is None for shape in asks_of(state, entity).shapes):
             return f"{when}a node is added or changed, or Pods on a suitable node change"
         case ChangeKind.RULE:
             return (
@@ -165,7 +166,7 @@ def _own_room(state: State, entity: Entity) -> str:
 
 def _usage(state: State, entity: Entity) -> str:
     """The resources that `entity` requests, as in `CPU, memory, GPUs or a Pod slot are`."""
-    shapes = state.asks_of(entity).shapes
+    shapes = asks_of(state, entity).shapes
     wanted = [_called(name) for name in sorted({name for shape in shapes for name, _ in shape.requests})]
     wanted += ["a host port"] if any(shape.host_ports for shape in shapes) else []
     text = " or ".join(filter(None, (", ".join(wanted), "a Pod slot")))

@@ -39,6 +39,7 @@ from ganger.domain.log.envelope import canonical
 from ganger.domain.nodes.plugins.claims.claimant import ExtendedClaim
 from ganger.domain.nodes.plugins.claims.extended_resources import made_claims
 from ganger.domain.state import queueing_hints as hints
+from ganger.domain.state.asks import asks_of
 from ganger.domain.state.claims.claim_changes import changed_by
 from ganger.domain.state.conditions import SCHEDULER_ERROR
 from ganger.domain.state.incomplete_tree import reported, reports_incomplete
@@ -414,7 +415,7 @@ def _show_verdict(state: State, pod: Pod, kind: str, condition: Condition) -> No
 
 def _refused_elsewhere(state: State, entity: Entity, verdict: ev.VerdictObserved, position: int) -> None:
     """Another scheduler has refused `entity` on what the log holds up to here."""
-    asks = state.asks_of(entity)
+    asks = asks_of(state, entity)
     entity.snapshot = position
     entity.verdict = LastOutcome.REJECTED
     entity.wakes_on = hints.change_that_helps(state, entity, list(state.pending_of(entity)), asks)
@@ -494,7 +495,7 @@ def _binding_failed(state: State, failed: ev.BindingFailed, position: int, at: i
         entity.errors = max(entity.errors, pod.refusals) if state.schedules else entity.errors + 1
         entity.verdict = LastOutcome.ERROR
         entity.timestamp = at
-        entity.due_us = end_of_backoff(state, at, entity.errors, state.asks_of(entity).pods)
+        entity.due_us = end_of_backoff(state, at, entity.errors, asks_of(state, entity).pods)
         if entity.is_short and entity.errors == 1:
             entity.due_us = at  # before another gang takes its room
         state.queue.put(entity)

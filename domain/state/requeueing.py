@@ -8,6 +8,7 @@ from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.log import events as ev
 from ganger.domain.log.findings_digest import findings_digest
 from ganger.domain.state import queueing_hints as hints
+from ganger.domain.state.asks import asks_of
 from ganger.domain.state.backoff import backoff_us, due_after
 from ganger.domain.state.conditions import write_conditions
 from ganger.domain.state.gating import hold_of_group, hold_of_pod
@@ -178,7 +179,7 @@ def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: i
     entity.attempts += 1
     entity.snapshot, entity.last_attempt = attempt.snapshot, position
     pending = [state.pod_to_change(pod.key) for pod in state.pending_of(entity)]
-    asks = state.asks_of(entity, is_refused=attempt.outcome != "scheduled")
+    asks = asks_of(state, entity, is_refused=attempt.outcome != "scheduled")
     for pod in pending:
         if pod.arrival <= attempt.snapshot and pod.deletion is None:
             pod.attempts += 1

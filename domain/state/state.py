@@ -11,7 +11,6 @@ indexes of the queue. The methods here keep the derived parts up to date. `encod
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
-from functools import lru_cache
 from types import MappingProxyType
 from typing import Any, TypeVar
 
@@ -21,7 +20,6 @@ import numpy as np
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.pod_affinity import Peer
-from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
 from ganger.domain.kube.readable_amounts import gpus_in
@@ -54,9 +52,8 @@ from ganger.domain.state.objects import (
     with_one,
     without,
 )
-from ganger.domain.state.queue import Asks, Entity, Lane, Queue
+from ganger.domain.state.queue import Entity, Lane, Queue
 from ganger.domain.state.read_objects import ReadObjects
-from ganger.domain.state.refused import Demand
 from ganger.domain.state.residents import Residents
 from ganger.domain.state.snapshots.columns import PodColumns, combinations, grouped_by
 from ganger.domain.state.stored_manifests import Specs
@@ -575,44 +572,6 @@ class State:
             for key in self.waiting_pods(entity.name).pending:
                 yield self.pods[key]
 
-    def asks_of(self, entity: Entity, *, is_refused: bool = True) -> Asks:
-        """What `entity` asks for, without its Pods that are being deleted."""
-        shapes: dict[PodShape, None] = {}
-        pods = 0
-        for pod in self.pending_of(entity):
-            if pod.deletion is None:
-                shapes[pod.spec.shape] = None
-                pods += 1
-        demand = self.demand_of(entity) if self.policy is not None and is_refused else None
-        return Asks(tuple(shapes), pods, self._chosen_keys(entity), demand)
-
-    def demand_of(self, entity: Entity) -> Demand | None:
-        """The least that `entity` needs for an attempt to bind a Pod; None if it cannot be tried."""
-        pods = [pod for pod in self.pending_of(entity) if pod.deletion is None]
-        if entity.hold is not None or not pods:
-            return None
-        needed, key = 1, None
-        if not entity.is_pod:
-            tree = self.tree_of(entity)
-            needed = 1 if tree.group.followers else max(self._lacking(tree), 1)
-            key = None if self.has_bound(tree.group) else tree.group.topology_key
-        counts = Counter(pod.spec.shape for pod in pods)
-        unscored = tuple((_unscored(shape), count) for shape, count in counts.items())
-        return Demand(unscored, needed, entity.priority, pods[0].spec.scheduler, key)
-
-    def _lacking(self, tree: Tree) -> int:
-        """The fewest Pods with which `tree` would get its minimum."""
-        if tree.group.kind == POD_GROUP:
-            return max(tree.group.min_count - len(self.members_of(tree.group.key).bound), 0)
-        return sum(sorted(map(self._lacking, tree.children))[: tree.group.min_count])
-
-    def _chosen_keys(self, entity: Entity) -> tuple[str, ...]:
-        """The labels of the topology constraints below the root of `entity`."""
-        if entity.is_pod or entity.kind == POD_GROUP or self.group_of(entity.name) is None:
-            return ()
-        _, *below = self.tree_of(entity).groups()
-        return tuple(sorted({group.topology_key for group in below if group.topology_key is not None}))
-
     def root_of(self, group: str) -> Chain:
         """The way from the PodGroup `group`, which need not exist, up to the root of its tree."""
         return self.forest.chain(POD_GROUP, group)
@@ -689,12 +648,6 @@ class State:
         from ganger.domain.state.snapshots.codec import copy_state  # which needs this module
 
         return copy_state(self)
-
-
-@lru_cache(maxsize=1024)
-def _unscored(shape: PodShape) -> PodShape:
-    """`shape` without what only scores read of it."""
-    return msgspec.structs.replace(shape, images=(), preferred=())
 
 
 def _is_named(key: str | None) -> bool:

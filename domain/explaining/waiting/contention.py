@@ -6,6 +6,7 @@ from typing import NamedTuple
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.nodes.eligibility import could_have
+from ganger.domain.state.asks import asks_of
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -82,7 +83,7 @@ def contention_of(state: State, entity: Entity) -> Contention | None:
     """What `entity` competes for; None if something else than room holds it back, or it requests nothing."""
     if entity.hold is not None or not (entity.rejected or state.others_decide):
         return None
-    shapes = state.asks_of(entity).shapes
+    shapes = asks_of(state, entity).shapes
     disabled = state.profile_for(state.pending_of(entity)).disabled_filters
     nodes = [state.nodes.facts(name) for name in _nodes_for_claims(state, entity)]
     usable = {node.name: node for node in nodes if any(could_have(node, shape, disabled) for shape in shapes)}

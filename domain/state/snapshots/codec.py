@@ -5,6 +5,7 @@ import msgspec
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
+from ganger.domain.state.asks import asks_of
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
 from ganger.domain.state.objects import (
@@ -156,7 +157,7 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimI
     state.budgets = {budget.key: budget for budget in image.budgets}
     state.queue.last_changes[: len(image.last_changes)] = image.last_changes
     for entity in image.entities:
-        state.queue.put(entity, state.asks_of(entity) if entity.verdict is not LastOutcome.UNTRIED else None)
+        state.queue.put(entity, asks_of(state, entity) if entity.verdict is not LastOutcome.UNTRIED else None)
     return state
 
 

@@ -23,6 +23,7 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.scheduling.places import Places
+from ganger.domain.state.asks import asks_of, demand_of
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import ChangeKind, Entity
 from ganger.domain.state.queueing_hints import change_that_helps
@@ -62,7 +63,7 @@ def _demand(state: State, entity: Entity) -> PlacesNeeded | None:
         group, bound = state.groups[entity.key], len(state.members_of(entity.key).bound)
         if bound and group.topology_key is not None:  # they may be in several domains, which is an error
             return None
-    demand, helps = state.demand_of(entity), change_that_helps(state, entity, pods, state.asks_of(entity))
+    demand, helps = demand_of(state, entity), change_that_helps(state, entity, pods, asks_of(state, entity))
     return None if demand is None else PlacesNeeded(demand, helps is ChangeKind.FREED)
 
 
