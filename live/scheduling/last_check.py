@@ -1,13 +1,13 @@
 """Whether a decision still holds when it is carried out. The API server checks none of this."""
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from ganger.domain.kube.resources import PODS
 from ganger.domain.log.events import Event, PodAssumed, PodEvicted
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
-from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
@@ -40,18 +40,16 @@ def missing_members(state: State, pods: Sequence[Pod]) -> str | None:
     chains = [chain for chain in map(state.root_of, leaves) if chain.flaw is None]
     groups = {(group.kind, group.key): group for chain in chains for group in chain.groups}
     for group in groups.values():
-        if not _has_minimum(state, state.forest.tree(group)):
+        if not state.forest.tree(group).has_minimum(partial(_members, state)):
             return f"{group.kind} {group.key} has lost members before they were bound"
     return None
 
 
-def _has_minimum(state: State, tree: Tree) -> bool:
-    """A leader counts with the Pods that follow it."""
-    if tree.group.kind == POD_GROUP:
-        bound, lacks = state.members_of(tree.group.key).bound, state.vacancies.get(tree.group.subject)
-        followers = sum(each.node is None and each.pod in bound for each in lacks.expected) if lacks else 0
-        return len(bound) + followers >= tree.group.min_count
-    return sum(_has_minimum(state, child) for child in tree.children) >= tree.group.min_count
+def _members(state: State, leaf: str) -> int:
+    """The Pods of a PodGroup that have a node. A leader counts with the Pods that follow it."""
+    bound, lacks = state.members_of(leaf).bound, state.vacancies.get(f"{POD_GROUP}/{leaf}")
+    followers = sum(each.node is None and each.pod in bound for each in lacks.expected) if lacks else 0
+    return len(bound) + followers
 
 
 def decision_about(cluster: Cluster, pod: Pod, kind: type[PodAssumed | PodEvicted]) -> Event | None:
