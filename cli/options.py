@@ -134,6 +134,14 @@ given_namespace_option: Decorator = click.option(
     metavar="NAME",
     help="Namespace for manifests without one; others must have the same.",
 )
+followed_namespaces_option: Decorator = click.option(
+    "-n",
+    "--namespace",
+    "namespaces",
+    type=NamespaceName(),
+    multiple=True,
+    help="Follow only this namespace of a running cluster; can be repeated. Default: all.",
+)
 at_option: Decorator = click.option(
     "--at",
     type=MomentText(),

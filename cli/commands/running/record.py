@@ -18,14 +18,7 @@ if TYPE_CHECKING:
 @click.command()
 @click.option("--context", metavar="NAME", help="Record the cluster of this kubeconfig context.")
 @options.kubeconfig_option
-@click.option(
-    "-n",
-    "--namespace",
-    "namespaces",
-    type=options.NamespaceName(),
-    multiple=True,
-    help="Record only this namespace; can be repeated. Default: all.",
-)
+@options.followed_namespaces_option
 @following_options
 @pass_settings
 def command(settings: Settings, /, namespaces: tuple[str, ...], **given: Any) -> None:

@@ -27,14 +27,7 @@ if TYPE_CHECKING:
 
 @click.command()
 @options.observed_options("-f")
-@click.option(
-    "-n",
-    "--namespace",
-    "namespaces",
-    type=options.NamespaceName(),
-    multiple=True,
-    help="Follow only this namespace of a running cluster; can be repeated. Default: all.",
-)
+@options.followed_namespaces_option
 @click.option(
     "--port",
     type=options.WholeNumber(0, 65535),
