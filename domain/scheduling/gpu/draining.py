@@ -7,7 +7,7 @@ youngest first, until the share of the waiting Pods fits. The node is as old as 
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from itertools import groupby
+from itertools import groupby, takewhile
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -61,6 +61,11 @@ def _started(pod: Pod) -> int:
     return _NOT_STARTED if pod.started_us is None or pod.deletion is not None else pod.started_us
 
 
+def _recent(state: State, holds_since_us: int | None) -> int:
+    """A hold has failed if no Pod in its way started before this moment."""
+    return _HAS_ROOM if holds_since_us is None else state.at - (state.at - holds_since_us) // _TURNOVERS
+
+
 def _youngest_first(state: State, nodes: Iterable[str], gang: str) -> list[Pod]:
     """The Pods on `nodes` that end by themselves, but for the running members of the entity `gang`."""
     pods = (state.pods[key] for node in nodes for key in state.residents.on(node))
@@ -93,8 +98,7 @@ def soonest_for_shape(
     def last_start(row: int) -> int:
         return max(map(_started, _youngest_first(state, [usage.names[row]], wanted.gang)), default=-1)
 
-    since = wanted.holds_since_us
-    recent = _HAS_ROOM if since is None else state.at - (state.at - since) // _TURNOVERS
+    recent = _recent(state, wanted.holds_since_us)
     choices = []
     for rows in [np.flatnonzero(usable)] if domains is None else (each[usable[each]] for each in domains):
         if pods[rows].sum() >= wanted.pods:
@@ -164,35 +168,48 @@ def _share_of(
 
 
 def soonest_for_tree(
-    state: State, usage: NodeUsage, gang: str, root: GroupToTry, *, rules: bool
+    state: State, usage: NodeUsage, gang: str, root: GroupToTry, holds_since_us: int | None, *, rules: bool
 ) -> list[Share]:
     """The same for any gang, by trying it: where it fits once the fewest of the youngest Pods have ended.
 
-    `usage` is of no use afterwards.
+    If that hold has failed, the young Pods end node by node instead. `usage` is of no use afterwards.
     """
     shapes = {shape for _, shape in root.all_members()}
     allowed = np.any([eligibility(usage, shape).allowed for shape in shapes], axis=0)
     nodes = usage.names if rules else [usage.names[row] for row in np.flatnonzero(allowed)]
-    ages = [
-        DisruptionUnit(UnitKind.POD, 0, tuple(pods))
-        for _, pods in groupby(_youngest_first(state, nodes, gang), key=_started)
-    ]
+    others = _youngest_first(state, nodes, gang)
+    ending = [_unit(pods) for _, pods in groupby(others, key=_started)]
     gone = 0
 
     def placed_without(count: int) -> list[Placed]:
         nonlocal gone
         change = remove_units if count > gone else restore_units
-        change(state, usage, ages[min(gone, count) : max(gone, count)], rules=rules)
+        change(state, usage, ending[min(gone, count) : max(gone, count)], rules=rules)
         gone = count
         outcome = run_tree(root, usage)
         give_up(placed := outcome.placed if outcome.succeeded else [], usage)
         return placed
 
-    if not placed_without(len(ages)):
+    def soonest() -> list[Placed]:
+        fewest = bisect_left(range(len(ending)), True, key=lambda count: bool(placed_without(count)))
+        return placed_without(fewest)
+
+    if not placed_without(len(ending)):
         return []
-    fewest = bisect_left(range(len(ages)), True, key=lambda count: bool(placed_without(count)))
-    counts = Counter((each.node, each.shape.without_claims) for each in placed_without(fewest))
+    placed, recent = soonest(), _recent(state, holds_since_us)
+    if gone and _started(ending[gone - 1].pods[0]) >= recent and len({each.node for each in placed}) > 1:
+        placed_without(0)
+        young: dict[str | None, list[Pod]] = {}
+        for pod in takewhile(lambda pod: _started(pod) >= recent, others):
+            young.setdefault(pod.node, []).append(pod)
+        ending = [_unit(pods) for pods in reversed(young.values())]
+        placed = soonest() or placed
+    counts = Counter((each.node, each.shape.without_claims) for each in placed)
     return [Share(node, replace(shape, peer=None), pods) for (node, shape), pods in counts.items()]
+
+
+def _unit(pods: Iterable[Pod]) -> DisruptionUnit:
+    return DisruptionUnit(UnitKind.POD, 0, tuple(pods))
 
 
 def in_the_way(state: State, gang: str, shares: Iterable[Share]) -> dict[str, list[Pod]]:

@@ -111,7 +111,7 @@ def _soonest(
     if not is_plain or any(
         each.claimant or each.host_ports or topology_counts(usage, each) for each in shapes
     ):
-        return soonest_for_tree(state, usage, entity.name, root, rules=pod_rules_apply(state, pods))
+        return soonest_for_tree(state, usage, entity.name, root, begin, rules=pod_rules_apply(state, pods))
     domains = None if key is None else usage.columns.domains(key)
     missing = root.group.min_count - root.bound
     wanted = Wanted(entity.name, replace(plain.pop(), peer=None), missing, entity.timestamp, begin)

@@ -28,10 +28,11 @@ def test_a_large_gang_starts_although_small_jobs_keep_coming(policy, starts):
     assert bool(cluster.nodes_of("big")) is starts
 
 
-def test_a_hold_does_not_follow_a_stream_of_similar_jobs_for_ever():
+@pytest.mark.parametrize("launcher", [[], [pod("launcher", group="big", restartPolicy="Never")]])
+def test_a_hold_does_not_follow_a_stream_of_similar_jobs_for_ever(launcher):
     cluster = GpuCluster(*nodes(8), holdAfter="10s")
     for number in range(150):
-        big = job("big", 8, 4) if number == 32 else []
+        big = [*job("big", 8, 4, minimum=4 + len(launcher)), *launcher] if number == 32 else []
         cluster.apply([*job(f"small-{number}", 4, runs=16 + number * 7 % 5), *big])
         cluster.let_nodes_act().decide()
         cluster.now += SECOND
