@@ -23,7 +23,7 @@ MODULES = {
     "clusters": ("P27",),
     "startup": ("P28", "P29"),
     "pages": ("P30", "P31", "P86", "P87"),
-    "record": ("P32", "P35", "P36", "P37"),
+    "record": ("P32", "P35", "P36", "P37", "P88"),
     "record_large": ("P33", "P34"),
     "devices": ("P38",),
     "quota": ("P39",),

@@ -4,19 +4,21 @@ import gc
 import statistics
 import time
 import uuid
+from typing import Any
 
 from benchmarks.harness import Row
 from benchmarks.workbench import scratch_store
 from ganger.domain.log.events import DevicesAllocated
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.state import State
-from ganger.testing.manifests import Manifest, group, node
+from ganger.testing.manifests import Manifest, group, node, within
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
 
 NODES = 1_000
 GPUS = 8
 PODS = 64
+RACKS = 50
 RUNS = 7
 DRIVER = "gpu.nvidia.com"
 RESOURCE_API = "resource.k8s.io/v1"
@@ -24,10 +26,17 @@ RESOURCE_API = "resource.k8s.io/v1"
 
 def measure() -> list[Row]:
     """Cold is the first decision which looks at the slices. Warm is the same decision again."""
-    state = _waiting_gang()
+    gangs = {
+        f"decide for {PODS} Pods with a claim each, on {NODES:,} nodes of {GPUS} GPUs": _waiting_gang(),
+        "the same, each also with a device that all nodes can use": _waiting_gang(with_channel=True),
+        f"the same in one of {RACKS} racks": _waiting_gang(**within("rack")),
+    }
+    return [row for what, state in gangs.items() for row in _cold_and_warm(what, state)]
+
+
+def _cold_and_warm(what: str, state: State) -> list[Row]:
     copies = (state.copy() for _ in range(RUNS))
     runs = [(_decide_ms(copy), _decide_ms(copy)) for copy in copies]
-    what = f"decide for {PODS} Pods with a claim each, on {NODES:,} nodes of {GPUS} GPUs"
     return [
         Row("P38", f"{what}: {when}", "cpu time", taken, " ms")
         for when, taken in zip(("cold", "warm"), map(statistics.median, zip(*runs, strict=True)), strict=True)
@@ -44,13 +53,14 @@ def _decide_ms(state: State) -> float:
     return taken * 1000
 
 
-def _waiting_gang() -> State:
+def _waiting_gang(*, with_channel: bool = False, **of_group: Any) -> State:
     whole = f'device.driver == "{DRIVER}" && device.attributes["{DRIVER}"].type == "gpu"'
     manifests = [
         _object(RESOURCE_API, "DeviceClass", "gpu", selectors=[{"cel": {"expression": whole}}]),
-        group("train", PODS),
-        *(each for number in range(NODES) for each in _node(f"node-{number:04}")),
-        *(each for number in range(PODS) for each in _member(f"train-{number:02}")),
+        *(_channels() if with_channel else ()),
+        group("train", PODS, **of_group),
+        *(each for number in range(NODES) for each in _node(f"node-{number:04}", number % RACKS)),
+        *(each for number in range(PODS) for each in _member(f"train-{number:02}", with_channel)),
     ]
     with scratch_store() as store:
         cluster = Cluster.open(store, "gpus", clock=VirtualClock(START))
@@ -62,11 +72,30 @@ def _object(api_version: str, kind: str, name: str, **spec: object) -> Manifest:
     return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, "spec": spec}
 
 
-def _node(name: str) -> list[Manifest]:
+def _channels() -> list[Manifest]:
+    """Devices that all nodes can use, and their class."""
+    driver, pool = "example.com", {"name": "channels", "generation": 1, "resourceSliceCount": 1}
+    selectors = [{"cel": {"expression": f'device.driver == "{driver}"'}}]
+    devices = [{"name": f"channel-{number}"} for number in range(PODS)]
+    return [
+        _object(RESOURCE_API, "DeviceClass", "channel", selectors=selectors),
+        _object(
+            RESOURCE_API,
+            "ResourceSlice",
+            "channels",
+            driver=driver,
+            pool=pool,
+            allNodes=True,
+            devices=devices,
+        ),
+    ]
+
+
+def _node(name: str, rack: int) -> list[Manifest]:
     pool = {"name": name, "generation": 1, "resourceSliceCount": 1}
     devices = [_gpu(name, number) for number in range(GPUS)]
     return [
-        node(name, cpu="96", memory="1Ti"),
+        node(name, cpu="96", memory="1Ti", labels={"rack": f"rack-{rack}"}),
         _object(
             RESOURCE_API, "ResourceSlice", name, driver=DRIVER, pool=pool, nodeName=name, devices=devices
         ),
@@ -88,17 +117,18 @@ def _gpu(host: str, number: int) -> Manifest:
     return {"name": f"gpu-{number}", "attributes": attributes, "capacity": {"memory": {"value": "80Gi"}}}
 
 
-def _member(name: str) -> list[Manifest]:
+def _member(name: str, with_channel: bool) -> list[Manifest]:
     large = f'device.capacity["{DRIVER}"].memory.compareTo(quantity("40Gi")) >= 0'
     request = {
         "name": "gpu",
         "exactly": {"deviceClassName": "gpu", "selectors": [{"cel": {"expression": large}}]},
     }
+    channels = [{"name": "channel", "exactly": {"deviceClassName": "channel"}}] if with_channel else []
     resources = {"requests": {"cpu": "8", "memory": "64Gi"}, "claims": [{"name": "gpu"}]}
     spec = {
         "schedulingGroup": {"podGroupName": "train"},
         "resourceClaims": [{"name": "gpu", "resourceClaimName": name}],
         "containers": [{"name": "main", "image": "app", "resources": resources}],
     }
-    claim = _object(RESOURCE_API, "ResourceClaim", name, devices={"requests": [request]})
+    claim = _object(RESOURCE_API, "ResourceClaim", name, devices={"requests": [request, *channels]})
     return [claim, _object("v1", "Pod", name, **spec)]

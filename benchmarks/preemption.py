@@ -1,6 +1,9 @@
 """Preemption by a gang of ten on a thousand full nodes."""
 
-from benchmarks.harness import AS_FAST, Row, median_ratio
+from functools import partial
+from typing import Any
+
+from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import fits
 from ganger.domain.nodes.node_usage import NodeUsage
@@ -16,9 +19,16 @@ from ganger.worker.clocks import START
 NODES = 1_000
 GANG = 10
 NODE_CPU = 4_000
+HOST = "kubernetes.io/hostname"
+APP = {"app": "train"}
+_APART = [{"labelSelector": {"matchLabels": APP}, "topologyKey": HOST}]
+RULES = {
+    "labels": APP,
+    "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": _APART}},
+}
 
 
-def full_cluster(victims: int) -> State:
+def full_cluster(victims: int, members: int = GANG, **spec: Any) -> State:
     """Nodes that are full with `victims` Pods of priority 0 each, and a gang with one member per node."""
     log = MemoryLog()
     for number in range(NODES):
@@ -26,9 +36,11 @@ def full_cluster(victims: int) -> State:
         log.add(manifests.node(name, cpu=f"{NODE_CPU}m"))
         for which in range(victims):
             log.add(manifests.pod(f"low-{number:04}-{which}", cpu=NODE_CPU // victims, node=name))
-    log.add(manifests.group("gang", GANG, priority=100))
-    for member in range(GANG):
-        log.add(manifests.pod(f"gang-{member}", cpu=NODE_CPU, group="gang", priority=100))
+    group = "gang" if members > 1 else None
+    if group:
+        log.add(manifests.group(group, members, priority=100))
+    for member in range(members):
+        log.add(manifests.pod(f"gang-{member}", cpu=NODE_CPU, group=group, priority=100, **spec))
     return log.state
 
 
@@ -75,7 +87,14 @@ def _all_fit(usage: NodeUsage, placed: list[tuple[PodShape, int]]) -> bool:
 
 def measure() -> list[Row]:
     """The rows of this module."""
-    return [_row(victims) for victims in (1, 4)]
+    return [*map(_row, (1, 4)), *map(_with_rules, (GANG, 1))]
+
+
+def _with_rules(members: int) -> Row:
+    plain, apart = full_cluster(4, members), full_cluster(4, members, **RULES)
+    cost = median_ratio(partial(decide, plain, START), partial(decide, apart, START), runs=15)
+    who = f"a gang of {members}" if members > 1 else "a lone Pod"
+    return Row("P22", f"decide for {who} with anti-affinity that preempts", "without it", cost, THE_COST)
 
 
 def _row(victims: int) -> Row:

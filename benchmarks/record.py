@@ -5,7 +5,6 @@ the memory of the recorder are read from /proc, so this needs Linux.
 """
 
 import json
-import os
 import statistics
 import subprocess
 import sys
@@ -18,12 +17,14 @@ from functools import partial
 from pathlib import Path
 from threading import Thread
 from typing import Final
+from urllib.request import urlopen
 
 from sqlalchemy import text
 
 from benchmarks.busy_api_server import RATE, BusyApiServer
 from benchmarks.harness import THE_COST, Row
 from benchmarks.listed_pods import JOB, LIFE, name_of
+from benchmarks.workbench import cpu_s, peak_mib, serving
 from ganger.domain.kube.kinds import POD
 from ganger.queries.why.question import why
 from ganger.store.engine import open_store
@@ -32,6 +33,7 @@ from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 
 PODS: Final = 20_000
+FEW_PODS: Final = 100
 JOBS: Final = 60
 DECODING: Final = "msgspec, the same Pods one by one"
 
@@ -54,6 +56,10 @@ def measure() -> list[Row]:
         event, event_s = cpu / decoding, cpu / (JOBS * JOB * len(LIFE))
         life = (run.log_bytes() - size) / (JOBS * JOB) / 1000
         asked = _why_s(reader, waiting)
+        memory = _memory(run)
+    with recording(FEW_PODS) as run:
+        run.first_sync("P32")
+        memory += _memory(run)
     delay = logged + asked
     answered = (
         f"a new Pod is in the log (worst of {JOBS}: {logged:.2f} s), then `why` answers ({asked:.2f} s)"
@@ -64,6 +70,19 @@ def measure() -> list[Row]:
         Row("P35", watched, DECODING, event, THE_COST),
         Row("P36", "a Pod's whole life in the log, with indexes", "", life, " kB"),
         Row("P37", answered, "", delay, " s"),
+        *memory,
+    ]
+
+
+def _memory(run: "RecorderRun") -> list[Row]:
+    """The peaks of the recorder, and of a server of its log after the first page."""
+    with serving(run.log.store.where, "--read-only", cluster=run.log.stream) as (server, port):
+        with urlopen(f"http://127.0.0.1:{port}/ui") as page:
+            page.read()
+        peaks = {"recorder": run.peak_mib(), "server": peak_mib(server)}
+    return [
+        Row("P88", f"peak memory of a {who}, {run.server.pods:,} Pods", "", peak, " MiB")
+        for who, peak in peaks.items()
     ]
 
 
@@ -128,18 +147,14 @@ class RecorderRun:
         self._wait(lambda: any(event.type == event_type for event in self.log.history(f"Pod/{pod}")))
 
     def cpu_s(self) -> float:
-        user, system = self._proc("stat").rpartition(")")[2].split()[11:13]
-        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+        return cpu_s(self._process.pid)
 
     def peak_mib(self) -> float:
-        return int(self._proc("status").partition("VmHWM:")[2].split()[0]) / 1024
+        return peak_mib(self._process.pid)
 
     def log_bytes(self) -> int:
         with self.log.store.reading() as connection:
             return int(connection.execute(_LOG_BYTES).scalar_one())
-
-    def _proc(self, name: str) -> str:
-        return Path(f"/proc/{self._process.pid}/{name}").read_text()
 
     def _is_idle(self) -> bool:
         before = self.cpu_s()

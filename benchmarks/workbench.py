@@ -25,9 +25,10 @@ def scratch_store(*, durable: bool = True) -> Iterator[Store]:
 
 
 @contextmanager
-def serving(store: str, *options: str) -> Iterator[tuple[int, int]]:
+def serving(store: str, *options: str, cluster: str = "default") -> Iterator[tuple[int, int]]:
     """A running `ganger serve`: its process and its port."""
-    command = [sys.executable, "-c", GANGER, "--store", store, "serve", "--port", "0", *options]
+    where = "--store", store, "--cluster", cluster
+    command = [sys.executable, "-c", GANGER, *where, "serve", "--port", "0", *options]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as server:
         try:
             assert server.stderr is not None
@@ -44,6 +45,11 @@ def cpu_s(process: int) -> float:
     """The cpu time of a process in seconds."""
     fields = Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def peak_mib(process: int) -> float:
+    """The most resident memory that a process has had."""
+    return int(Path(f"/proc/{process}/status").read_text().partition("VmHWM:")[2].split()[0]) / 1024
 
 
 def gang(name: str, size: int, *, cpu: str = "100m", memory: str = "500Mi", **spec: Any) -> list[Manifest]:
