@@ -266,6 +266,12 @@ class KeptPod(Kept, kw_only=True):
     spec: KeptPodSpec = msgspec.field(default_factory=KeptPodSpec)
     status: KeptPodStatus = msgspec.field(default_factory=KeptPodStatus)
 
+    def __post_init__(self) -> None:
+        """A limit without a request is also the request. A Pod in a file may not have met an API server."""
+        for container in (*(self.spec.containers or ()), *(self.spec.init_containers or ())):
+            if (stated := container.resources) is not None and stated.limits:
+                stated.requests = stated.limits | (stated.requests or {})
+
 
 class KeptImage(Kept):
     """An image that a node has."""

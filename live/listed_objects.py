@@ -14,7 +14,7 @@ from ganger.domain.kube.kinds import (
     PRIORITY_CLASS,
     STORAGE_CLASS,
 )
-from ganger.live.kept_objects import plain, whole
+from ganger.live.kept_objects import plain
 from ganger.live.read_kinds.registry import READ_KINDS
 from ganger.live.saved.limits import MOST_OF_OBJECT
 from ganger.live.saved.objects import SavedObject
@@ -61,6 +61,7 @@ class _Heading(msgspec.Struct, rename="camel", kw_only=True, omit_defaults=True)
 
 
 _heading: Final = msgspec.json.Decoder(_Heading).decode
+_fields: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
 class ListedObject(NamedTuple):
@@ -103,9 +104,11 @@ def in_namespace(listed: ListedObject, namespace: str) -> ListedObject:
     """`listed`, which has a name, in `namespace` if it names none and its kind needs one."""
     if listed.heading["metadata"].get("namespace") or listed.heading["kind"] in _OF_CLUSTER:
         return listed
-    body = {field: listed.heading[field] for field in _OF_POD if field in listed.heading} | whole(listed.text)
-    body["metadata"]["namespace"] = namespace
-    return ListedObject(body, msgspec.Raw(msgspec.json.encode(body)), listed.place)
+    heading, fields = listed.heading, _fields(listed.text)
+    body = {field: heading[field] for field in _OF_POD if field in heading} | fields
+    body["metadata"] = {**_fields(fields["metadata"]), "namespace": namespace}
+    heading = heading | {"metadata": heading["metadata"] | {"namespace": namespace}}
+    return ListedObject(heading, msgspec.Raw(msgspec.json.encode(body)), listed.place)
 
 
 def _exported(export: dict[str, Any], source: str) -> Iterator[tuple[dict[str, Any], str]]:

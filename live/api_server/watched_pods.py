@@ -60,6 +60,9 @@ class _WatchedPod(KeptPod, kw_only=True):
     spec: _WatchedSpec = msgspec.field(default_factory=_WatchedSpec)
     status: _WatchedStatus = msgspec.field(default_factory=_WatchedStatus)
 
+    def __post_init__(self) -> None:
+        """The API server has set its requests."""
+
 
 _decode: Final = msgspec.json.Decoder(_WatchedPod).decode
 _decode_conditions: Final = msgspec.json.Decoder(list[KeptCondition] | None).decode

@@ -188,6 +188,24 @@ def test_manifests_without_a_namespace(ganger, options, namespace):
     assert "1970" not in told.out + told.err
 
 
+def test_the_limits_of_a_pod_that_no_api_server_has_stored_are_its_requests(ganger, folder):
+    pods = [pod("old", gpu=8, node="n1"), pod("new", gpu=8)]
+    for each in pods:
+        del each["spec"]["containers"][0]["resources"]["requests"]
+    (folder / "pool.json").write_text(json.dumps(listed([node("n1", gpu=8), *pods])))
+    told = ganger("why", "new", "-f", "pool.json")
+    assert "it requests 8 nvidia.com/gpu, the best node has 0 free" in told.out
+
+
+@pytest.mark.parametrize("odd", [b'"\xff"', b"[" * 700 + b"]" * 700, b"9" * 5000], ids=len)
+def test_a_pod_gets_its_namespace_whatever_stands_in_fields_that_are_not_read(ganger, folder, odd):
+    lone = pod("p", gpu=8, hostname="ODD")
+    del lone["metadata"]["namespace"]
+    text = json.dumps(listed([node("n1"), lone])).encode()
+    (folder / "odd.json").write_bytes(text.replace(b'"ODD"', odd))
+    assert ganger("why", "p", "-f", "odd.json").out.startswith("Pod default/p is Unschedulable")
+
+
 def test_every_command_reads_an_archive(ganger, folder):
     bundle = str(SAVED / "support-bundle.tar.gz")
     assert ganger("diff", "--from", bundle, "--to", str(SAVED / "must-gather.zip")).code == 0
