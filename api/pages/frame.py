@@ -16,6 +16,7 @@ from ganger.api.concurrency_limits import PastRoute, Slots, slots_of
 from ganger.api.errors import bad_parameter, bad_value, ganger_error
 from ganger.api.pages.links import ROOT, Links
 from ganger.api.pages.lists import LISTED
+from ganger.api.pages.live import WHOLE_CLUSTER
 from ganger.api.pages.templating import PageInParts, html, part
 from ganger.api.tenants.answers import page_values
 from ganger.domain.errors import GangerError
@@ -105,9 +106,13 @@ class PageFrame:
         self._values["ended"] = rfc3339(state.at) if is_over else None
 
     def follow(self, subjects: Sequence[str]) -> None:
-        """Let the open page follow the events about `subjects`, unless it shows the past or a file."""
+        """Let the open page follow the events about `subjects`, unless it shows the past or a file.
+
+        In a record it follows all events, since that of a gap names no object.
+        """
         if self._values["at"] is None and not self._values["is_saved"]:
-            self._values["stream"] = self.now.events(subjects, after=self.position)
+            followed = subjects if self._record is None else WHOLE_CLUSTER
+            self._values["stream"] = self.now.events(followed, after=self.position)
 
     def searched_for(self, name: str) -> None:
         """Keep `name` in the search field and in the page's own address."""

@@ -83,6 +83,7 @@ def job_list(
         "verb": jobs.verb,
         "has_read_pods": jobs.has_read_pods,
         "lacks": jobs.lacks,
+        "is_whole": not jobs.lacks and not jobs.not_watched,
         "figures": figures,
         "causes": list(Counter(each.code for each in jobs.items).items()),
         "namespaces": sorted({row.job.namespace for row in (*waiting, *running)}),

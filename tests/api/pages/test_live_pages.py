@@ -3,6 +3,7 @@
 import time
 from collections.abc import Iterator
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from urllib.parse import urlsplit
 from uuid import uuid4
@@ -12,6 +13,8 @@ from playwright.sync_api import Browser, Page, Request, Route, expect
 
 from ganger.api.pages.live import followed_subjects
 from ganger.domain.kube.kinds import POD
+from ganger.domain.log.events import NotWatched
+from ganger.live.recording.writer import RecordWriter
 from ganger.store.engine import open_store
 from ganger.testing.manifests import leaf
 from ganger.worker.clocks import SystemClock
@@ -19,6 +22,7 @@ from ganger.worker.cluster import Cluster
 from support.commands.serving import TIMEOUT_S, serving
 from support.objects.build import composite, group, node, pod
 from support.running.api_world import Api
+from support.running.record_writing import NODE, listed_pod, seen
 
 GANG = "/namespaces/default/podgroups/g"
 
@@ -164,6 +168,20 @@ def test_a_page_reconnects_even_to_a_shorter_log(page: Page, tmp_path: Path) -> 
         expect(page.locator("#live")).to_have_text("live")
         second.post("/api/v1/nodes", node("restarted"))
         expect(page.locator("tbody td:first-child")).to_have_text(["restarted"])
+
+
+def test_a_page_is_not_live_during_a_gap_of_its_record(page: Page, folder: Path) -> None:
+    with closing(open_store(str(folder / "ganger.db"), create=False)) as store:
+        record = Cluster.open(store, uuid4().hex, clock=SystemClock())
+        writer = RecordWriter(record, "uid", "scheduling")
+        writer.write([seen(NODE), seen(listed_pod("default/p"))], {})
+        _open(page, record, "/namespaces/default/pods/p")
+        gap = partial(NotWatched, cause="unreachable", kinds=("pods",), since=record.clock.now())
+        writer.write((), {}, [gap()])
+        expect(page.locator("#live")).to_have_text("out of date")
+        expect(page.locator(".gap")).to_contain_text("the API server was not available")
+        writer.write((), {}, [gap(until=record.clock.now())])
+        expect(page.locator("#live")).to_have_text("live")
 
 
 @pytest.mark.parametrize("path", ["", "/decisions", "/nodes", "/nodes/n", GANG])
