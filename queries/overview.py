@@ -11,7 +11,7 @@ from ganger.domain.findings.phrase import Audience, Ref, sees_all
 from ganger.domain.findings.shown import shown_finding
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_objects import NO_PODS, has_read_pods
+from ganger.live.advising.unread_objects import NO_PODS, has_read_pods, recorded_namespaces
 from ganger.live.jobs.registry import READERS
 from ganger.live.read_kinds.objects import is_kind_read
 from ganger.queries.lookup.jobs import all_jobs
@@ -40,13 +40,14 @@ def overview_at(
             state, now = cluster.state.fork(share_pods=False), cluster.clock.now()
     else:
         state, now = cluster.state_at(moment.position), moment.now
-    has_pods = has_read_pods(cluster, state)
+    recorded = recorded_namespaces(state)
+    has_pods = has_read_pods(cluster, state) and (recorded is None or namespace in (None, *recorded))
     return UnstartedJobs(
         at=LogMoment(position=state.position, time=rfc3339_micro(now)),
         namespace=namespace,
         items=tuple(unstarted_jobs(cluster, state, now, namespace, sees, on_started)),
         lacks=(
-            *_lacks(state, namespace),
+            *_lacks(state, namespace, recorded),
             *(() if has_pods else (f"{NO_PODS}. So a job that is not listed may wait, too",)),
         ),
         has_read_pods=has_pods,
@@ -95,7 +96,10 @@ def _judged(case: Case, findings: list[Finding], sees: Callable[[str], bool]) ->
     )
 
 
-def _lacks(state: State, namespace: str | None) -> Iterator[str]:
-    is_read = any(is_kind_read(state, reader.declared, namespace or "") for reader in READERS)
+def _lacks(state: State, namespace: str | None, recorded: set[str] | None) -> Iterator[str]:
+    if recorded is not None and namespace not in recorded:
+        yield "the jobs of namespaces that are not recorded are not listed"
+    asked = recorded if recorded and namespace is None else {namespace or ""}
+    is_read = any(is_kind_read(state, reader.declared, each) for reader in READERS for each in asked)
     if state.observed is not None and not is_read:
         yield "no Job or other kind of job was read, so one that has no Pods is not listed"

@@ -102,6 +102,8 @@ class PageFrame:
         self.chosen = _given(request, "at", "level", *_OF_VIEW)
         self._values = _frame(request, at) | {"position": state.position, "time": rfc3339(now)}
         self._values |= {"changed": self.changed, "has_queues": has_queues(state)}
+        if state.observed is not None and access_of(request).sees_all:  # they can quote files and kubectl
+            self._values["unread"] = state.observed.lacks
         is_over = at is None and state.position > 0 and now - state.at > DAY
         self._values["ended"] = rfc3339(state.at) if is_over else None
 
@@ -169,6 +171,7 @@ def _frame(request: Request, at: str | None) -> dict[str, object]:
         "is_saved": request.app.state.clusters.is_saved,
         "position": None,
         "stream": None,
+        "unread": (),
     }
 
 

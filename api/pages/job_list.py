@@ -56,7 +56,7 @@ ORDERS: Final[Mapping[str, Callable[[_Row], tuple[int | str, ...]]]] = {
 
 
 def job_list(
-    request: Request, cluster: Cluster, moment: Moment, query: JobsQuery, in_use: KeyFigure
+    request: Request, cluster: Cluster, moment: Moment, query: JobsQuery, in_use: list[KeyFigure]
 ) -> dict[str, object]:
     """The values of `job_list.html`. Its counts are those of the namespace, whichever cause is chosen."""
     running: list[_Row] = []
@@ -73,7 +73,7 @@ def job_list(
     parts = (chosen, [] if query.cause else running)
     rows = [row for part in parts for row in sorted(part, key=key, reverse=is_reversed)]
     shown = rows[query.after : query.after + JOBS]
-    figures = [KeyFigure(str(len(running)), number_of(len(running), "job runs", "jobs run")), in_use]
+    figures = [KeyFigure(str(len(running)), number_of(len(running), "job runs", "jobs run")), *in_use]
     if ages := [row.age for row in waiting if row.age is not None]:
         figures.insert(0, KeyFigure(length_of_time(max(ages)), "is the longest wait"))
     if gpus := sum(row.gpus for row in waiting):

@@ -9,7 +9,9 @@ from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import TERMINAL_PHASES
-from ganger.domain.state.totals import Totals
+from ganger.domain.state.state import State
+from ganger.domain.state.totals import totals_of
+from ganger.live.advising.unread_objects import recorded_namespaces
 from ganger.queries.past.job_progress import JobProgress
 from ganger.queries.why.answer.explanation import Explanation
 
@@ -70,12 +72,15 @@ def figures_of_run(answer: Explanation, progress: JobProgress, ended: int | None
         )
 
 
-def figure_of_cluster(totals: Totals) -> KeyFigure:
-    """How much of its scarcest resource is in use."""
+def figures_of_cluster(state: State) -> list[KeyFigure]:
+    """How much of its scarcest resource is in use, unless the Nodes or some of their Pods are not known."""
+    if not state.node_records or recorded_namespaces(state) is not None:
+        return []
+    totals = totals_of(state)
     resource = min(totals.resources, key=scarce_first)
     amounts = totals.resources[resource]
     every = f"{readable(resource, amounts.allocatable)} {unit(resource)}"
-    return KeyFigure(readable(resource, amounts.in_use), f"of {every} in use in the cluster")
+    return [KeyFigure(readable(resource, amounts.in_use), f"of {every} in use in the cluster")]
 
 
 def _attempts(answer: Explanation) -> Iterator[KeyFigure]:

@@ -19,7 +19,7 @@ from ganger.api.pages.frame import At, PageFrame, page_router
 from ganger.api.pages.gantt import gantt_part
 from ganger.api.pages.job_list import ORDERS, JobsQuery, job_list
 from ganger.api.pages.key_figures import (
-    figure_of_cluster,
+    figures_of_cluster,
     figures_of_end,
     figures_of_run,
     figures_of_wait,
@@ -40,7 +40,6 @@ from ganger.domain.explaining.figures import VerdictKind, title
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube import wording
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, known_kind, not_found
-from ganger.domain.state.totals import totals_of
 from ganger.live.advising.logged_advice import newest_decisions
 from ganger.queries.lookup.named_jobs import JobFinder
 from ganger.queries.past.history import Entry, decision_of, entries, events_of
@@ -99,7 +98,7 @@ def jobs(request: Request, served: Existing, query: Annotated[JobsQuery, Query()
             "sort", query.sort, f"must be one of {', '.join(ORDERS)}, with or without - before it"
         )
     with state_in(served.cluster, query.at) as (state, now):
-        in_use = figure_of_cluster(totals_of(state))
+        in_use = figures_of_cluster(state)
         page = PageFrame(request, served.cluster, query.at, state, now)
         page.follow(WHOLE_CLUSTER)
     listed = partial(job_list, request, served.cluster, page.moment, query, in_use)

@@ -57,6 +57,13 @@ def has_read_pods(cluster: Cluster, state: State) -> bool:
     return is_listed or any(cluster.log.of_type(PodAdded.__name__, until=state.position, limit=1))
 
 
+def recorded_namespaces(state: State) -> set[str] | None:
+    """The namespaces that a recorder with `-n` is known to have read; None for any other log."""
+    if state.observed is None or SOME_NAMESPACES not in state.observed.lacks:
+        return None
+    return {name for _, name in state.listed if name} | {pod.namespace for pod in state.pods.values()}
+
+
 def _has_asked_server(state: State) -> bool:
     """Whether ganger has listed kinds, and so the Pods. A user's empty list can name volumes and devices."""
     return bool({name for name, _ in state.listed} - {kind.name for kind in CLAIM_KINDS})

@@ -58,4 +58,5 @@ def test_pages_and_the_queue_tell_of_a_gap(api: Api) -> None:
         for at, times in ((before, 0), (record.cluster.position, 1)):
             text = api.client.get(path, params={"at": at}).raise_for_status().text
             assert text.count("the recorder did not run") == times, path
+    assert "None is known." in api.client.get("/ui/podgroups").text
     assert "No job in namespace idle is known to wait." in api.client.get("/ui?namespace=idle").text

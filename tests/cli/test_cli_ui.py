@@ -95,6 +95,12 @@ def test_it_follows_a_cluster(tmp_path: Path) -> None:
         with running(tmp_path, *words) as process, client_of(process) as client:
             assert client.get(f"{PODS}/early").is_success
             assert "data-stream" in client.get("/ui").text
+            first, other = client.get("/ui").text, client.get("/ui?namespace=other").text
+            assert "namespaces that are not recorded are not listed" in first
+            assert "in use in the cluster" not in first
+            assert "Cannot tell whether a job in namespace other waits" in other
+            assert "Not all was read: only some namespaces" in client.get("/ui/nodes").text
+            assert client.get("/ganger/v1/why?namespace=default").json()["hasReadPods"]
             server.put(POD, pod("late"))
             wait_for(lambda: client.get(f"{PODS}/late").is_success)
             assert client.delete(f"{PODS}/late").status_code == 403

@@ -39,7 +39,7 @@ function nextEvent(stream) {
   const source = new EventSource(stream);
   const listening = new AbortController();
   return new Promise((resolve, reject) => {
-    source.onopen = () => showState(document.querySelector(".gap") ? "out of date" : "live");
+    source.onopen = () => showState(document.querySelector(".gap") ? "may be out of date" : "live");
     source.onmessage = resolve;
     source.onerror = () => reject(new Unavailable());
     document.addEventListener("visibilitychange", resolve, { signal: listening.signal });

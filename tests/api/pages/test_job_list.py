@@ -94,6 +94,11 @@ def test_stages_are_in_the_order_of_a_start(busy: Api) -> None:
     assert _names(_page(busy, "/ui?sort=-stage"))[0] == "awakes"
 
 
+def test_a_cluster_without_nodes_has_no_figure_of_use(api: Api) -> None:
+    api.served.cluster.apply([pod("a", cpu="1")])
+    assert "in use in the cluster" not in _page(api, "/ui").text
+
+
 def test_a_long_list_goes_on_with_its_filter_and_order(api: Api) -> None:
     names = [f"p{number:03}" for number in range(JOBS + 1)]
     api.served.cluster.apply([*(pod(name, cpu="1") for name in names), pod("a", namespace="a")])
