@@ -69,18 +69,18 @@ def _has_asked_server(state: State) -> bool:
     return bool({name for name, _ in state.listed} - {kind.name for kind in CLAIM_KINDS})
 
 
-def lacks_other_namespaces(state: State) -> bool:
+def lacks_other_namespaces(state: State, *, for_certain: bool = False) -> bool:
     """Whether Pods of some namespaces alone were read, though those of others use the same Nodes.
 
     An API server says what it does not list, and so does `ganger dump`. In other lists, Pods of only one
-    namespace are the sign.
+    namespace are the sign, which is not certain.
     """
     if state.observed is not None and SOME_NAMESPACES in state.observed.lacks:
         return True
     is_told = is_list(state) and _has_asked_server(state)
     if state.observed is not None and (state.observed.source == "api" or is_told):
         return any(lack.startswith(f"{POD.resource} ") for lack in state.observed.lacks)
-    return is_list(state) and len({pod.namespace for pod in state.pods.values()}) == 1
+    return not for_certain and is_list(state) and len({pod.namespace for pod in state.pods.values()}) == 1
 
 
 def was_read(cluster: Cluster, state: State, subject: str) -> bool:

@@ -107,6 +107,18 @@ def test_it_follows_a_cluster(tmp_path: Path) -> None:
             assert stop(process) == 0
 
 
+@pytest.mark.parametrize(("only", "proved"), [([], True), (["-n", "default"], False)])
+def test_no_remedy_is_tested_without_the_pods_of_other_namespaces(tmp_path, only, proved) -> None:
+    with ChangingApiServer().running() as server:
+        server.put(NODE, node("n1", unschedulable=True))
+        server.put(POD, pod("p", cpu="1"))
+        words = "--no-browser", "--kubeconfig", str(write_kubeconfig(tmp_path, server.url)), *only
+        with running(tmp_path, *words) as process, client_of(process) as client:
+            answer = client.get("/ganger/v1/namespaces/default/pods/p/why").json()
+            assert {each["proved"] for each in answer["wouldHelp"]} == {proved}
+            assert stop(process) == 0
+
+
 def test_wrong_use_is_one_line(ganger: Ganger, folder: Path) -> None:
     (folder / "notes.txt").write_text("no cluster\n")
     with socket.create_server(("127.0.0.1", 0)) as taken:

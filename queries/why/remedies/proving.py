@@ -10,6 +10,7 @@ from ganger.domain.errors import PluginError
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.harm import least_harm_first
 from ganger.domain.findings.phrase import Ref
+from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.checks.runner import findings_of
@@ -80,7 +81,10 @@ class _RemedyTests:
             known = {(each.kind, each.subjects) for finding in findings for each in finding.remedies}
             found = (each for each in self._searched() if (each.kind, each.subjects) not in known)
             findings[index] = replace(findings[index], remedies=(*findings[index].remedies, *found))
-        return Remedied(list(map(self._with_side_effects, findings)), self._cut_off)
+        findings = list(map(self._with_side_effects, findings))
+        if lacks_other_namespaces(self._case.state, for_certain=True):  # their Pods may have the room
+            findings = list(map(_without_proof, findings))
+        return Remedied(findings, self._cut_off)
 
     def _with_side_effects(self, finding: Finding) -> Finding:
         remedies = (with_side_effects(self._case, each) for each in finding.remedies)
@@ -175,6 +179,10 @@ def _without_useless(finding: Finding) -> Finding:
     useful = tuple(each for each in finding.remedies if each.remains != finding.summary)
     has_better = finding.stage is Stage.QUEUE and any(each.proved or each.remains for each in useful)
     return replace(finding, remedies=useful) if has_better else finding
+
+
+def _without_proof(finding: Finding) -> Finding:
+    return replace(finding, remedies=tuple(replace(each, proved=False) for each in finding.remedies))
 
 
 def _is_for_search(finding: Finding) -> bool:
