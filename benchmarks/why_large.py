@@ -1,4 +1,4 @@
-"""The memory of `ganger why` on the largest cluster that Kubernetes allows. It needs 3 GB of disk."""
+"""The cpu and the memory of `ganger why` on the largest cluster that Kubernetes allows. It needs 3 GB of disk."""
 
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -13,5 +13,9 @@ def measure() -> list[Row]:
     """One run."""
     with TemporaryDirectory() as folder:
         write_dump(Path(folder, "dump.json"), 5000, daemons=27, settings=120)
-        memory = usage_of((*WHY, "dump.json"), folder).mebibytes
-    return [Row("P66", "peak memory of `why`, 5,000 nodes and 150,000 Pods of 8 kB", "", memory, " MiB")]
+        used = usage_of((*WHY, "dump.json"), folder)
+    what = "`why`, 5,000 nodes and 150,000 Pods of 8 kB"
+    return [
+        Row("P66", f"cpu of {what}", "", used.seconds, " s"),
+        Row("P66", f"peak memory of {what}", "", used.mebibytes, " MiB"),
+    ]
