@@ -83,8 +83,12 @@ def test_it_opens_the_browser_and_stops_at_once(tmp_path: Path, number: int) -> 
 
 def test_a_signal_while_it_reads_leaves_nothing(tmp_path: Path) -> None:
     with running(tmp_path, "-f", "-") as process:
-        wait_for(lambda: list((tmp_path / "own").iterdir()))
-        assert stop(process) == 130
+        process.stdin.write(" " * 2**21)  # more than a pipe holds, so it is copying now
+        process.stdin.flush()
+        assert list((tmp_path / "own").iterdir())
+        process.send_signal(signal.SIGTERM)
+        process.stdin.close()  # a signal just before a read does not interrupt that read
+        assert process.wait(TIMEOUT_S) == 130
 
 
 def test_it_follows_a_cluster(tmp_path: Path) -> None:
