@@ -85,7 +85,7 @@ def soonest_for_shape(
     ask = usage.ask(wanted.shape)
     if ask.unknown or not len(usage):
         return []
-    pods, started = _ages(state, usage, wanted)
+    pods, started, last_start = _ages(state, usage, wanted)
     usable = eligibility(usage, wanted.shape).allowed & (pods > 0)
     # Pods without GPUs keep off the nodes that have some, as when they are placed.
     otherwise = np.zeros_like(pods) if ask.gpus else usage.columns.has_gpus.astype(np.int64)
@@ -95,9 +95,6 @@ def soonest_for_shape(
         ranked = rows[key.argsort(kind="stable")]
         return ranked[: pods[ranked].cumsum().searchsorted(wanted.pods) + 1]
 
-    def last_start(row: int) -> int:
-        return max(map(_started, _youngest_first(state, [usage.names[row]], wanted.gang)), default=-1)
-
     recent = _recent(state, wanted.holds_since_us)
     choices = []
     for rows in [np.flatnonzero(usable)] if domains is None else (each[usable[each]] for each in domains):
@@ -106,7 +103,7 @@ def soonest_for_shape(
             oldest = int(started[youngest[-1]])
             if len(youngest) > 1 and recent <= oldest < _HAS_ROOM:
                 young = rows[started[rows] >= recent]
-                chosen = first_for_all(young, np.array([last_start(row) for row in young.tolist()]))
+                chosen = first_for_all(young, last_start[young])
             else:
                 young = rows[started[rows] >= oldest]
                 just_taken = [_just_taken(state, usage.names[row], wanted) for row in young.tolist()]
@@ -126,10 +123,10 @@ def _just_taken(state: State, node: str, wanted: Wanted) -> int:
     return sum(gpus_in(pod.spec.shape.requests) for pod in new if pod.queued_us >= wanted.since_us)
 
 
-def _ages(state: State, usage: NodeUsage, wanted: Wanted) -> tuple[Numbers, Numbers]:
-    """For each node, the share of the gang, and when the oldest Pod in its way started. Not to be changed.
+def _ages(state: State, usage: NodeUsage, wanted: Wanted) -> tuple[Numbers, Numbers, Numbers]:
+    """For each node: the share of the gang, the start of the oldest Pod in its way, and the last start.
 
-    They are kept from one call to the next, which looks only at the nodes that have changed.
+    They are not to be changed: the next call looks only at the nodes that have changed.
     """
     gang, shape, count = wanted.gang, wanted.shape, wanted.pods
     columns = usage.columns
@@ -138,16 +135,17 @@ def _ages(state: State, usage: NodeUsage, wanted: Wanted) -> tuple[Numbers, Numb
     free = np.array([usage.free(column) for column, _ in asked])
     known, changed = state.residents.derived((gang, shape, count))
     if known.get("columns") is not columns:
-        known.update(columns=columns, free=free, ages=np.zeros((2, len(usage)), dtype=np.int64))
+        known.update(columns=columns, free=free, ages=np.zeros((3, len(usage)), dtype=np.int64))
         changed.update(columns.names)
     rows = {columns.row[node] for node in changed if node in columns.row}
     ages: Numbers = known["ages"]
     for row in rows.union(np.flatnonzero((free != known["free"]).any(axis=0)).tolist()):
         others = _youngest_first(state, [columns.names[row]], gang)
-        ages[:, row] = _share_of(others, named, free[:, row].tolist(), 1 if shape.host_ports else count)
+        share = _share_of(others, named, free[:, row].tolist(), 1 if shape.host_ports else count)
+        ages[:, row] = *share, _started(others[0]) if others else -1
     changed.clear()
     known["free"] = free
-    return ages[0], ages[1]
+    return ages[0], ages[1], ages[2]
 
 
 def _share_of(
