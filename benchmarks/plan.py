@@ -1,10 +1,13 @@
 """`ganger plan`: a run against the plain model of the policy, ten times the jobs, and two workers."""
 
+import csv
 import json
-import os
+import shutil
 import subprocess
+import sys
 import tempfile
 import time
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -19,6 +22,14 @@ from reference.gpu_policy import made_up_trace, waits_of
 from support.commands.serving import GANGER
 
 JOBS, NODES = 5_000, 100
+
+_USAGE = """
+import resource, subprocess, sys
+subprocess.run(sys.argv[1:], check=True)
+used = resource.getrusage(resource.RUSAGE_CHILDREN)
+print(used.ru_utime + used.ru_stime, used.ru_maxrss, file=sys.stderr)
+"""
+"""A small parent for a command, since the peak memory of a process is at least that of its parent."""
 
 
 def measure() -> list[Row]:
@@ -46,12 +57,26 @@ def _one_run(trace: Trace) -> list[Row]:
 
 def _ten_times(folder: Path) -> list[Row]:
     made_up_trace(folder / "one", jobs=JOBS, nodes=NODES)
-    made_up_trace(folder / "ten", jobs=10 * JOBS, nodes=NODES)
+    _repeat(folder / "one", folder / "ten", 10)
     one, ten = _plan(folder / "one"), _plan(folder / "ten")
     return [
         Row("P82", f"{what} of `plan`, {10 * JOBS:,} jobs", f"{JOBS:,} jobs", ten[key] / one[key], THE_COST)
         for what, key in (("cpu", "cpu"), ("peak memory", "memory"))
     ]
+
+
+def _repeat(trace: Path, folder: Path, times: int) -> None:
+    """Write the same jobs again and again. A longer made-up load would also have a longer queue."""
+    shutil.copytree(trace, folder)
+    with (trace / "jobs.csv").open() as source, (folder / "jobs.csv").open("w") as target:
+        head, *jobs = csv.reader(source)
+        period = 2 * int(jobs[-1][1])
+        again = (
+            (f"{name}-{turn}", int(at) + turn * period, *rest)
+            for turn in range(times)
+            for name, at, *rest in jobs
+        )
+        csv.writer(target).writerows(chain([head], again))
 
 
 def _two_workers(folder: Path) -> Row:
@@ -63,12 +88,7 @@ def _two_workers(folder: Path) -> Row:
 def _plan(trace: Path, *options: str) -> dict[str, Any]:
     command = [str(GANGER), "plan", str(trace), "--policy", GPU, "-o", "json", *options]
     began = time.perf_counter()
-    with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
-        assert process.stdout is not None
-        assert json.load(process.stdout)["complete"]
-        _, _, used = os.wait4(process.pid, 0)
-    return {
-        "seconds": time.perf_counter() - began,
-        "cpu": used.ru_utime + used.ru_stime,
-        "memory": used.ru_maxrss,
-    }
+    done = subprocess.run([sys.executable, "-c", _USAGE, *command], capture_output=True, check=True)
+    assert json.loads(done.stdout)["complete"]
+    cpu, memory = map(float, done.stderr.split()[-2:])
+    return {"seconds": time.perf_counter() - began, "cpu": cpu, "memory": memory}

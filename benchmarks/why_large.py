@@ -1,4 +1,4 @@
-"""The cpu and the memory of `ganger why` on the largest cluster that Kubernetes allows. It needs 3 GB of disk."""
+"""The cost of `ganger why` on the largest cluster that Kubernetes allows. It needs 3 GB of disk."""
 
 from pathlib import Path
 from tempfile import TemporaryDirectory
