@@ -151,14 +151,14 @@ def _seconds_to_bind(cluster: RealCluster, process: subprocess.Popen[bytes], nam
         )
     start, waiting = time.perf_counter(), set(members)
     bound = {"watch": "true", "fieldSelector": "spec.nodeName!="}
-    with cluster.client.stream("GET", "/api/v1/namespaces/default/pods", params=bound) as watch:
-        for line in watch.iter_lines():
-            if node_of(seen := json.loads(line)["object"]):
-                waiting.discard(seen["metadata"]["name"])
-            if not waiting:
-                break
+    while waiting:  # the server ends a watch that falls behind
+        with cluster.client.stream("GET", "/api/v1/namespaces/default/pods", params=bound) as watch:
+            for line in watch.iter_lines():
+                if node_of(seen := json.loads(line)["object"]):
+                    waiting.discard(seen["metadata"]["name"])
+                if not waiting:
+                    break
     seconds = time.perf_counter() - start
-    assert not waiting, f"the watch has ended, and {len(waiting)} Pods are not bound"
     process.kill()
     cluster.clear(keep_nodes=True)
     return seconds
