@@ -24,7 +24,7 @@ from ganger.testing.manifests import Manifest, pod
 from real_cluster.cluster import RealCluster, gang_labels, node_of, real_cluster, stopped
 from support.api_servers.real_api_server import HOW_TO_INSTALL, has_programs, wait_until
 
-RUNS: Final = 3
+RUNS: Final = 7
 FEW_NODES: Final = 10
 MANY_NODES: Final = 1_000
 PODS_PER_NODE: Final = 10
