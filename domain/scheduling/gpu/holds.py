@@ -4,6 +4,7 @@ The nodes are chosen anew in each cycle (`draining`), and nothing is evicted. A 
 if the others ended passes its turn on. A second gang holds only if no node is eligible for both.
 """
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 
 import numpy as np
@@ -100,10 +101,23 @@ def _to_try(state: State, entity: Entity, pods: Sequence[Pod]) -> GroupToTry:
     return GroupToTry(alone, members=tuple(members))
 
 
+def _will_lack_pods(state: State, root: Group, pending: Sequence[Pod]) -> bool:
+    """Whether it is complete only with members that are being deleted."""
+    bound = state.bound_below(root.kind, root.key)
+    leaving = Counter(str(pod.group) for pod in bound if pod.deletion is not None)
+    if not leaving:
+        return False
+    more = Counter(str(pod.group) for pod in pending)
+    more.subtract(leaving)
+    return not state.has_minimum(root, more)
+
+
 def _soonest(
     state: State, usage: NodeUsage, entity: Entity, pods: Sequence[Pod], begin: int | None
 ) -> list[Share]:
     """By numbers where resources alone decide, which is far faster than by trying."""
+    if not entity.is_pod and _will_lack_pods(state, state.tree_of(entity).group, pods):
+        return []
     root = _to_try(state, entity, pods)
     shapes = {shape for _, shape in root.all_members()}
     plain, key = {pod.spec.shape for pod in pods}, root.group.topology_key

@@ -101,6 +101,16 @@ def test_a_wait_counts_from_when_the_gang_is_complete():
     assert list(cluster.run(1).held()) == ["big"]
 
 
+def test_a_member_that_is_being_deleted_does_not_make_a_gang_complete():
+    gang, running, pending = job("big", 8, 2)
+    running["spec"]["nodeName"] = "n0"
+    cluster = GpuCluster(*nodes(2), holdAfter="0s", holdForLostMember="never")
+    cluster.submit(job("other", 1, node="n1"), [gang, running, pending])
+    assert cluster.held() == {"big": ("n1",)}
+    cluster.delete("Pod", "default/big-0")
+    assert (cluster.nodes_of("big"), cluster.held()) == (["n0"], {})
+
+
 def test_a_second_gang_holds_in_a_pool_of_its_own():
     cluster = busy()
     for name, rack in (("a", "r0"), ("b", "r0"), ("c", "r1")):
