@@ -11,7 +11,7 @@ from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
-from ganger.live.advising.unread_objects import recorded_namespaces
+from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.queries.past.job_progress import JobProgress
 from ganger.queries.why.answer.explanation import Explanation
 
@@ -74,7 +74,7 @@ def figures_of_run(answer: Explanation, progress: JobProgress, ended: int | None
 
 def figures_of_cluster(state: State) -> list[KeyFigure]:
     """How much of its scarcest resource is in use, unless the Nodes or some of their Pods are not known."""
-    if not state.node_records or recorded_namespaces(state) is not None:
+    if not state.node_records or lacks_other_namespaces(state, for_certain=True):
         return []
     totals = totals_of(state)
     resource = min(totals.resources, key=scarce_first)

@@ -4,11 +4,14 @@ import re
 from collections import Counter
 from pathlib import Path
 
+import msgspec
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from ganger.api.pages.job_list import JOBS
 from ganger.domain.kube.times import SECOND
+from ganger.domain.log.envelope import canonical
+from ganger.domain.log.events import ClusterObserved, NodeAdded
 from ganger.live.files import Tally, opened_source
 from ganger.live.following import follow
 from support.objects.build import group, node, pod
@@ -97,6 +100,13 @@ def test_stages_are_in_the_order_of_a_start(busy: Api) -> None:
 def test_a_cluster_without_nodes_has_no_figure_of_use(api: Api) -> None:
     api.served.cluster.apply([pod("a", cpu="1")])
     assert "in use in the cluster" not in _page(api, "/ui").text
+
+
+@pytest.mark.parametrize("lacks", [(), ("pods were read in namespace default only",)])
+def test_the_use_of_one_namespace_is_not_given_as_that_of_the_cluster(api: Api, lacks) -> None:
+    added = NodeAdded(key="n1", object=msgspec.Raw(canonical(node("n1"))))
+    api.served.cluster.append_observed([ClusterObserved(source="api", lacks=lacks), added])
+    assert ("in use in the cluster" in _page(api, "/ui").text) is not bool(lacks)
 
 
 def test_a_long_list_goes_on_with_its_filter_and_order(api: Api) -> None:
