@@ -86,9 +86,8 @@ def test_a_signal_while_it_reads_leaves_nothing(tmp_path: Path) -> None:
         process.stdin.write(" " * 2**21)  # more than a pipe holds, so it is copying now
         process.stdin.flush()
         assert list((tmp_path / "own").iterdir())
-        process.send_signal(signal.SIGTERM)
-        process.stdin.close()  # a signal just before a read does not interrupt that read
-        assert process.wait(TIMEOUT_S) == 130
+        wait_for(process.is_asleep)  # a signal just before a read would not interrupt that read
+        assert stop(process) == 130
 
 
 def test_it_follows_a_cluster(tmp_path: Path) -> None:

@@ -17,6 +17,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+import psutil
+
 from support.paths import TESTS
 
 BIN = Path(sys.executable).parent
@@ -38,6 +40,9 @@ class Forked(subprocess.Popen):
         if self.poll() is None:
             with suppress(ProcessLookupError):  # it has just ended
                 os.kill(self._fork, sig)
+
+    def is_asleep(self) -> bool:
+        return psutil.Process(self._fork).status() == psutil.STATUS_SLEEPING
 
 
 def python() -> list[str]:
