@@ -3,33 +3,22 @@
 import csv
 import json
 import shutil
-import subprocess
-import sys
 import tempfile
 import time
 from itertools import chain
 from pathlib import Path
-from typing import Any
 
 from benchmarks.harness import THE_COST, Row, median_ratio
 from benchmarks.policies import traces
+from benchmarks.startup import GANGER, usage_of
 from ganger.cli.policies import config_of_policy
 from ganger.domain.kube.policy import GPU
 from ganger.replay.planning.load import load_of_trace
 from ganger.replay.planning.run import run_load
 from ganger.replay.simulating.traces import Trace
 from reference.gpu_policy import made_up_trace, waits_of
-from support.commands.serving import GANGER
 
 JOBS, NODES = 5_000, 100
-
-_USAGE = """
-import resource, subprocess, sys
-subprocess.run(sys.argv[1:], check=True)
-used = resource.getrusage(resource.RUSAGE_CHILDREN)
-print(used.ru_utime + used.ru_stime, used.ru_maxrss, file=sys.stderr)
-"""
-"""A small parent for a command, since the peak memory of a process is at least that of its parent."""
 
 
 def measure() -> list[Row]:
@@ -85,10 +74,8 @@ def _two_workers(folder: Path) -> Row:
     return Row("P83", "`plan` with 8 runs on two workers", "on one", two / one, THE_COST)
 
 
-def _plan(trace: Path, *options: str) -> dict[str, Any]:
-    command = [str(GANGER), "plan", str(trace), "--policy", GPU, "-o", "json", *options]
+def _plan(trace: Path, *options: str) -> dict[str, float]:
     began = time.perf_counter()
-    done = subprocess.run([sys.executable, "-c", _USAGE, *command], capture_output=True, check=True)
-    assert json.loads(done.stdout)["complete"]
-    cpu, memory = map(float, done.stderr.split()[-2:])
-    return {"seconds": time.perf_counter() - began, "cpu": cpu, "memory": memory}
+    used = usage_of((GANGER, "plan", str(trace), "--policy", GPU, "-o", "json", *options), trace)
+    assert json.loads(used.output)["complete"]
+    return {"seconds": time.perf_counter() - began, "cpu": used.seconds, "memory": used.mebibytes}

@@ -21,6 +21,14 @@ REFERENCE = "import numpy, sqlalchemy"
 GANGER = "from ganger.cli.main import main; main()"
 ROWS = (("P28", ("get", "pods")), ("P29", ("why", "podgroup/big")))
 
+_PARENT = """
+import resource, subprocess, sys
+code = subprocess.run(sys.argv[1:]).returncode
+used = resource.getrusage(resource.RUSAGE_CHILDREN)
+print("\\n", code, used.ru_utime + used.ru_stime, used.ru_maxrss, end="")
+"""
+"""A small parent for a command, since the peak memory of a process is at least that of its parent."""
+
 
 def measure() -> list[Row]:
     """`get` and `why` beside the import of numpy and SQLAlchemy, in alternating runs."""
@@ -60,22 +68,20 @@ def _write_store(folder: str) -> None:
 
 
 class Usage(NamedTuple):
-    """User and system time, and the peak of resident memory."""
+    """User and system time, the peak of resident memory, and what was printed."""
 
     seconds: float
     mebibytes: float
+    output: bytes
 
 
-def usage_of(command: Sequence[str], folder: str) -> Usage:
+def usage_of(command: Sequence[str], folder: str | Path) -> Usage:
     """What Python takes with the code and the arguments of `command`."""
     # pip compiles what it installs, so Python is to compile ganger as well, and to keep that.
     compiling = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
-    process = subprocess.Popen(
-        [sys.executable, "-c", *command], cwd=folder, env=compiling, stdout=subprocess.DEVNULL
-    )
-    _, status, usage = os.wait4(process.pid, 0)
-    process.returncode = os.waitstatus_to_exitcode(status)
-    assert process.returncode in (0, 1), f"{command} failed"
-    return Usage(
-        usage.ru_utime + usage.ru_stime, usage.ru_maxrss / (1 << (20 if sys.platform == "darwin" else 10))
-    )
+    words = [sys.executable, "-c", _PARENT, sys.executable, "-c", *command]
+    printed = subprocess.run(words, cwd=folder, env=compiling, stdout=subprocess.PIPE, check=True).stdout
+    output, _, figures = printed.rpartition(b"\n")
+    code, seconds, peak = figures.split()
+    assert int(code) in (0, 1), f"{command} failed"
+    return Usage(float(seconds), int(peak) / (1 << (20 if sys.platform == "darwin" else 10)), output)
