@@ -196,11 +196,11 @@ def soonest_for_tree(
         return []
     placed, recent = soonest(), _recent(state, holds_since_us)
     if gone and _started(ending[gone - 1].pods[0]) >= recent and len({each.node for each in placed}) > 1:
-        placed_without(0)
+        placed_without(0)  # puts all Pods back, since they will end in another order
         young: dict[str | None, list[Pod]] = {}
         for pod in takewhile(lambda pod: _started(pod) >= recent, others):
             young.setdefault(pod.node, []).append(pod)
-        ending = [_unit(pods) for pods in reversed(young.values())]
+        ending = [_unit(pods) for pods in reversed(young.values())]  # the earliest last start first
         placed = soonest() or placed
     counts = Counter((each.node, each.shape.without_claims) for each in placed)
     return [Share(node, replace(shape, peer=None), pods) for (node, shape), pods in counts.items()]
