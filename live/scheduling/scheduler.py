@@ -1,129 +1,31 @@
-"""Decides in the recorder's turn, and gives the carriers theirs."""
+"""A replica of the scheduler: it waits for the lead, and then serves a term."""
 
 import logging
-import math
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import ExitStack, closing
 from threading import Event as Flag
-from typing import Final
 
-from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event, Keep, Payload, SchedulerConfigured
-from ganger.domain.state.state import State
+from ganger.domain.log.events import Keep, SchedulerConfigured
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.identity import uid_of_cluster
-from ganger.live.recording.arrivals import Arrival
 from ganger.live.recording.handover import LOOK_S, SchedulerRole
 from ganger.live.recording.progress import RecorderProgress
 from ganger.live.recording.recorder import OUTAGES, Recorder
-from ganger.live.recording.writer import Reconciler, check_same_record
-from ganger.live.scheduling.binder import Binder
-from ganger.live.scheduling.carrier import Carrier, Scene
-from ganger.live.scheduling.claims.claim_carrier import ClaimCarrier
+from ganger.live.recording.writer import check_same_record
 from ganger.live.scheduling.configuring import Configuring
-from ganger.live.scheduling.evictor import Evictor
 from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.live.scheduling.leading import Candidate, Lead
 from ganger.live.scheduling.name_lease import NameLease
-from ganger.live.scheduling.reconcile import Reconciling, ResourceVersions
-from ganger.live.scheduling.requests import RequestPool, Requests
+from ganger.live.scheduling.requests import RequestPool
 from ganger.live.scheduling.rights import check_rights
 from ganger.live.scheduling.telling import Because, Teller
+from ganger.live.scheduling.term import Term
 from ganger.store.errors import StaleEpoch
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import LIVE, Decider
 from ganger.worker.peers import own_name
 
-_SOONEST_US: Final = SECOND // 200
-
 log = logging.getLogger("ganger.recorder")
-
-
-def carriers(teller: Teller) -> list[Carrier]:
-    """New carriers, in the order of their turns."""
-    claims = ClaimCarrier()
-    return [
-        # Evictions and bindings come before status and Events.
-        Evictor(),
-        claims,
-        Binder(claims.prepare),
-        teller,
-    ]
-
-
-class Term:
-    """The decisions and the carriers of a replica, for as long as it has `lead`."""
-
-    def __init__(
-        self,
-        cluster: Cluster,
-        role: SchedulerRole,
-        lead: Lead,
-        requests: Requests,
-        name: NameLease,
-        teller: Teller,
-        *,
-        configuring: Configuring,
-    ) -> None:
-        self.role = role
-        self.epoch = lead.lease.epoch
-        self.reconciler: Reconciler = Reconciling
-        self._cluster = cluster
-        self._lead = lead
-        self._requests = requests
-        self._name = name
-        self._has_name = False
-        self._configuring = configuring
-        self._decider = Decider(cluster, epoch=self.epoch, limits=LIVE, timed=teller.figures.timed)
-        self._versions = ResourceVersions()
-        self._carriers = carriers(teller)
-        self._news: dict[int, list[Event]] = {}
-        """By the number of each carrier that has had a turn: the events since then."""
-        cluster.listen(self._hear)
-
-    def close(self) -> None:
-        """No turn follows."""
-        self._cluster.unlisten(self._hear)
-        for carrier in self._carriers:
-            carrier.close()
-
-    def note(self, arrivals: Sequence[Arrival]) -> None:
-        """Take note of what was just written. Raises StaleEpoch and NameTaken."""
-        self._lead.check()
-        self._versions.note(arrivals)
-        self._has_name = self._name.allows()
-
-    def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float:
-        """Decide what is due, and let the carriers act. Returns the seconds until more is due."""
-        if not (self._has_name and self._lead.holds()):
-            return math.inf
-        cluster = self._cluster
-        with cluster.lock:
-            configured = self._configuring.due()
-        if configured:
-            commit(configured)
-        with cluster.lock:
-            began = cluster.position
-            self._decider.decide_due()
-        for number, carrier in enumerate(self._carriers):
-            if not self._lead.holds():
-                return math.inf
-            with cluster.lock:
-                events, is_first = self._news.get(number, []), number not in self._news
-                now = cluster.clock.now()
-                facts = carrier.turn(Scene(cluster, now, events, is_first, self._versions.of, self._requests))
-                self._news[number] = []
-            if facts:
-                commit(facts)
-        if cluster.position != began:
-            return 0
-        due, now = self._decider.next_decision(), cluster.clock.now()
-        return math.inf if due is None else max(due - now, _SOONEST_US) / SECOND
-
-    def _hear(self, _: State, events: Sequence[Event]) -> None:
-        for news in self._news.values():
-            news += events
 
 
 class Replica:

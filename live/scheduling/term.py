@@ -1,0 +1,112 @@
+"""Decides in the recorder's turn, and gives the carriers theirs."""
+
+import math
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import Event, Payload
+from ganger.domain.state.state import State
+from ganger.live.recording.arrivals import Arrival
+from ganger.live.recording.handover import SchedulerRole
+from ganger.live.recording.writer import Reconciler
+from ganger.live.scheduling.binder import Binder
+from ganger.live.scheduling.carrier import Carrier, Scene
+from ganger.live.scheduling.claims.claim_carrier import ClaimCarrier
+from ganger.live.scheduling.configuring import Configuring
+from ganger.live.scheduling.evictor import Evictor
+from ganger.live.scheduling.leading import Lead
+from ganger.live.scheduling.name_lease import NameLease
+from ganger.live.scheduling.reconcile import Reconciling, ResourceVersions
+from ganger.live.scheduling.requests import Requests
+from ganger.live.scheduling.telling import Teller
+from ganger.worker.cluster import Cluster
+from ganger.worker.loop import LIVE, Decider
+
+_SOONEST_US: Final = SECOND // 200
+
+
+def carriers(teller: Teller) -> list[Carrier]:
+    """New carriers, in the order of their turns."""
+    claims = ClaimCarrier()
+    return [
+        # Evictions and bindings come before status and Events.
+        Evictor(),
+        claims,
+        Binder(claims.prepare),
+        teller,
+    ]
+
+
+class Term:
+    """The decisions and the carriers of a replica, for as long as it has `lead`."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        role: SchedulerRole,
+        lead: Lead,
+        requests: Requests,
+        name: NameLease,
+        teller: Teller,
+        *,
+        configuring: Configuring,
+    ) -> None:
+        self.role = role
+        self.epoch = lead.lease.epoch
+        self.reconciler: Reconciler = Reconciling
+        self._cluster = cluster
+        self._lead = lead
+        self._requests = requests
+        self._name = name
+        self._has_name = False
+        self._configuring = configuring
+        self._decider = Decider(cluster, epoch=self.epoch, limits=LIVE, timed=teller.figures.timed)
+        self._versions = ResourceVersions()
+        self._carriers = carriers(teller)
+        self._news: dict[int, list[Event]] = {}
+        """By the number of each carrier that has had a turn: the events since then."""
+        cluster.listen(self._hear)
+
+    def close(self) -> None:
+        """No turn follows."""
+        self._cluster.unlisten(self._hear)
+        for carrier in self._carriers:
+            carrier.close()
+
+    def note(self, arrivals: Sequence[Arrival]) -> None:
+        """Take note of what was just written. Raises StaleEpoch and NameTaken."""
+        self._lead.check()
+        self._versions.note(arrivals)
+        self._has_name = self._name.allows()
+
+    def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float:
+        """Decide what is due, and let the carriers act. Returns the seconds until more is due."""
+        if not (self._has_name and self._lead.holds()):
+            return math.inf
+        cluster = self._cluster
+        with cluster.lock:
+            configured = self._configuring.due()
+        if configured:
+            commit(configured)
+        with cluster.lock:
+            began = cluster.position
+            self._decider.decide_due()
+        for number, carrier in enumerate(self._carriers):
+            if not self._lead.holds():
+                return math.inf
+            with cluster.lock:
+                events, is_first = self._news.get(number, []), number not in self._news
+                now = cluster.clock.now()
+                facts = carrier.turn(Scene(cluster, now, events, is_first, self._versions.of, self._requests))
+                self._news[number] = []
+            if facts:
+                commit(facts)
+        if cluster.position != began:
+            return 0
+        due, now = self._decider.next_decision(), cluster.clock.now()
+        return math.inf if due is None else max(due - now, _SOONEST_US) / SECOND
+
+    def _hear(self, _: State, events: Sequence[Event]) -> None:
+        for news in self._news.values():
+            news += events
