@@ -3,7 +3,7 @@
 import json
 import signal
 import subprocess
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from itertools import count
 from pathlib import Path
@@ -99,11 +99,13 @@ class RealCluster:
         wait_until(lambda: self.client.get(_PATHS["Node"], headers=as_scheduler).is_success, "roles hold")
 
     @contextmanager
-    def ganger(self, store: str, *options: str) -> Iterator[subprocess.Popen[bytes]]:
+    def ganger(
+        self, store: str, *options: str, through: Sequence[str] = ()
+    ) -> Iterator[subprocess.Popen[bytes]]:
         """`ganger schedule`, with the token of its service account. It is killed at the end."""
         command = [GANGER, "--store", store, "schedule", "--kubeconfig", self._kubeconfig, *options]
         with (self.folder / f"ganger-{next(self._starts)}.log").open("wb") as log:
-            process = subprocess.Popen(command, stdout=log, stderr=log)
+            process = subprocess.Popen([*through, *command], stdout=log, stderr=log)
         try:
             yield process
         finally:
