@@ -66,7 +66,7 @@ class Peers:
         self._steady = steady
         self._seen: dict[str, tuple[int | None, float]] = {}
 
-    def has_gone(self, name: str, beat: int | None) -> bool:
+    def has_gone(self, name: str, beat: int | None, ttl_s: float = TTL_S) -> bool:
         """Whether the process `name`, whose heartbeat is now `beat`, has ended."""
         if has_ended(name):
             return True
@@ -75,4 +75,4 @@ class Peers:
         if seen is None or seen[0] != beat:
             self._seen[name] = (beat, now)
             return False
-        return now - seen[1] >= TTL_S
+        return now - seen[1] >= ttl_s

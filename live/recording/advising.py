@@ -14,6 +14,7 @@ from ganger.live.needed_kinds import is_only_read
 from ganger.live.read_kinds.gang_queues import GANG_QUEUE_KINDS
 from ganger.live.recording.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBegan, WatchBroke
 from ganger.live.recording.gaps import SHORTEST_US, Gaps
+from ganger.live.recording.obstacles import Obstacle
 from ganger.worker.cluster import Cluster
 
 PAUSE_AFTER_ERROR_US: Final = 60 * SECOND
@@ -57,11 +58,17 @@ class RecorderAdvice:
                 self._failed |= self._unlisted & {arrival.scope}
                 self._unlisted.discard(arrival.scope)
 
-    def is_current(self) -> bool:
-        """Whether the log is new enough to act on. Advice bears a short gap, and a binding does not."""
-        if self._unlisted or any(scope.resource == _JOBS for scope in self._failed):
-            return False
-        return all(map(self._gaps.is_caught_up, (*_NEEDED, _JOBS)))
+    def obstacle(self) -> Obstacle | None:
+        """Why the log is not new enough to act on. Advice bears a short gap, and a binding does not."""
+        awaited = {scope.resource for scope in self._unlisted}
+        awaited |= {scope.resource for scope in self._failed} & {_JOBS}
+        awaited |= {resource for resource in (*_NEEDED, _JOBS) if not self._gaps.is_caught_up(resource)}
+        if not awaited:
+            return None
+        for resource in sorted(awaited):
+            if problem := self._gaps.problem_of(resource):
+                return Obstacle("cluster", f"{resource} cannot be read: {problem}")
+        return Obstacle("starting", f"not read yet: {', '.join(sorted(awaited))}", is_usual=True)
 
     def due(self) -> list[Advised]:
         """The advice that the log must get now. An error is logged and pauses advice, but not recording."""

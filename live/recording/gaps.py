@@ -99,6 +99,11 @@ class Gaps:
             return self.since(resource) is None
         return gap.has_caught_up or bool(gap.listed_at) or not _is_notable(gap, gap.until)
 
+    def problem_of(self, resource: str) -> str:
+        """The error that keeps `resource` from being watched; empty if there is none."""
+        gap = self._gaps.get(resource)
+        return "" if gap is None or gap.until is not None else gap.problem
+
     def problems(self) -> set[str]:
         """What keeps the gaps in the log from ending."""
         return {gap.problem for gap in self._gaps.values() if gap.is_written and gap.problem}

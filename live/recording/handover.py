@@ -9,6 +9,7 @@ from ganger.domain.errors import Forbidden
 from ganger.domain.log.events import Payload
 from ganger.domain.state.state import State
 from ganger.live.recording.arrivals import Arrival
+from ganger.live.recording.obstacles import Obstacle
 from ganger.live.recording.writer import Reconciler
 from ganger.store.leases import UNSETTLED, acquire, release, standing_of
 from ganger.worker.cluster import Cluster
@@ -37,8 +38,8 @@ class Steering(Protocol):
     def note(self, arrivals: Sequence[Arrival]) -> None:
         """Take note of what was just written."""
 
-    def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float:
-        """Act on a log that is current. Returns the seconds until more is due."""
+    def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float | Obstacle:
+        """Act on a log that is current. Returns the seconds until more is due, or why it may not act."""
 
 
 def handed_over(state: State, role: SchedulerRole | None) -> Sequence[Payload]:

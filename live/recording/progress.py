@@ -19,6 +19,7 @@ from ganger.live.recording.arrivals import (
     WatchBegan,
     WatchBroke,
 )
+from ganger.live.recording.obstacles import STARTING, Obstacle
 
 _MORE_OBJECTS: Final = {"ADDED": 1, "MODIFIED": 0, "DELETED": -1}
 
@@ -122,6 +123,8 @@ class RecorderProgress:
     """Figures that several threads change and read."""
 
     def __init__(self) -> None:
+        self.obstacle: Obstacle | None = STARTING
+        """Why the loop of a scheduler did not get to its last turn. For a standby: why it could not lead."""
         self._figures = Figures()
         self._lock = Lock()
 
@@ -130,6 +133,10 @@ class RecorderProgress:
         """The figures, which no other thread reads or changes in the context."""
         with self._lock:
             yield self._figures
+
+    def idle_s(self) -> float:
+        """The seconds since the loop has last come round."""
+        return time.monotonic() - self._figures.counted_at
 
     def figures(self) -> Figures:
         """A copy of the figures as they are now."""

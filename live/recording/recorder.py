@@ -39,6 +39,7 @@ from ganger.live.recording.arrivals import (
 from ganger.live.recording.gaps import SETTLE_US, SHORTEST_US, Gaps
 from ganger.live.recording.handover import Steering, handed_over, refuse_while_scheduled
 from ganger.live.recording.logged_gaps import gaps_by_kind
+from ganger.live.recording.obstacles import CATCHING_UP, Obstacle, obstacle_of
 from ganger.live.recording.progress import RecorderProgress
 from ganger.live.recording.reflector import missing_rule
 from ganger.live.recording.reflectors import DISCOVER_EVERY_S, Reflectors, collections_of
@@ -278,18 +279,28 @@ class Recorder:
 
     def _steer(self, steering: Steering, arrivals: Sequence[Arrival]) -> None:
         steering.note(arrivals)
-        if self._stopped.is_set() or not self._advice.is_current() or self._now() < self._caught_up_at:
+        if self._stopped.is_set():
             return
         try:
-            self._tick_s = min(self._tick_s, steering.turn(self.add))
-        except OUTAGES:
+            outcome = self._obstacle() or steering.turn(self.add)
+        except OUTAGES as error:
+            outcome = obstacle_of(error)
             self.add(())  # waits for the store, and reads a decision whose answer was lost
+        if isinstance(outcome, Obstacle):
+            self.progress.obstacle = outcome
+        else:
+            self.progress.obstacle, self._tick_s = None, min(self._tick_s, outcome)
+
+    def _obstacle(self) -> Obstacle | None:
+        """Why the log is too old to act on."""
+        return self._advice.obstacle() or (CATCHING_UP if self._now() < self._caught_up_at else None)
 
     def _commit(self, write: Callable[[], list[Event]]) -> None:
         position = self._cluster.position
         try:
             events = write()
         except OUTAGES as error:
+            self.progress.obstacle = obstacle_of(error)
             log.warning("%s; the recorder waits for the store", error)
             events = self._after_outage(lambda: self._committed_after(position) or write())
             log.warning("the store can be written again")

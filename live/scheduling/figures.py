@@ -4,6 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from ganger.domain.log.events import GroupAttempted
+from ganger.live.recording.obstacles import Obstacle
 from ganger.worker.cluster import Cluster
 
 
@@ -13,6 +14,9 @@ class SchedulerFigures:
 
     cluster: Cluster
     leads: Callable[[], bool] = lambda: False
+    obstacle: Callable[[], Obstacle | None] = lambda: None
+    """Why the replica binds nothing, or as a standby could not."""
+    has_last_binding_failed: bool = False
     short_gangs: int = 0
     status_failures: int = 0
     dropped_events: int = 0

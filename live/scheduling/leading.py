@@ -9,6 +9,7 @@ from collections.abc import Callable
 from threading import Event, Thread
 from typing import Final, Self
 
+from ganger.live.recording.obstacles import Obstacle, obstacle_of
 from ganger.store.engine import Store
 from ganger.store.errors import LeaseHeld, StaleEpoch, StoreError
 from ganger.store.leases import UNSETTLED, Lease, acquire, release, renew, standing_of
@@ -17,6 +18,8 @@ from ganger.worker.pool import BEAT_S
 
 TRUSTED_S: Final = TTL_S * 2 / 3
 """How long after the beginning of its last heartbeat a leader may send."""
+_UNCONFIRMED: Final = Obstacle("store", f"the store has not confirmed the lease for {TRUSTED_S:.0f}s")
+_ENDED: Final = Obstacle("starting", "the term of this replica ends", is_usual=True)
 
 log = logging.getLogger("ganger.recorder")
 
@@ -35,6 +38,7 @@ class Lead:
         self._store = store
         self._steady = steady
         self._until_s = taken_s + TRUSTED_S
+        self._failure = _UNCONFIRMED
         self._ended = Event()
         self._lost: StaleEpoch | None = None
         self._thread = Thread(target=self._beat, name="heartbeat", daemon=True)
@@ -53,7 +57,13 @@ class Lead:
 
     def holds(self) -> bool:
         """Whether the store has lately confirmed the lease, and has not failed since. For any thread."""
-        return self._lost is None and not self._ended.is_set() and self._steady() < self._until_s
+        return self.obstacle() is None
+
+    def obstacle(self) -> Obstacle | None:
+        """Why the lease must not be relied on. For any thread."""
+        if self._lost is not None or self._ended.is_set():
+            return _ENDED
+        return None if self._steady() < self._until_s else self._failure
 
     def check(self) -> None:
         """Raise StaleEpoch if a heartbeat has found that another replica leads."""
@@ -68,11 +78,9 @@ class Lead:
         except StaleEpoch as error:
             self._lost = error
         except StoreError as error:
-            if self._until_s:
-                log.warning("the lease cannot be renewed, so nothing is bound: %s", error)
-            self._until_s = 0
+            self._until_s, self._failure = 0, obstacle_of(error)
         else:
-            self._until_s = began + TRUSTED_S
+            self._until_s, self._failure = began + TRUSTED_S, _UNCONFIRMED
 
     def _beat(self) -> None:
         while not self._ended.wait(BEAT_S):
@@ -89,9 +97,13 @@ class Candidate:
         self._steady = steady
         self._peers = Peers(steady)
         self._waits_for: str | None = None
+        self._checked_until_s = 0.0
 
     def lead(self) -> Lead | None:
-        """Take the lease, unless a living process has it. Raises StoreError."""
+        """Take the lease, unless a living process has it. Raises StoreError.
+
+        A standby must know whether it could write. So now and then it locks the stream, as a write does.
+        """
         found, began = standing_of(self._store, self._stream), self._steady()
         holder, beat, epoch = (None, None, None) if found is None else (found.holder, found.beat, found.epoch)
         try:
@@ -102,6 +114,10 @@ class Candidate:
             if held.holder != self._waits_for:
                 log.warning("%s; this replica waits", held)
             self._waits_for = held.holder
+            if began >= self._checked_until_s:
+                with self._store.writing() as connection:
+                    self._store.backend.lock_stream(connection, self._stream)
+                self._checked_until_s = began + BEAT_S
             return None
         self._waits_for = None
         return Lead(self._store, lease, holder, began, self._steady)

@@ -16,12 +16,15 @@ from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.live.api_server.watches import number_of_version
 from ganger.live.recording.handover import LOOK_S
+from ganger.live.recording.obstacles import Obstacle
 from ganger.live.scheduling.leading import TRUSTED_S, Lead
 from ganger.live.scheduling.requests import Requests, ServerAnswer, WriteRequest
+from ganger.live.scheduling.trials import Trial
 from ganger.worker.clocks import wall_us
 from ganger.worker.peers import TTL_S, Peers
 from ganger.worker.pool import BEAT_S
 
+_LEASES: Final = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
 _APPLY: Final = "application/apply-patch+yaml"
 _OTHER_LEASES: Final = {"default-scheduler": "kube-scheduler"}
 """kube-scheduler holds the Lease of its program, not of its profile."""
@@ -44,9 +47,8 @@ class NameLease:
     """The Lease of the scheduler `name`, for the replica that has `lead`. Only `release` waits."""
 
     def __init__(self, name: str, lead: Lead, requests: Requests, steady: Callable[[], float]) -> None:
-        name = _OTHER_LEASES.get(name, name)
-        self._name = name
-        self._path = f"/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/{name}"
+        self._name = _OTHER_LEASES.get(name, name)
+        self._path = f"{_LEASES}/{self._name}"
         self._lead = lead
         self._requests = requests
         self._steady = steady
@@ -58,9 +60,20 @@ class NameLease:
         self._other: tuple[str, str | None] | None = None
         """Another holder and the resourceVersion with which it was first seen."""
         self._is_unknown = False
+        self._unanswered = Obstacle(
+            "name", f"the API server has not confirmed the Lease kube-system/{self._name}", is_usual=True
+        )
+        self._failure: Obstacle | None = None
+        """What has kept this replica from the Lease since it was last written."""
 
-    def allows(self) -> bool:
-        """Go on with taking or renewing the Lease; whether this replica may act. Raises NameTaken."""
+    def obstacle(self) -> Obstacle | None:
+        """Why this replica may not act under its name."""
+        if self._is_unknown or (self._version is not None and self._steady() < self._trusted_until_s):
+            return None
+        return self._failure or self._unanswered
+
+    def keep(self) -> None:
+        """Go on with taking or renewing the Lease. Raises NameTaken."""
         if self._asked is not None and self._asked[1].done():
             (method, answer), self._asked = self._asked, None
             self._read(method, answer.result())
@@ -69,7 +82,6 @@ class NameLease:
                 self._ask(WriteRequest("GET", self._path))
             else:
                 self._ask(self._holding(self._version, self._lead.lease.holder))
-        return self._is_unknown or (self._version is not None and self._steady() < self._trusted_until_s)
 
     def release(self) -> None:
         """Spare the next leader the wait. If that fails, it waits."""
@@ -87,31 +99,42 @@ class NameLease:
     def _read(self, method: str, answer: ServerAnswer) -> None:
         self._due_s = self._steady() + (LOOK_S if self._version is None and not self._is_unknown else BEAT_S)
         if answer.ok and method == "GET":
-            self._is_unknown = False
             self._consider(answer)
         elif answer.ok:
-            self._version, self._other, self._is_unknown = answer.version, None, False
+            self._version, self._other, self._failure, self._is_unknown = answer.version, None, None, False
             self._trusted_until_s = self._asked_s + TRUSTED_S
         elif answer.code == HTTPStatus.NOT_FOUND and method == "GET":
             self._ask(self._holding(None, self._lead.lease.holder))
         elif answer.code == HTTPStatus.CONFLICT or (answer.code == HTTPStatus.NOT_FOUND and self._version):
-            self._version, self._due_s = None, 0
+            # Another write came first, so the Lease is read again. A webhook may give this answer for ever.
+            self._due_s = self._steady() + (LOOK_S if self._version is None else 0)
+            self._version, self._failure = None, _failed(self._name, answer)._replace(is_usual=True)
         elif answer.code in _NOT_OFFERED:
             if not self._is_unknown:
                 log.warning(
                     "cannot tell whether another scheduler is named %r: %s", self._name, answer.message
                 )
             self._version, self._is_unknown = None, True
+        else:
+            self._failure = _failed(self._name, answer)
+            if answer.is_refusal:
+                self._due_s, self._is_unknown = self._steady() + BEAT_S, False
 
     def _consider(self, found: ServerAnswer) -> None:
-        holder, own = (found.body.get("spec") or {}).get("holderIdentity"), self._lead.lease.holder
+        spec, own = found.body.get("spec") or {}, self._lead.lease.holder
+        holder, given = spec.get("holderIdentity"), spec.get("leaseDurationSeconds")
+        lasts_s = given if type(given) is int and given > 0 else TTL_S
         beat = number_of_version(found.version or "")
-        if holder in (None, "", own, self._lead.after) or self._peers.has_gone(holder, beat):
+        if holder in (None, "", own, self._lead.after) or self._peers.has_gone(holder, beat, lasts_s):
             self._ask(self._holding(found.version, own))
-        elif self._other is None or self._other[0] != holder:
-            log.warning("waiting up to %.0fs to see whether %s still runs as %r", TTL_S, holder, self._name)
-            self._other = holder, found.version
-        elif self._other[1] != found.version:
+        elif self._other is None or self._other[0] != holder or self._other[1] == found.version:
+            self._other, self._is_unknown = (holder, found.version), False
+            self._failure = Obstacle(
+                "name",
+                f"{holder} holds the Lease kube-system/{self._name}: "
+                f"waiting up to {lasts_s:.0f}s to see whether it still runs",
+            )
+        else:
             self._lead.renew()  # it may be the replica that has replaced this one
             self._lead.check()
             raise NameTaken(
@@ -124,11 +147,33 @@ class NameLease:
 
         Unlike a POST, an apply can be allowed for one name. It is in conflict with that of another manager.
         """
-        now = rfc3339(wall_us() // SECOND * SECOND).replace("Z", ".000000Z")
-        spec = {"holderIdentity": holder, "leaseDurationSeconds": int(TTL_S), "renewTime": now}
-        if version is not None:
-            return WriteRequest("PATCH", self._path, {"metadata": {"resourceVersion": version}, "spec": spec})
-        lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": self._name}}
+        if version is None:
+            return _applying(self._name, holder)
         return WriteRequest(
-            "PATCH", f"{self._path}?fieldManager={uuid.uuid4().hex}", {**lease, "spec": spec}, _APPLY
+            "PATCH", self._path, {"metadata": {"resourceVersion": version}, "spec": _spec(holder)}
         )
+
+
+def lease_trial(name: str, holder: str) -> Trial:
+    """A dry run in which `holder` takes the Lease of the scheduler `name`."""
+    name = _OTHER_LEASES.get(name, name)
+
+    def obstacle(answer: ServerAnswer) -> Obstacle | None:
+        return None if answer.ok or answer.code in _NOT_OFFERED else _failed(name, answer)
+
+    return Trial(_applying(name, holder, "&force=true&dryRun=All"), obstacle)
+
+
+def _applying(name: str, holder: str, options: str = "") -> WriteRequest:
+    lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": name}}
+    path = f"{_LEASES}/{name}?fieldManager={uuid.uuid4().hex}{options}"
+    return WriteRequest("PATCH", path, {**lease, "spec": _spec(holder)}, _APPLY)
+
+
+def _spec(holder: str) -> dict[str, object]:
+    now = rfc3339(wall_us() // SECOND * SECOND).replace("Z", ".000000Z")
+    return {"holderIdentity": holder, "leaseDurationSeconds": int(TTL_S), "renewTime": now}
+
+
+def _failed(name: str, answer: ServerAnswer) -> Obstacle:
+    return Obstacle("name", f"the Lease kube-system/{name} cannot be taken or renewed: {answer.message}")

@@ -11,7 +11,7 @@ from ganger.live.api_server.errors import RequestRefused
 from ganger.live.needed_kinds import OWN
 from ganger.live.recording.reflectors import collections_of
 
-_REVIEWS: Final = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
+REVIEWS: Final = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 
 log = logging.getLogger("ganger.recorder")
 
@@ -64,11 +64,15 @@ def check_rights(client: ApiClient) -> None:
 
 
 def _is_allowed(client: ApiClient, right: NeededRight) -> bool:
+    return client.review(REVIEWS, msgspec.json.encode(review_of(right)), _OwnReview).status.allowed
+
+
+def review_of(right: NeededRight) -> dict[str, object]:
+    """The question whether its sender has `right`."""
     resource, _, part = right.resource.partition("/")
     asked = {"verb": right.verb, "group": right.group, "resource": resource, "subresource": part}
-    review = {
+    return {
         "apiVersion": "authorization.k8s.io/v1",
         "kind": "SelfSubjectAccessReview",
         "spec": {"resourceAttributes": asked},
     }
-    return client.review(_REVIEWS, msgspec.json.encode(review), _OwnReview).status.allowed

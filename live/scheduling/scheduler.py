@@ -10,17 +10,20 @@ from ganger.domain.log.events import Keep, SchedulerConfigured
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.identity import uid_of_cluster
 from ganger.live.recording.handover import LOOK_S, SchedulerRole
+from ganger.live.recording.obstacles import STARTING, obstacle_of
 from ganger.live.recording.progress import RecorderProgress
 from ganger.live.recording.recorder import OUTAGES, Recorder
 from ganger.live.recording.writer import check_same_record
 from ganger.live.scheduling.configuring import Configuring
 from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.live.scheduling.leading import Candidate, Lead
-from ganger.live.scheduling.name_lease import NameLease
+from ganger.live.scheduling.name_lease import NameLease, lease_trial
 from ganger.live.scheduling.requests import RequestPool
 from ganger.live.scheduling.rights import check_rights
 from ganger.live.scheduling.telling import Because, Teller
 from ganger.live.scheduling.term import Term
+from ganger.live.scheduling.trials import ANY_BINDING, MAY_BIND, MAY_READ, Trial
+from ganger.live.scheduling.watchdog import Watchdog
 from ganger.store.errors import StaleEpoch
 from ganger.worker.cluster import Cluster
 from ganger.worker.peers import own_name
@@ -59,17 +62,21 @@ class Replica:
         self._role = role
         self._keep: Keep = keep
         self._steady = steady
-        self._candidate = Candidate(cluster.log.store, cluster.log.stream, own_name(), steady)
+        self._name = own_name()
+        self._candidate = Candidate(cluster.log.store, cluster.log.stream, self._name, steady)
+        self._watchdog = Watchdog(self.progress, self._trials)
+        self.figures.obstacle = self._watchdog.obstacle
         self._stopped = Flag()
         self._recorder: Recorder | None = None
 
     def run(self) -> None:
         """Lead or wait until `stop`. Raises as `Recorder.run`, and NameTaken."""
-        while (lead := self._wait_for_lead()) is not None:
-            try:
-                self._serve_term(lead)
-            except StaleEpoch as error:
-                log.warning("%s", error)
+        with self._watchdog.watching(self._client.access):
+            while (lead := self._wait_for_lead()) is not None:
+                try:
+                    self._serve_term(lead)
+                except StaleEpoch as error:
+                    log.warning("%s", error)
 
     def stop(self) -> None:
         """Have `run` release the lease and return. For any thread."""
@@ -79,23 +86,22 @@ class Replica:
 
     def _wait_for_lead(self) -> Lead | None:
         """None after `stop`. Meanwhile the State follows the log, so that a takeover is quick."""
-        problem = ""
+        self._watchdog.lead = None
         while not self._stopped.is_set():
             try:
                 self._cluster.refresh()
                 if (lead := self._candidate.lead()) is not None:
                     return lead
-                problem = ""
+                self.progress.obstacle = None
             except OUTAGES as error:
-                if not problem:
-                    log.warning("%s; this replica waits for the store", error)
-                problem = str(error)
+                self.progress.obstacle = obstacle_of(error)
             with self.progress.changing() as figures:
                 figures.stand_by()
             self._stopped.wait(LOOK_S)
         return None
 
     def _serve_term(self, lead: Lead) -> None:
+        self.progress.obstacle, self._watchdog.lead = STARTING, lead
         with ExitStack() as stack:
             stack.enter_context(lead)
             client = stack.enter_context(closing(self._client.another()))  # a recorder aborts it in the end
@@ -117,6 +123,11 @@ class Replica:
             if not self._stopped.is_set():
                 log.warning("this replica leads")
                 self._recorder.run()
+
+    def _trials(self) -> list[Trial]:
+        if self._watchdog.lead is None:
+            return [MAY_BIND, *MAY_READ, lease_trial(self._role.name, self._name)]
+        return [MAY_BIND, ANY_BINDING] if self.figures.has_last_binding_failed else [MAY_BIND]
 
     def _wake(self) -> None:
         if (recorder := self._recorder) is not None:

@@ -5,10 +5,11 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event, Payload
+from ganger.domain.log.events import BindingCompleted, BindingFailed, Event, Payload
 from ganger.domain.state.state import State
 from ganger.live.recording.arrivals import Arrival
 from ganger.live.recording.handover import SchedulerRole
+from ganger.live.recording.obstacles import Obstacle
 from ganger.live.recording.writer import Reconciler
 from ganger.live.scheduling.binder import Binder
 from ganger.live.scheduling.carrier import Carrier, Scene
@@ -59,8 +60,8 @@ class Term:
         self._lead = lead
         self._requests = requests
         self._name = name
-        self._has_name = False
         self._configuring = configuring
+        self._figures = teller.figures
         self._decider = Decider(cluster, epoch=self.epoch, limits=LIVE, timed=teller.figures.timed)
         self._versions = ResourceVersions()
         self._carriers = carriers(teller)
@@ -78,12 +79,12 @@ class Term:
         """Take note of what was just written. Raises StaleEpoch and NameTaken."""
         self._lead.check()
         self._versions.note(arrivals)
-        self._has_name = self._name.allows()
+        self._name.keep()
 
-    def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float:
-        """Decide what is due, and let the carriers act. Returns the seconds until more is due."""
-        if not (self._has_name and self._lead.holds()):
-            return math.inf
+    def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float | Obstacle:
+        """Decide what is due, and let the carriers act. Returns the seconds until more is due, or why not."""
+        if obstacle := self._lead.obstacle() or self._name.obstacle():
+            return obstacle
         cluster = self._cluster
         with cluster.lock:
             configured = self._configuring.due()
@@ -93,8 +94,8 @@ class Term:
             began = cluster.position
             self._decider.decide_due()
         for number, carrier in enumerate(self._carriers):
-            if not self._lead.holds():
-                return math.inf
+            if obstacle := self._lead.obstacle():
+                return obstacle
             with cluster.lock:
                 events, is_first = self._news.get(number, []), number not in self._news
                 now = cluster.clock.now()
@@ -110,3 +111,6 @@ class Term:
     def _hear(self, _: State, events: Sequence[Event]) -> None:
         for news in self._news.values():
             news += events
+        for event in events:
+            if isinstance(event.payload, BindingCompleted | BindingFailed):
+                self._figures.has_last_binding_failed = isinstance(event.payload, BindingFailed)

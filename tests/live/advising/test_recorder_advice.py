@@ -66,11 +66,11 @@ def test_nothing_is_bound_while_jobs_cannot_be_read(record: Advising) -> None:
     gaps, jobs = Gaps(), Scope("jobs.batch", "Job")
     advice = RecorderAdvice(record.cluster, gaps, [jobs])
     advice.note(broke := WatchBroke(jobs, 1, "unreachable", "internal error"))
-    assert (advice.is_current(), len(advice.due())) == (False, 1)
+    assert (advice.obstacle() is None, len(advice.due())) == (False, 1)
     advice.note(ListEnded(jobs, "1"))
-    assert advice.is_current()
+    assert advice.obstacle() is None
     advice.note(broke)
     gaps.broke(broke)
-    assert not advice.is_current()
+    assert advice.obstacle() is not None
     gaps.watched(jobs, 2)
-    assert advice.is_current()
+    assert advice.obstacle() is None

@@ -26,7 +26,7 @@ class BindingApiServer(ChangingApiServer):
             right = f"{asked['verb']} {asked['resource']}/{asked['subresource']}".rstrip("/")
             return 201, {"status": {"allowed": right not in self.missing_rights}}
         if "/leases/" in path:
-            return self._lease(method, body)
+            return (200, body) if "dryRun" in path else self._lease(method, body)
         if "/pods/" not in path:
             return 201, body
         name = path.partition("/pods/")[2].partition("/")[0]

@@ -1,0 +1,28 @@
+"""Why a scheduler binds nothing.
+
+A gate before a turn is no bool: it returns an Obstacle or None. The loop passes the Obstacle at which it has
+stopped to its `RecorderProgress`. The output, the metrics and `/readyz` all read it from there.
+"""
+
+from typing import Literal, NamedTuple, TypeAlias
+
+from ganger.store.errors import ClockWrong, StoreError
+
+Reason: TypeAlias = Literal["starting", "store", "clock", "cluster", "name", "binding", "hung"]
+"""The values of a metric's label. docs/operate.md explains each."""
+
+
+class Obstacle(NamedTuple):
+    """One that `is_usual` is part of each start or takeover, so it is a fault only if it lasts."""
+
+    reason: Reason
+    message: str
+    is_usual: bool = False
+
+
+STARTING = Obstacle("starting", "the replica has not read its log and the cluster yet", is_usual=True)
+CATCHING_UP = Obstacle("starting", "the replica catches up with the cluster after a pause", is_usual=True)
+
+
+def obstacle_of(error: StoreError) -> Obstacle:
+    return Obstacle("clock" if isinstance(error, ClockWrong) else "store", str(error))

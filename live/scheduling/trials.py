@@ -1,0 +1,59 @@
+"""Requests which change nothing, and show whether the API server would let a replica bind."""
+
+from collections.abc import Callable
+from functools import partial
+from http import HTTPStatus
+from typing import Final, NamedTuple
+
+from ganger.live.recording.obstacles import Obstacle, Reason
+from ganger.live.scheduling.requests import ServerAnswer, WriteRequest, pod_path
+from ganger.live.scheduling.rights import REVIEWS, NeededRight, review_of
+
+
+class Trial(NamedTuple):
+    """`obstacle` reads the answer to `request`."""
+
+    request: WriteRequest
+    obstacle: Callable[[ServerAnswer], Obstacle | None]
+
+
+def _right_trial(reason: Reason, right: NeededRight) -> Trial:
+    return Trial(WriteRequest("POST", REVIEWS, review_of(right)), partial(_missing, reason, right))
+
+
+def _missing(reason: Reason, right: NeededRight, answer: ServerAnswer) -> Obstacle | None:
+    if answer.ok and not (answer.body.get("status") or {}).get("allowed"):
+        return Obstacle(reason, f"the API server does not allow {right}; deploy/scheduler/ has the roles")
+    if answer.ok or answer.is_refusal:  # a server need not offer reviews
+        return None
+    return Obstacle("cluster", f"the API server cannot be asked: {answer.message}")
+
+
+def _refused_binding(answer: ServerAnswer) -> Obstacle | None:
+    """Admission comes before the Pod is looked up, so 404 means that the binding has passed it."""
+    if answer.ok or answer.code in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):
+        return None
+    return Obstacle("binding", f"the API server refuses bindings: {answer.message}")
+
+
+MAY_BIND: Final = _right_trial("binding", NeededRight("create", "pods/binding"))
+MAY_READ: Final = tuple(
+    _right_trial("cluster", NeededRight(verb, resource, group))
+    for resource, group in (("nodes", ""), ("pods", ""), ("jobs", "batch"))
+    for verb in ("list", "watch")
+)
+"""For a standby. A leader sees it in its watches."""
+ANY_BINDING: Final = Trial(
+    WriteRequest(
+        "POST",
+        pod_path("kube-system/ganger-trial") + "/binding?dryRun=All",
+        {
+            "apiVersion": "v1",
+            "kind": "Binding",
+            "metadata": {"name": "ganger-trial"},
+            "target": {"kind": "Node", "name": "ganger-trial"},
+        },
+    ),
+    _refused_binding,
+)
+"""A policy may refuse this Pod or node alone. So it is tried only after a real binding has failed."""
