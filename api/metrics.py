@@ -56,6 +56,8 @@ class Metrics:
         self._measured_at = -math.inf
         self._measuring: asyncio.Future[None] | None = None
         self.registry = CollectorRegistry()
+        self.current = CollectorRegistry()
+        """Metrics that must never be old. They are measured at each request, so they must not wait."""
         self._clusters: list[Cluster] = []
         self.jobs = JobMetrics(self._clusters)
         # It is collected first, since the counters count the attempts which it reads from the logs.
@@ -83,7 +85,7 @@ class Metrics:
                 each.result()  # raises the error, if there was one
         if self._newest is None:
             raise ServiceUnavailable("the metrics are being measured for the first time: try again")
-        return self._newest
+        return self._newest + generate_latest(self.current)
 
     async def _measure(self) -> None:
         """Measure them in another thread, since that may have to wait for a busy cluster."""

@@ -49,6 +49,11 @@ def metrics_app(
             text += await jobs.text(lambda _cluster, _namespace: names_namespaces)
         return Response(text, headers={"Content-Type": CONTENT_TYPE_LATEST})
 
+    def why_not_working(figures: Figures, now_s: float) -> list[str]:
+        obstacle = None if scheduler is None else scheduler.obstacle()
+        blocked = [] if obstacle is None else [f"cannot bind ({obstacle.reason}): {obstacle.message}"]
+        return blocked + why_not_ready(figures, now_s)
+
     async def probe(check: Callable[[Figures, float], list[str]], code: int, _: Request) -> Response:
         problems = "\n".join(f"[-]{problem}" for problem in check(progress.figures(), steady_s()))
         return PlainTextResponse(problems, code) if problems else PlainTextResponse("ok")
@@ -57,7 +62,7 @@ def metrics_app(
         routes=[
             Route("/metrics", metrics),
             Route("/livez", partial(probe, why_not_live, 500)),
-            Route("/readyz", partial(probe, why_not_ready, 503)),
+            Route("/readyz", partial(probe, why_not_working, 503)),
         ]
     )
 

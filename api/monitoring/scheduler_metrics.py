@@ -1,7 +1,7 @@
 """What `ganger schedule` adds to the metrics of a cluster. Source: kube-scheduler 1.37, its metrics."""
 
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Final, get_args
 
 from prometheus_client import Counter, Histogram
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
@@ -10,6 +10,7 @@ from prometheus_client.registry import Collector
 from ganger.api.metrics import Metrics
 from ganger.domain.log.events import BindingCompleted, BindingFailed, Event, GroupAttempted
 from ganger.domain.state.state import State
+from ganger.live.recording.obstacles import Reason
 from ganger.live.scheduling.figures import SchedulerFigures
 
 _VICTIMS: Final = [2**i for i in range(7)]
@@ -55,7 +56,7 @@ def add_scheduler(metrics: Metrics, figures: SchedulerFigures) -> None:
 
     cluster.listen(count)
     figures.timers.append(metrics.timer(cluster))
-    registry.register(_OfTheLoop(figures))
+    metrics.current.register(_OfTheLoop(figures))
 
 
 class _OfTheLoop(Collector):
@@ -64,11 +65,21 @@ class _OfTheLoop(Collector):
 
     def collect(self) -> Iterator[Metric]:
         figures, cluster = self._figures, self._figures.cluster.log.stream
+        obstacle = figures.obstacle()
         leads = GaugeMetricFamily(
-            "leader_election_master_status", "1 if this replica leads, else 0", labels=["cluster", "name"]
+            "leader_election_master_status",
+            "1 if this replica leads and can bind, else 0",
+            labels=["cluster", "name"],
         )
-        leads.add_metric([cluster, "ganger"], figures.leads())
-        yield leads
+        leads.add_metric([cluster, "ganger"], figures.leads() and obstacle is None)
+        blocked = GaugeMetricFamily(
+            "ganger_scheduler_blocked",
+            "1 for the reason why this replica cannot bind, or as a standby could not",
+            labels=["cluster", "reason"],
+        )
+        for reason in get_args(Reason):
+            blocked.add_metric([cluster, reason], obstacle is not None and obstacle.reason == reason)
+        yield from (leads, blocked)
         for family, name, text, value in (
             (GaugeMetricFamily, "short_gangs", "Gangs bound in part", figures.short_gangs * figures.leads()),
             (CounterMetricFamily, "status_failures", "Failed requests for a status", figures.status_failures),

@@ -33,12 +33,19 @@ groups:
           summary: '{{ $value }} gang(s) in {{ $labels.cluster }} hold nodes with fewer Pods than their minimum.'
           page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why
       - alert: GangerNoLeader
-        # If no replica answers at all, GangerRecorderDown fires.
+        # A leader that cannot bind counts as none. If no replica answers at all, GangerRecorderDown fires.
         expr: max by (cluster) (leader_election_master_status{name="ganger"}) == 0
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: No scheduler of {{ $labels.cluster }} leads, so no Pod is bound.
+      - alert: GangerCannotBind
+        # It has the reason for GangerNoLeader. Alone, it means that a standby could not take over.
+        expr: max by (cluster, reason) (ganger_scheduler_blocked) == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A scheduler of {{ $labels.cluster }} cannot bind: {{ $labels.reason }}. Its /readyz has the error.'
       - alert: GangerBindingsFail
         # Longer than the range, so that one failure is not enough.
         expr: sum by (cluster) (increase(ganger_scheduler_bindings_total{result="failed"}[15m])) > 0

@@ -25,7 +25,7 @@ TRY_EVERY_S: Final = 5
 HUNG_S: Final = 30
 FAULT_TOLD_S: Final = 1
 USUAL_TOLD_S: Final = 30
-"""How long nothing was bound before the output names an obstacle that is a fault, or a usual one."""
+"""How long an obstacle lasts before the output names it, if it is a fault, and if it is usual."""
 
 log = logging.getLogger("ganger.recorder")
 
@@ -41,7 +41,7 @@ class Watchdog:
         self._asked: list[tuple[Trial, Future[ServerAnswer]]] = []
         self._due_s = 0.0
         self._refused: Obstacle | None = None
-        self._since_s: float | None = None
+        self._first_seen_s: dict[tuple[Reason, bool], float] = {}
         self._told: set[Reason] = set()
 
     def obstacle(self) -> Obstacle | None:
@@ -78,11 +78,11 @@ class Watchdog:
         if obstacle is None:
             if self._told:
                 log.warning("this replica can %s again", task)
-            self._since_s, self._told = None, set()
+            self._first_seen_s, self._told = {}, set()
             return
-        self._since_s = now_s if self._since_s is None else self._since_s
+        since_s = self._first_seen_s.setdefault((obstacle.reason, obstacle.is_usual), now_s)
         patience_s = USUAL_TOLD_S if obstacle.is_usual else FAULT_TOLD_S
-        if obstacle.reason not in self._told and now_s - self._since_s >= patience_s:
+        if obstacle.reason not in self._told and now_s - since_s >= patience_s:
             self._told.add(obstacle.reason)
             log.warning("this replica cannot %s (%s): %s", task, obstacle.reason, obstacle.message)
 

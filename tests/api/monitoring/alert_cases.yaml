@@ -73,6 +73,20 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: prod}
             exp_annotations: {summary: "No scheduler of prod leads, so no Pod is bound."}
+  - name: a start is no alert, and a reason that lasts is one, also beside a healthy replica
+    interval: 1m
+    input_series:
+      - {series: 'ganger_scheduler_blocked{instance="a", cluster="prod", reason="starting"}', values: 1 1 0x5}
+      - {series: 'ganger_scheduler_blocked{instance="a", cluster="prod", reason="name"}', values: 0 0 1x3 0}
+      - {series: 'ganger_scheduler_blocked{instance="b", cluster="prod", reason="name"}', values: 0x6}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: GangerCannotBind, exp_alerts: []}
+      - eval_time: 4m
+        alertname: GangerCannotBind
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: prod, reason: name}
+            exp_annotations: {summary: "A scheduler of prod cannot bind: name. Its /readyz has the error."}
+      - {eval_time: 6m, alertname: GangerCannotBind, exp_alerts: []}
   - name: bindings that fail every ten minutes alert, and one that fails does not
     interval: 1m
     input_series:

@@ -1,0 +1,159 @@
+"""What stops all binding reaches the output, the metrics and `/readyz`."""
+
+import re
+from contextlib import contextmanager
+
+import httpx2
+import pytest
+from starlette.testclient import TestClient
+
+from ganger.api.monitoring.metrics_port import metrics_app
+from ganger.domain.kube.kinds import POD
+from ganger.store.errors import StoreFull, StoreReadOnly
+from ganger.testing.manifests import node, pod
+from real_cluster.cluster import node_of, real_cluster
+from support.api_servers.binding_api_server import BindingApiServer
+from support.api_servers.real_api_server import needs_assets, wait_until
+from support.running.replicas import World
+
+
+def verdict(client):
+    """The status of `/readyz`, the leader's metric, and the reasons whose metric is 1."""
+    text = client.get("/metrics").text
+    reasons = re.findall(r'^ganger_scheduler_blocked{.*reason="(\w+)"} 1', text, re.MULTILINE)
+    return client.get("/readyz").status_code, 'name="ganger"} 1.0' in text, *reasons
+
+
+def until(client, *expected):
+    wait_until(lambda: verdict(client) == expected, f"the replica says {expected}")
+
+
+def port_of(process):
+    return TestClient(metrics_app("default", process.follower.progress, scheduler=process.follower.figures))
+
+
+def raising(error):
+    def fail(*_, **__):
+        raise error
+
+    return fail
+
+
+@pytest.fixture
+def world(tmp_path, monkeypatch):
+    for name in ("leading.BEAT_S", "name_lease.BEAT_S", "watchdog.TRY_EVERY_S", "watchdog.FAULT_TOLD_S"):
+        monkeypatch.setattr(f"ganger.live.scheduling.{name}", 0.2)
+    with BindingApiServer().running() as server:
+        yield World(server, tmp_path)
+
+
+def test_each_fault_of_a_leader_is_told_once_and_so_is_its_end(world, sqlite_path, monkeypatch, caplog):
+    with world.running(sqlite_path) as leader:
+        port, server, full = port_of(leader), world.server, raising(StoreFull("the disk is full"))
+        faults = [
+            ("binding", "pods/binding", server, "missing_rights", {"create pods/binding"}),
+            ("store", "the disk is full", leader.cluster.log, "append_all", full),
+            ("store", "the disk is full", leader.cluster.log.store, "writing", full),
+            ("name", "no leases today", server, "_lease", lambda *_: (500, {"message": "no leases today"})),
+        ]
+        until(port, 200, True)
+        assert caplog.messages == ["this replica leads"]
+        for number, (reason, text, *fault) in enumerate(faults):
+            caplog.clear()
+            with monkeypatch.context() as patch:
+                patch.setattr(*fault)
+                server.put(POD, pod(f"p{number}"))
+                leader.ahead_s += 10 * (reason == "name")  # a Lease is trusted for so long
+                until(port, 503, False, reason)
+                wait_until(lambda text=text: text in port.get("/readyz").text, "/readyz has the error")
+                wait_until(lambda: "cannot bind" in caplog.text, "the fault is told")
+            until(port, 200, True)
+            wait_until(lambda: "can bind again" in caplog.text, "its end is told")
+            assert caplog.text.count(f"cannot bind ({reason})") == caplog.text.count("can bind again") == 1
+
+
+def test_a_loop_that_hangs_leaves_no_old_metrics(world, sqlite_path, monkeypatch):
+    with world.running(sqlite_path) as leader, port_of(leader) as port:
+        until(port, 200, True)
+        monkeypatch.setattr("ganger.live.scheduling.watchdog.HUNG_S", 1)
+        with leader.cluster.lock:
+            until(port, 503, False, "hung")
+
+
+def test_a_standby_is_ready_only_if_it_could_take_over(world, sqlite_path, monkeypatch):
+    with world.running(sqlite_path) as leader:
+        until(port_of(leader), 200, True)
+        with world.running(sqlite_path) as standby:
+            for reason, *fault in (
+                ("store", standby.cluster.log.store, "writing", raising(StoreReadOnly("read-only"))),
+                ("cluster", world.server, "missing_rights", {"watch jobs"}),
+                ("cluster", world.server, "answer", lambda *_: (401, {"message": "Unauthorized"})),
+            ):
+                until(port := port_of(standby), 200, False)
+                with monkeypatch.context() as patch:
+                    patch.setattr(*fault)
+                    until(port, 503, False, reason)
+
+
+@pytest.mark.parametrize(("given", "lasts_s"), [(3600, 3600), (-1, 15), ("long", 15)])
+def test_the_lease_of_another_holder_lasts_as_long_as_it_says(world, sqlite_path, given, lasts_s):
+    spec = {"holderIdentity": "other", "leaseDurationSeconds": given}
+    world.server.lease = {"metadata": {"resourceVersion": "1"}, "spec": spec}
+    with world.running(sqlite_path) as replica:
+        port = port_of(replica)
+        wait_until(lambda: f"waiting up to {lasts_s}s" in port.get("/readyz").text, "it waits")
+
+        def is_taken():
+            replica.ahead_s += lasts_s / 20
+            return world.server.lease["spec"] is not spec
+
+        began_s = replica.steady()
+        wait_until(is_taken, "the Lease is taken")
+        assert replica.steady() - began_s > lasts_s / 2
+
+
+@contextmanager
+def refusing(cluster, group, resource):
+    """A real admission policy refuses all writes of `resource`, with 422."""
+    rule = {"apiGroups": [group], "apiVersions": ["*"], "operations": ["*"], "resources": [resource]}
+    only_ganger = {"expression": "!request.userInfo.username.endsWith(':ganger-scheduler')"}
+    path, name = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolic", f"no-{resource[:4]}"
+    for plural, spec in (
+        ("ies", {"matchConstraints": {"resourceRules": [rule]}, "validations": [only_ganger]}),
+        ("ybindings", {"policyName": name, "validationActions": ["Deny"]}),
+    ):
+        cluster.client.post(path + plural, json={"metadata": {"name": name}, "spec": spec}).raise_for_status()
+    yield
+    cluster.client.delete(f"{path}ybindings/{name}").raise_for_status()
+
+
+@needs_assets
+def test_an_admission_policy_refuses_the_lease_and_then_all_bindings(tmp_path):
+    store = str(tmp_path / "ganger.db")
+
+    def port(number):
+        wait_until(lambda: cluster.notes().count("metrics at") > number, "the port is open")
+        url = re.findall(r"metrics at (\S+)/metrics", cluster.notes())[number]
+        return httpx2.Client(base_url=url, trust_env=False, timeout=30)
+
+    with (
+        real_cluster(tmp_path) as cluster,
+        cluster.ganger(store, "--metrics-port", "0"),
+        port(0) as leader,
+    ):
+        cluster.create(node("n1"))
+        until(leader, 200, True)
+        with cluster.ganger(store, "--metrics-port", "0"), port(1) as standby:
+            until(standby, 200, False)
+            assert "cannot" not in cluster.notes()
+            with refusing(cluster, "coordination.k8s.io", "leases"):
+                until(standby, 503, False, "name")
+                until(leader, 503, False, "name")
+                told = r"cannot bind \(name\): .*ValidatingAdmissionPolicy 'no-leas'"
+                wait_until(lambda: re.search(told, cluster.notes()), "the output names the policy")
+        with refusing(cluster, "", "pods/binding"):
+            until(leader, 200, True)
+            cluster.create(pod("p", schedulerName="ganger"))
+            until(leader, 503, False, "binding")
+        cluster.wait_for(lambda pods: node_of(pods["p"]), "the Pod is bound")
+        until(leader, 200, True)
