@@ -24,9 +24,9 @@ def _right_trial(reason: Reason, right: NeededRight) -> Trial:
 def _missing(reason: Reason, right: NeededRight, answer: ServerAnswer) -> Obstacle | None:
     if answer.ok and not (answer.body.get("status") or {}).get("allowed"):
         return Obstacle(reason, f"the API server does not allow {right}; deploy/scheduler/ has the roles")
-    if answer.ok or answer.is_refusal:  # a server need not offer reviews
-        return None
-    return Obstacle("cluster", f"the API server cannot be asked: {answer.message}")
+    if answer.code in (0, HTTPStatus.UNAUTHORIZED):
+        return Obstacle("cluster", f"the API server cannot be asked: {answer.message}")
+    return None  # a server that fails reviews may still take bindings
 
 
 def _refused_binding(answer: ServerAnswer) -> Obstacle | None:
