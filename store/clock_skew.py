@@ -1,5 +1,6 @@
 """Compares this machine's clock with the database's, so that no event gets a wrong time."""
 
+import logging
 from collections.abc import Callable
 from typing import Final
 
@@ -19,6 +20,8 @@ JUMP_US: Final = SECOND
 Now = Callable[[], int]
 """A clock, in microseconds."""
 
+log = logging.getLogger("ganger.store")
+
 
 class ClockSkew:
     """Compares clocks for one store. `ask` returns the database's time; None if it uses this machine's
@@ -28,6 +31,8 @@ class ClockSkew:
         self._ask = ask
         self._compared: tuple[int, int] | None = None
         self._skew = 0
+        self.tells_jumps = ask is None
+        """Whether `check` warns of a large jump, since there is no other clock to compare with."""
 
     def measure(self, wall: Now) -> int:
         """By how many microseconds `wall` is ahead of the database; negative: behind it.
@@ -47,16 +52,25 @@ class ClockSkew:
         """
         now = steady()
         offset = wall() - now
+        jump = 0 if self._compared is None else offset - self._compared[1]
+        if self.tells_jumps and abs(jump) > TOLERANCE_US:
+            log.warning(
+                "this machine's clock has jumped %s by %s; the times of events only go forward",
+                "forward" if jump > 0 else "back",
+                duration(abs(jump) + SECOND // 2),
+            )
         if (
             self._compared is None
             or abs(self._skew) > TOLERANCE_US
             or now - self._compared[0] > EVERY_US
-            or abs(offset - self._compared[1]) > JUMP_US
+            or abs(jump) > JUMP_US
         ):
             self._skew, self._compared = self.measure(wall), (now, offset)
         if abs(self._skew) > TOLERANCE_US:
-            direction = "ahead of" if self._skew > 0 else "behind"
-            apart = duration(abs(self._skew) + SECOND // 2)
-            raise ClockWrong(
-                f"this machine's clock is {apart} {direction} the database's: correct it, then try again"
-            )
+            raise ClockWrong(how_far_from("database", self._skew) + ": correct it, then try again")
+
+
+def how_far_from(other: str, skew_us: int) -> str:
+    """Says that this machine's clock is `skew_us` ahead of the clock of `other`."""
+    direction = "ahead of" if skew_us > 0 else "behind"
+    return f"this machine's clock is {duration(abs(skew_us) + SECOND // 2)} {direction} the {other}'s"

@@ -44,10 +44,19 @@ class SystemClock:
         self.wall = wall
         self.steady = steady
         self._ahead_us = -steady()  # the difference to the steady clock after the last `advance_to`
+        self.offset_us = wall() - steady()
+        """What the steady clock lacks to be the date: at the start, or as given to `pin`."""
+        self._is_pinned = False
 
     def now(self) -> int:
         """The current time."""
+        if self._is_pinned:
+            return self.steady() + max(self.offset_us, self._ahead_us)
         return max(self.wall(), self.steady() + self._ahead_us)
+
+    def pin(self, offset_us: int) -> None:
+        """From now on, be `offset_us` ahead of the steady clock, and ignore jumps of the machine's clock."""
+        self.offset_us, self._is_pinned = offset_us, True
 
     def advance_to(self, moment: int) -> None:
         """Continue from `moment` unless it is in the past."""
@@ -67,3 +76,10 @@ class VirtualClock:
     def advance_to(self, moment: int) -> None:
         """Move to `moment`; a moment in the past changes nothing."""
         self._now = max(self._now, moment)
+
+
+def earliest_now(clock: Clock) -> int:
+    """The earliest time that it can be now: neither a jump nor an event in the future makes it later."""
+    if isinstance(clock, SystemClock):
+        return min(clock.wall(), clock.steady() + clock.offset_us)
+    return clock.now()

@@ -149,15 +149,21 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     from ganger.cli.open_cluster import open_log
     from ganger.domain.kube.times import rfc3339
     from ganger.domain.kube.wording import so_many
+    from ganger.queries.times.written_times import AGE
     from ganger.replay.exporting import retention
-    from ganger.worker.clocks import SystemClock
+    from ganger.worker.clocks import SystemClock, earliest_now
     from ganger.worker.cluster import Cluster
 
     with open_log(settings, writable=not dry_run) as log, progress("pruning") as bar:
-        cluster = Cluster.open(log.store, log.stream, clock=SystemClock())
+        clock = SystemClock()
+        cluster = Cluster.open(log.store, log.stream, clock=clock)
         moment = moment_of(cluster, before, "--before", may_precede=True)
         assert moment is not None
-        until = moment.position - 1 if before.isdecimal() else log.position_at(moment.now - 1)
+        at = moment.now
+        if AGE.fullmatch(before):  # it counts from today, also if a wrong clock has dated the log later
+            log.store.clock_skew.check(clock.wall, clock.steady)
+            at -= clock.now() - earliest_now(clock)
+        until = moment.position - 1 if before.isdecimal() else log.position_at(at - 1)
         base, removed, carried = retention.prune(
             cluster, until, dry_run=dry_run, progress=lambda done: bar(done, until)
         )

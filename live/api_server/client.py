@@ -10,7 +10,7 @@ import os
 import ssl
 import time
 from collections.abc import Callable, Iterator, Mapping
-from datetime import UTC, datetime
+from contextlib import closing
 from email.utils import parsedate_to_datetime
 from functools import partial
 from http import HTTPStatus
@@ -45,6 +45,7 @@ TRIES: Final = 10
 CUT_TRIES: Final = 3
 """How often an answer may end in its middle."""
 SOON_S: Final = 1.0
+TIME_PATIENCE_S: Final = 3
 
 _JSON: Final = "application/json"
 _NO_QUERY: Final[Mapping[str, str | int]] = {}
@@ -131,7 +132,18 @@ class ApiClient:
     def get(self, path: str, query: Mapping[str, str | int] = _NO_QUERY, *, accept: str = _JSON) -> Reply:
         """The answer to a GET. Raises RequestRefused, CredentialsFailed or Unreachable."""
         response, body = self._accepted(path, query, accept)
-        return Reply(body, _time_of(response))
+        return Reply(body, _time_of(response) or int(time.time()) * 1_000_000)
+
+    def server_time(self) -> int | None:
+        """The server's time in microseconds, which a refusal tells too; None if it tells none.
+
+        Uses a new connection, since an old one is dead after the machine has slept. Raises as `get`.
+        """
+        with closing(self._alike(credentials=self._credentials, patience_s=TIME_PATIENCE_S)) as client:
+            try:
+                return _time_of(client._exchange("/version", _JSON)[0])
+            except IncompleteRead as error:
+                raise Unreachable(f"{self.who} closed the connection in the middle of an answer") from error
 
     def stream(
         self,
@@ -264,10 +276,10 @@ def seconds_to_wait(response: BaseHTTPResponse) -> float | None:
     return SOON_S if response.status == HTTPStatus.FORBIDDEN and has_just_started else None
 
 
-def _time_of(response: BaseHTTPResponse) -> int:
+def _time_of(response: BaseHTTPResponse) -> int | None:
     """The time that an answer shows, in microseconds, by the clock that the cluster's objects have."""
     try:
         moment = parsedate_to_datetime(response.headers.get("Date", ""))
     except ValueError:
-        moment = datetime.now(UTC)
+        return None
     return int(moment.timestamp()) * 1_000_000

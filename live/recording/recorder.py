@@ -36,6 +36,7 @@ from ganger.live.recording.arrivals import (
     WatchBegan,
     WatchBroke,
 )
+from ganger.live.recording.clock_check import ClockCheck
 from ganger.live.recording.gaps import SETTLE_US, SHORTEST_US, Gaps
 from ganger.live.recording.handover import Steering, handed_over, refuse_while_scheduled
 from ganger.live.recording.logged_gaps import gaps_by_kind
@@ -46,7 +47,14 @@ from ganger.live.recording.reflectors import DISCOVER_EVERY_S, Reflectors, colle
 from ganger.live.recording.sorter import TICK_S, Sorter
 from ganger.live.recording.unread_scopes import UnreadScopes
 from ganger.live.recording.writer import Keep, RecordWriter
-from ganger.store.errors import ClockWrong, StoreFull, StoreLocked, StoreReadOnly, StoreUnavailable
+from ganger.store.errors import (
+    ClockWrong,
+    StoreError,
+    StoreFull,
+    StoreLocked,
+    StoreReadOnly,
+    StoreUnavailable,
+)
 from ganger.worker.cluster import Cluster
 
 HEARTBEAT_US: Final = 10 * SECOND
@@ -58,7 +66,8 @@ BUSY_TICK_S: Final = 0.1
 """After a turn with BUSY arrivals, the next one collects for so long: a commit costs as much as they do."""
 RETRY_S: Final = 0.5
 
-OUTAGES: Final = (ClockWrong, StoreFull, StoreLocked, StoreReadOnly, StoreUnavailable)
+_STORE_OUTAGES: Final = (StoreFull, StoreLocked, StoreReadOnly, StoreUnavailable)
+OUTAGES: Final = (ClockWrong, *_STORE_OUTAGES)
 
 log = logging.getLogger("ganger.recorder")
 
@@ -70,7 +79,8 @@ class OtherNamespaces(GangerError):
 class Recorder:
     """Records the cluster that `client` asks into `cluster`: its `namespaces`, or all without any.
 
-    With `steering`, that has a part in each turn in place of the advice.
+    With `steering`, that has a part in each turn in place of the advice. A wrong clock is then not waited
+    for, but raises ClockWrong: another replica may have a right one.
     Raises ClusterError if the Pods cannot be listed, and another GangerError if the log is not for them.
     """
 
@@ -83,6 +93,7 @@ class Recorder:
         keep: Keep = "scheduling",
         steering: Steering | None = None,
         progress: RecorderProgress | None = None,
+        clock_check: ClockCheck | None = None,
     ) -> None:
         self.progress = progress or RecorderProgress()
         self._steering = steering
@@ -93,6 +104,7 @@ class Recorder:
             if collection.kind.name == POD.name:
                 _check_allowed(client, collection)
         identity, minor = uid_of_cluster(client), minor_of_cluster(client)
+        self._clock_check = clock_check or ClockCheck(cluster, client.server_time)
         self._writer = self._take_over(identity, keep, [SOME_NAMESPACES] if namespaces else [], minor)
         versions = {Scope.named(name): version for name, version in self._writer.versions().items()}
         _check_namespaces([scope.namespace for scope in versions if scope.kind == POD.name], namespaces)
@@ -106,7 +118,7 @@ class Recorder:
         self._gaps = Gaps()
         if self._writer.written_at is not None:
             unended = [gap for _, gap in gaps_by_kind(cluster.log) if gap.until is None]
-            self._gaps.resume(self._resources, unended, self._writer.written_at)
+            self._gaps.resume(self._resources, unended, min(self._writer.written_at, self._now()))
         versions |= {scope: "" for scope in versions if self._is_outdated(scope)}
         unlisted = {scope for scope in map(Scope.of, self._collections) if not versions.get(scope)}
         self._unlisted = set(unlisted)
@@ -198,6 +210,7 @@ class Recorder:
     def _turn(self) -> None:
         arrivals, oldest = self._sorter.take(self._tick_s)
         self._tick_s = BUSY_TICK_S if len(arrivals) >= BUSY else TICK_S
+        self._check_clock()
         self._note_delay("paused", PAUSED_US)
         for arrival in arrivals:
             if isinstance(arrival, Changed):
@@ -283,7 +296,7 @@ class Recorder:
             return
         try:
             outcome = self._obstacle() or steering.turn(self.add)
-        except OUTAGES as error:
+        except self._outages as error:
             outcome = obstacle_of(error)
             self.add(())  # waits for the store, and reads a decision whose answer was lost
         if isinstance(outcome, Obstacle):
@@ -299,7 +312,7 @@ class Recorder:
         position = self._cluster.position
         try:
             events = write()
-        except OUTAGES as error:
+        except self._outages as error:
             self.progress.obstacle = obstacle_of(error)
             log.warning("%s; the recorder waits for the store", error)
             events = self._after_outage(lambda: self._committed_after(position) or write())
@@ -323,10 +336,22 @@ class Recorder:
             is_last = self._stopped.wait(RETRY_S)
             try:
                 return write()
-            except OUTAGES:
+            except self._outages:
                 if is_last:
                     raise
             self._count((), dict.fromkeys(self._resources, began))
+
+    def _check_clock(self) -> None:
+        """A recorder goes on with a wrong clock, and a scheduler ends its term."""
+        if self._steering is None:
+            self._clock_check.warn()
+        elif problem := self._clock_check.problem():
+            raise ClockWrong(problem)
+
+    @property
+    def _outages(self) -> tuple[type[StoreError], ...]:
+        """The errors that the loop waits out."""
+        return OUTAGES if self._steering is None else _STORE_OUTAGES
 
     def _note_delay(self, cause: GapCause, shortest_us: int) -> None:
         """State a gap of all kinds if the loop was held up for `shortest_us` or longer."""

@@ -9,6 +9,7 @@ from threading import Event as Flag
 from ganger.domain.log.events import Keep, SchedulerConfigured
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.identity import uid_of_cluster
+from ganger.live.recording.clock_check import ClockCheck
 from ganger.live.recording.handover import LOOK_S, SchedulerRole
 from ganger.live.recording.obstacles import STARTING, obstacle_of
 from ganger.live.recording.progress import RecorderProgress
@@ -24,7 +25,7 @@ from ganger.live.scheduling.telling import Because, Teller
 from ganger.live.scheduling.term import Term
 from ganger.live.scheduling.trials import ANY_BINDING, MAY_BIND, MAY_READ, Trial
 from ganger.live.scheduling.watchdog import Watchdog
-from ganger.store.errors import StaleEpoch
+from ganger.store.errors import ClockWrong, StaleEpoch
 from ganger.worker.cluster import Cluster
 from ganger.worker.peers import own_name
 
@@ -53,6 +54,7 @@ class Replica:
         if cluster.position:
             check_same_record(cluster, uid_of_cluster(client), keep)
         check_rights(client)
+        self._clock_check = ClockCheck(cluster, client.server_time)
         self.progress = RecorderProgress()
         self.figures = SchedulerFigures(cluster)
         self._teller = Teller(self.figures, because)
@@ -77,6 +79,8 @@ class Replica:
                     self._serve_term(lead)
                 except StaleEpoch as error:
                     log.warning("%s", error)
+                except ClockWrong as error:
+                    self.progress.obstacle = obstacle_of(error)
 
     def stop(self) -> None:
         """Have `run` release the lease and return. For any thread."""
@@ -90,6 +94,7 @@ class Replica:
         while not self._stopped.is_set():
             try:
                 self._cluster.refresh()
+                self._clock_check.require()
                 if (lead := self._candidate.lead()) is not None:
                     return lead
                 self.progress.obstacle = None
@@ -118,7 +123,12 @@ class Replica:
             with self.progress.changing() as figures:
                 figures.stands_by = False
             self._recorder = Recorder(
-                self._cluster, client, keep=self._keep, steering=term, progress=self.progress
+                self._cluster,
+                client,
+                keep=self._keep,
+                steering=term,
+                progress=self.progress,
+                clock_check=self._clock_check,
             )
             if not self._stopped.is_set():
                 log.warning("this replica leads")

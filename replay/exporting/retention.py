@@ -12,6 +12,7 @@ from ganger.replay.exporting.log_window import carried_positions, start_of, star
 from ganger.store.chain import Head
 from ganger.store.retention.pruning import cut, events_up_to, sweep
 from ganger.store.verify import Progress, verify_up_to
+from ganger.worker.clocks import earliest_now
 from ganger.worker.cluster import Cluster
 
 PRUNES_PER_RETENTION: Final = 30
@@ -76,7 +77,7 @@ def _retain(cluster: Cluster, retention_us: int, tell: Callable[[str], None], st
     pause_s = 0.0
     while not stop.wait(pause_s):
         try:
-            pruned = prune(cluster, cluster.log.position_at(cluster.clock.now() - retention_us))
+            pruned = prune(cluster, cluster.log.position_at(earliest_now(cluster.clock) - retention_us))
         except GangerError as error:
             pause_s = min(every_s, RETRY_S)
             tell(f"the log was not pruned, next try in {pause_s:.0f}s: {error}")

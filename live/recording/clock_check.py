@@ -1,0 +1,94 @@
+"""Keeps the clock of a recorded cluster right, whatever the clock of the machine does.
+
+The cluster's clock is pinned to the steady clock, so every duration that is measured with it is a steady one.
+When the machine's clock jumps, either it was set or the machine has slept, which the steady clock does not
+count. The API server knows which: the cluster's clock leaps only if the server's has leapt too.
+"""
+
+import logging
+import math
+from collections.abc import Callable
+from typing import Final
+
+from ganger.domain.kube.ages import duration
+from ganger.domain.kube.times import SECOND
+from ganger.live.api_server.errors import ClusterError
+from ganger.store.clock_skew import JUMP_US, TOLERANCE_US, how_far_from
+from ganger.store.errors import ClockWrong
+from ganger.worker.clocks import SystemClock
+from ganger.worker.cluster import Cluster
+
+AGAIN_US: Final = 5 * SECOND
+"""How often the API server is asked while it disagrees or does not answer."""
+BLUR_US: Final = 2 * SECOND
+"""An API server tells its time in whole seconds, and its answer takes a moment."""
+
+log = logging.getLogger("ganger.recorder")
+
+
+class ClockCheck:
+    """Checks the clock of `cluster`, unless that is virtual. For one thread.
+
+    `ask` returns the time of the API server, or None if that tells none. Raises ClusterError as `ask` does.
+    """
+
+    def __init__(self, cluster: Cluster, ask: Callable[[], int | None]) -> None:
+        self._clock = clock = cluster.clock
+        self._skew = cluster.log.store.clock_skew
+        self._skew.tells_jumps = False
+        self._ask = ask
+        self._problem = ""
+        self._has_warned = False
+        self._again_at = math.inf
+        self._wall = 0
+        """The machine's clock when it was last compared. As all times here, less the steady clock."""
+        if isinstance(clock, SystemClock):
+            self._wall = clock.wall() - clock.steady()
+            self._compare(clock)
+
+    def problem(self) -> str:
+        """What is wrong with the machine's clock; empty if nothing is. Asks at once after a jump."""
+        clock = self._clock
+        if not isinstance(clock, SystemClock):
+            return ""
+        wall, before = clock.wall() - clock.steady(), clock.offset_us
+        if abs(wall - self._wall) > JUMP_US or clock.steady() >= self._again_at:
+            self._wall = wall
+            clock.advance_to(clock.now())  # it must not go back
+            try:
+                self._compare(clock)
+            except ClusterError as error:
+                jumped = f"this machine's clock has jumped by {duration(abs(wall - before))}, and {error}"
+                self._problem = jumped if abs(wall - before) > TOLERANCE_US else ""
+                self._again_at = clock.steady() + AGAIN_US
+            if (leap := clock.offset_us - before) > TOLERANCE_US:
+                log.warning("this machine has slept for %s, by the API server's clock", duration(leap))
+        return self._problem
+
+    def warn(self) -> None:
+        """Say once that the machine's clock is wrong, and once that it is right again."""
+        problem = self.problem()
+        if problem and not self._has_warned:
+            log.warning("%s; no event is dated by this clock", problem)
+        elif self._has_warned and not problem:
+            log.warning("this machine's clock is right again")
+        self._has_warned = bool(problem)
+
+    def require(self) -> None:
+        """Raise ClockWrong unless the API server and the database agree with the machine's clock."""
+        if problem := self.problem():
+            raise ClockWrong(problem)
+        if isinstance(self._clock, SystemClock):
+            self._skew.check(self._clock.wall, self._clock.steady)
+
+    def _compare(self, clock: SystemClock) -> None:
+        told, wall, own = self._ask(), self._wall, clock.offset_us
+        server = wall if told is None else told - clock.steady()
+        if abs(wall - server) > TOLERANCE_US:
+            skew = wall - server if wall > server else wall - server - SECOND  # not "39d" for 40 days
+            self._problem = how_far_from("API server", skew) + ": correct it"
+            self._again_at = clock.steady() + AGAIN_US
+            clock.pin(own if abs(own - server) <= TOLERANCE_US else server)
+        else:
+            self._problem, self._again_at = "", math.inf
+            clock.pin(wall if abs(wall - server) <= max(abs(own - server), BLUR_US) else own)

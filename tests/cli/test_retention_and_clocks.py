@@ -1,0 +1,49 @@
+"""No history is deleted because a clock has jumped."""
+
+import threading
+
+import pytest
+
+from ganger.domain.kube.times import SECOND
+from ganger.replay.exporting.retention import retaining
+from ganger.worker.clocks import SystemClock, wall_us
+from ganger.worker.cluster import Cluster
+from support.objects.build import node
+
+DAY = 86_400 * SECOND
+
+
+@pytest.fixture
+def jumped(sqlite_store):
+    """A cluster with two events of 35 days ago, three of today, and two from a jump of 40 days."""
+    off = [-35 * DAY]
+    old = Cluster.open(sqlite_store, "default", clock=SystemClock(wall=lambda: wall_us() + off[0]))
+    for name in "ab":
+        old.apply([node(name)])
+    off[0] = 0
+    cluster = Cluster.open(sqlite_store, "default", clock=SystemClock(wall=lambda: wall_us() + off[0]))
+    for name, error in zip("cdefg", (0, 0, 0, 40 * DAY, 40 * DAY), strict=True):
+        off[0] = error
+        cluster.apply([node(name)])
+    return cluster
+
+
+@pytest.mark.parametrize("has_restarted", [False, True], ids=["during the jump", "after a restart"])
+def test_retention_removes_only_what_is_really_old(jumped, has_restarted):
+    cluster = Cluster.open(jumped.log.store, "default", clock=SystemClock()) if has_restarted else jumped
+    cut, pruned = threading.Event(), cluster.log.position_at
+    cluster.log.position_at = lambda at: cut.set() or pruned(at)
+    with retaining(cluster, 30 * DAY, print):
+        assert cut.wait(30)
+    assert cluster.log.begins_after() == 2
+
+
+def test_the_age_of_a_prune_counts_from_today(jumped, ganger, sqlite_path):
+    ganger.out("--store", str(sqlite_path), "log", "prune", "--before", "30d")
+    assert jumped.log.begins_after() == 2
+
+
+def test_without_another_clock_one_line_tells_of_each_jump(jumped, caplog):
+    first, second = (each.message for each in caplog.get_records("setup"))
+    assert "jumped forward by 35d" in first
+    assert "jumped forward by 40d" in second
