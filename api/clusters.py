@@ -4,6 +4,7 @@ import asyncio
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Annotated, Final, cast
@@ -21,7 +22,7 @@ from ganger.domain.errors import NotFound
 from ganger.queries.why.kept_help import KeptHelp
 from ganger.replay.comparing.tried_help import HelpTrials
 from ganger.store.engine import Store
-from ganger.store.errors import StoreUnavailable
+from ganger.store.errors import StoreUnavailable, StoreWentBack
 from ganger.store.health import Health, check_readable, check_writable
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
@@ -43,6 +44,8 @@ class Served:
     """An open cluster, with the queue of its requests, the followers of its log, and its kept answers."""
 
     cluster: Cluster
+    log: EventLog
+    """The log that the followers and the kept answers are about."""
     requests: Requests
     tail: Tail
     broadcast: Broadcast
@@ -95,8 +98,9 @@ class Clusters:
             self.workers.start()
 
     def opened(self, name: str) -> Served | None:
-        """The cluster `name`; None if it is not open."""
-        return self._open.get(name)
+        """The cluster `name`; None if it is not open, or its store went back since."""
+        served = self._open.get(name)
+        return served if served is not None and served.log.seen.loss is None else None
 
     def all(self) -> list[Served]:
         """All open clusters."""
@@ -113,6 +117,11 @@ class Clusters:
             served = self._open.get(name)
             if served is None:
                 served = self._open[name] = self._serve(self._checked(name))
+            elif served.log.seen.loss is not None:
+                served.tail.close()
+                served.cluster.start_over()
+                self.store.change_feed.rewind()
+                served = self._open[name] = self._following(served.cluster, served.requests)
             return served
 
     def end_following(self) -> None:
@@ -133,11 +142,26 @@ class Clusters:
 
     def _check_store(self) -> None:
         """Raise StoreError if this server could not write, or, if it only reads, could not read."""
+        self._notice_losses()
         if self.store.read_only:
             check_readable(self.store)
             return
         check_writable(self.store)
         self.store.clock_skew.check(wall_us, steady_us)
+
+    def _notice_losses(self) -> None:
+        """End the watches of clusters whose store went back, also if no request comes."""
+        try:
+            behind = self.store.change_feed.rewind()
+            check_readable(self.store)
+        except StoreWentBack:
+            behind = list(self._open)
+        for served in self.all():
+            if served.log.stream in behind:
+                with suppress(StoreWentBack):  # the log remembers it
+                    served.log.head()
+            if served.log.seen.loss is not None:
+                self.open(served.log.stream)
 
     def _checked(self, name: str) -> Cluster:
         verify(EventLog(self.store, name), progress=self._check_open)
@@ -148,11 +172,13 @@ class Clusters:
 
     def _serve(self, cluster: Cluster) -> Served:
         self.metrics.watch(cluster)
+        return self._following(cluster, Requests(cluster, self._writers))
+
+    def _following(self, cluster: Cluster, requests: Requests) -> Served:
+        """`cluster` with new followers, and without kept answers."""
         tail = Tail(self.store, cluster.log.stream)
         kept = KeptHelp(cluster)
-        return Served(
-            cluster, Requests(cluster, self._writers), tail, Broadcast(cluster, tail), kept, HelpTrials(kept)
-        )
+        return Served(cluster, cluster.log, requests, tail, Broadcast(cluster, tail), kept, HelpTrials(kept))
 
     def _check_open(self, _position: int) -> None:
         """Raise StoreUnavailable once the server ends, so that it need not wait for the check of a long

@@ -12,7 +12,7 @@ from ganger.api.replies import item
 from ganger.domain.errors import Expired
 from ganger.store.chain import StoredEvent
 from ganger.store.engine import Store
-from ganger.store.errors import StoreLocked, StoreUnavailable
+from ganger.store.errors import StoreLocked, StoreUnavailable, StoreWentBack
 from ganger.store.log import EventLog, before_beginning
 
 MEDIA_TYPE: Final = "text/event-stream"
@@ -113,7 +113,7 @@ async def follow(
         except PASSING:
             await asyncio.sleep(RETRY_S)
             continue
-        except Expired:  # the client connects again, and gets 410
+        except (Expired, StoreWentBack):  # the client connects again, and gets 410 for a lost position
             return
         if page or time.monotonic() >= heartbeat_at:
             yield b"".join(map(_frame, page)) or _HEARTBEAT

@@ -82,6 +82,19 @@ class ChangeFeed:
                 if len(self._announced) == 1:
                     self._running[1].send(b"!")
 
+    def rewind(self) -> list[str]:
+        """Correct the positions of streams that went back, and return those streams. Raises StoreError."""
+        with self._lock:
+            reported = dict(self._positions)
+        heads = dict(self._ask()) if reported else {}
+        behind = [stream for stream, position in reported.items() if heads.get(stream, 0) < position]
+        if behind:
+            with self._lock:
+                self._positions.update(dict.fromkeys(behind, 0))
+            for stream, position in self._ask():  # again, or an append in between would not be reported
+                self.announce(stream, position)
+        return behind
+
     def close(self) -> None:
         """End the thread and close its connection. No subscriber is called any more."""
         with self._lock:

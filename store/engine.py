@@ -35,6 +35,7 @@ class Store:
     def __init__(self, location: str, *, create: bool, durable: bool = True, read_only: bool = False) -> None:
         self.url = parse_location(location)
         self.read_only = read_only
+        self._creates = create and not read_only
         self.backend = _backend(self.url, create=create, durable=durable, read_only=read_only)
         self.where = (self.url.database or "") if self.url.get_backend_name() == "sqlite" else shown(location)
         self.older_revision: str | None = None
@@ -96,6 +97,13 @@ class Store:
             ) from error
         except (DBAPIError, self.engine.dialect.loaded_dbapi.Error) as error:
             raise self.backend.explain(error, self.where) from error
+
+    def create_if_removed(self) -> None:
+        """Create the SQLite file again if it is gone, and was to be created at first. Raises StoreError."""
+        file = self.backend.file if isinstance(self.backend, SQLite) else None
+        if self._creates and file is not None and file.current() is None:
+            file.may_create = True
+            _check_schema(self, create=True)
 
     def close(self) -> None:
         """Close every connection."""

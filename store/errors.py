@@ -47,6 +47,14 @@ class ConnectionLost(StoreUnavailable):
     """The connection was lost during a write: it was committed completely, or not at all."""
 
 
+class StoreWentBack(StoreError):
+    """The store lacks commits that this process has seen. What the process has computed from them is void."""
+
+
+class StoreRemoved(StoreWentBack):
+    """The file of the store was removed while this process had it open."""
+
+
 class ClockWrong(StoreError):
     """This machine's clock and the database's differ too much to date events. Nothing was appended."""
 

@@ -1,7 +1,8 @@
 """Leases: one active worker per stream, and an epoch that fences off earlier workers.
 
 Each acquisition increases the stream's epoch by one. An append with an older epoch is refused in its own
-transaction. So a worker that was paused during a takeover cannot write.
+transaction. So a worker that was paused during a takeover cannot write. A store that goes back gives an epoch
+out twice, so a heartbeat and a release compare the holder, too.
 
 A lease has no end time, since clocks differ. A process with leases writes a new number into its row of
 `workers` every few seconds, its heartbeat. Another process takes over if the number has not changed for long
@@ -49,6 +50,7 @@ _BEAT = text(
 _GIVE_BACK = (
     update(streams)
     .where(streams.c.name == bindparam("stream"), streams.c.lease_epoch == bindparam("epoch"))
+    .where(streams.c.lease_holder == bindparam("holder"))
     .values(lease_epoch=streams.c.lease_epoch + 1, lease_holder=None, settled=bindparam("until"))
 )
 
@@ -108,7 +110,7 @@ def renew(store: Store, lease: Lease) -> None:
     """Write the heartbeat of the holder of `lease`. Raises StaleEpoch if it has lost the lease."""
     with store.writing() as connection:
         current = store.backend.lock_stream(connection, lease.stream).lease_epoch
-        if current != lease.epoch:
+        if current != lease.epoch or _holder(connection, lease.stream) != lease.holder:
             raise StaleEpoch(lease.stream, epoch=lease.epoch, current=current)
         _beat(connection, lease.holder)
 
@@ -126,7 +128,7 @@ def release(store: Store, leases: Mapping[Lease, int]) -> None:
         connection.execute(
             _GIVE_BACK,
             [
-                {"stream": lease.stream, "epoch": lease.epoch, "until": position}
+                {"stream": lease.stream, "epoch": lease.epoch, "holder": lease.holder, "until": position}
                 for lease, position in leases.items()
             ],
         )

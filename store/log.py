@@ -17,9 +17,10 @@ from ganger.store.catalog import keys_with
 from ganger.store.chain import EMPTY_HEAD, Head, StoredEvent
 from ganger.store.databases.backend import StreamRow
 from ganger.store.engine import Store
-from ganger.store.errors import ConnectionLost, StoreError
+from ganger.store.errors import ConnectionLost, StoreError, StoreRemoved, StoreWentBack
 from ganger.store.fork_origins import read_origin
 from ganger.store.retention.stored_lines import unpacked
+from ganger.store.seen_head import SeenHead
 from ganger.store.tables import beginnings, events, idempotency, objects, streams, subjects
 
 PAGE: Final = 1000
@@ -97,7 +98,8 @@ _OF_OBJECTS = select(subjects.c.position, subjects.c.object_id).where(
     subjects.c.position <= bindparam("until"),
 )
 _BOUNDS = (
-    select(streams.c.position, beginnings.c.position, beginnings.c.chain_hash, beginnings.c.at_us)
+    select(streams.c.position, streams.c.hash, streams.c.at_us)
+    .add_columns(beginnings.c.position, beginnings.c.chain_hash, beginnings.c.at_us)
     .outerjoin_from(streams, beginnings, beginnings.c.stream_id == streams.c.id)
     .where(streams.c.name == bindparam("stream"))
 )
@@ -116,16 +118,23 @@ def stream_names(store: Store) -> list[str]:
 
 
 class EventLog:
-    """The log of `stream` in `store`, which may not exist yet. Safe to share between threads."""
+    """The log of `stream` in `store`, which may not exist yet. Safe to share between threads.
+
+    If it `is_followed`, then `head`, `read` and appends raise StoreWentBack from the moment at which the
+    store lacks an event that was seen through this object.
+    """
 
     may_have_recorder = True
+    _is_followed = False
 
-    def __init__(self, store: Store, stream: str) -> None:
+    def __init__(self, store: Store, stream: str, *, is_followed: bool = False) -> None:
         self.store = store
+        self._is_followed = is_followed
         self._begin(stream)
 
     def _begin(self, stream: str) -> None:
         self.stream = stream
+        self.seen = SeenHead(stream)
         self._id: int | None = None
         self._appending = threading.Lock()
         self._writing: _Writing | None = None
@@ -137,9 +146,11 @@ class EventLog:
     @contextmanager
     def frozen(self) -> Iterator[Self]:
         """This log as it is now, for a long read by one thread. See `Store.frozen`."""
+        seen = SeenHead(self.stream)  # of its own: the view does not get what other threads see later
+        seen.head, seen.loss = self.seen.head, self.seen.loss
         with self.store.frozen() as store:
             view = copy(self)
-            view.store = store
+            view.store, view.seen = store, seen
             yield view
 
     def is_fork(self) -> bool:
@@ -218,12 +229,14 @@ class EventLog:
         One page of events is in memory at a time. Raises CorruptLog where a position is missing, Expired if
         the log begins later.
         """
-        with self._reading() as connection:
+        seen = self.seen.head
+        with self._noting_removal(), self._reading() as connection:
             base, head = self._bounds(connection)
+            self._check(connection, seen, head)
             after = after or base.position
             if after < base.position:
                 raise before_beginning(after, base.position)
-            stop = head if until is None else min(until, head)
+            stop = head.position if until is None else min(until, head.position)
             page = self._page(connection, after, stop)
         # Events below the head never change, so separate transactions read the same state of the log.
         while after < stop:
@@ -331,16 +344,18 @@ class EventLog:
 
     def head(self) -> Head:
         """The newest event; position 0 if there is none."""
-        with self.store.reading() as connection:
-            return self._head_in(connection)
+        seen = self.seen.head
+        with self._noting_removal(), self.store.reading() as connection:
+            head = self._head_in(connection)
+            self._check(connection, seen, head)
+            return head
 
     def position_at(self, at: int) -> int:
         """The last position whose time is not after `at` (microseconds). If all events are later, the
         position before the first one: 0 in a whole log."""
         with self.store.reading() as connection:
             stream_id = self._stream_id(connection)
-            base, high = self._bounds(connection)
-            low = base.position
+            low, high = (each.position for each in self._bounds(connection))
             while low < high:
                 middle = (low + high + 1) // 2
                 time = connection.execute(
@@ -359,6 +374,8 @@ class EventLog:
     ) -> list[AppendOutcome] | None:
         """Append, assuming that the head has not moved; None, and nothing appended, if it may have moved."""
         if self._head is None or expected not in (None, self._head.position):
+            return None
+        if self.seen.loss is not None or self.seen.head.position > self._head.position:
             return None
         if sum(len(b.drafts) for b in batches) > self.store.backend.unlocked_limit:
             return None
@@ -384,6 +401,7 @@ class EventLog:
         """Append while the stream is locked, unless the events that may have been `lost` are there."""
         with self.store.writing() as connection:
             head = self.store.backend.lock_stream(connection, self.stream)
+            self._check(connection, self.seen.head, Head(head.position, head.hash, head.at_us))
             if lost is not None:
                 last, outcomes = lost
                 if [each.hash for each in self._at_positions(connection, [last.position])] == [last.hash]:
@@ -419,11 +437,22 @@ class EventLog:
         try:
             return self._append_locked(batches, expected, check, alongside, lost=self._writing)
         except StoreError as error:
-            if self._writing is None:
+            if self._writing is None or isinstance(error, StoreWentBack):
                 raise
             raise ConnectionLost(
                 f"{error}; check whether the change was made before you try again"
             ) from error
+
+    def _check(self, connection: Connection, seen: Head, found: Head) -> None:
+        if self._is_followed:
+            self.seen.check(connection, seen, found)
+
+    @contextmanager
+    def _noting_removal(self) -> Iterator[None]:
+        try:
+            yield
+        except StoreRemoved as error:
+            raise self.seen.lose(str(error)) from error
 
     @contextmanager
     def _read_with(self, connection: Connection) -> Iterator[None]:
@@ -465,6 +494,7 @@ class EventLog:
         """Keep the new ids and the head after a commit, so that the next append need not read them."""
         self._head = pending.head
         self._known.update(pending.new_ids)
+        self.seen.advance(Head(pending.head.position, pending.head.hash, pending.head.at_us))
 
     def _stream_id(self, connection: Connection) -> int:
         """The stream's id; 0, which is never used, if there is no such stream yet."""
@@ -472,12 +502,12 @@ class EventLog:
             self._id = connection.execute(select(streams.c.id).where(streams.c.name == self.stream)).scalar()
         return self._id or 0
 
-    def _bounds(self, connection: Connection) -> tuple[Head, int]:
-        """The event before the first one, and the position of the newest."""
+    def _bounds(self, connection: Connection) -> tuple[Head, Head]:
+        """The event before the first one, and the newest."""
         row = connection.execute(_BOUNDS, {"stream": self.stream}).one_or_none()
         if row is None:
-            return EMPTY_HEAD, 0
-        return EMPTY_HEAD if row[1] is None else Head._make(row[1:]), row[0]
+            return EMPTY_HEAD, EMPTY_HEAD
+        return EMPTY_HEAD if row[3] is None else Head._make(row[3:]), Head._make(row[:3])
 
     def _head_in(self, connection: Connection) -> Head:
         row = connection.execute(_HEAD, {"stream": self.stream}).one_or_none()

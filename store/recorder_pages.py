@@ -13,7 +13,7 @@ from sqlalchemy import Connection, bindparam, delete, insert, select
 
 from ganger.domain.errors import Forbidden
 from ganger.store.engine import Store
-from ganger.store.errors import StaleEpoch
+from ganger.store.errors import StaleEpoch, StoreWentBack
 from ganger.store.tables import recorder_pages as pages
 from ganger.store.tables import streams
 
@@ -39,7 +39,8 @@ def recorded_until(store: Store, stream: str) -> int | None:
 class RecorderPages:
     """The pages of `stream`, for one recorder. Raises Forbidden once another one has taken over.
 
-    With a `lease_epoch`, raises StaleEpoch once the lease has another.
+    With a `lease_epoch`, raises StaleEpoch once the lease has another. Raises StoreWentBack if a committed
+    page is gone: the next page would build on it.
     """
 
     def __init__(self, store: Store, stream: str, lease_epoch: int | None = None) -> None:
@@ -48,6 +49,7 @@ class RecorderPages:
         self._stream = stream
         self._stream_id = 0
         self._epoch = 0
+        self._added = self._committed = 0
         self._compress = zstandard.ZstdCompressor(level=1, write_checksum=True).compress
 
     def begin(self, connection: Connection, *, at: int) -> None:
@@ -67,6 +69,7 @@ class RecorderPages:
                 )
             self._epoch = newest.number + 1
             self._insert(connection, self._epoch, newest.at_us, b"")
+        self._committed = self._epoch
         return int(newest.at_us)
 
     def read(self) -> Iterator[bytes]:
@@ -81,10 +84,14 @@ class RecorderPages:
         """Add a page while `connection` has locked the stream. A `complete` one replaces all others."""
         if self._lease_epoch is not None:
             self._lock(connection)
-        number = self._next_number(connection)
+        number = self._added = self._next_number(connection)
         if complete:
             connection.execute(delete(pages).where(_OF_STREAM), {"stream": self._stream_id})
         self._insert(connection, number, at, self._compress(body))
+
+    def note_commit(self) -> None:
+        """The transaction of the last `add` was committed."""
+        self._committed = self._added
 
     def _lock(self, connection: Connection) -> None:
         row = self._store.backend.lock_stream(connection, self._stream)
@@ -93,7 +100,9 @@ class RecorderPages:
         self._stream_id = row.id
 
     def _next_number(self, connection: Connection) -> int:
-        newest = connection.execute(_NEWEST, {"stream": self._stream_id}).one()
+        newest = connection.execute(_NEWEST, {"stream": self._stream_id}).one_or_none()
+        if newest is None or newest.number < self._committed:
+            raise StoreWentBack("it lacks the resourceVersions that were written last")
         if newest.epoch != self._epoch:
             raise Forbidden(
                 f"another recorder has taken over cluster {self._stream!r}: run only one for each"

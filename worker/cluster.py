@@ -20,8 +20,9 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.store.append import EventBatch as AppendedBatch
+from ganger.store.chain import Head
 from ganger.store.engine import Store
-from ganger.store.errors import StoreError
+from ganger.store.errors import StoreError, StoreWentBack
 from ganger.store.log import Alongside, EventLog, before_beginning
 from ganger.store.log import AppendOutcome as AppendOutcome
 from ganger.store.samples import Samples
@@ -103,6 +104,10 @@ class Cluster:
         self.notes: list[str] = []
         self.jumps = 0
         """How often the State went past events that are not in the log. Listeners did not get those."""
+        self.is_recording = False
+        """Whether this process records into the log. Then `refresh` leaves `start_over` to the recorder."""
+        self.lost_head: Head | None = None
+        """The head before the store went back, until the log has a gap for it."""
         self.past_totals = PastTotals(samples)
         self._snapshots = snapshots
         self._is_snapshot_due = False
@@ -127,7 +132,7 @@ class Cluster:
 
         With `verify`, the whole chain is checked first. Raises CorruptLog with the position.
         """
-        log = EventLog(store, name)
+        log = EventLog(store, name, is_followed=True)
         if verify:
             verify_chain(log)
         return cls(
@@ -180,15 +185,36 @@ class Cluster:
     # Reading
 
     def refresh(self) -> list[Event]:
-        """Fold new events of the log, and return them."""
+        """Fold new events of the log, and return them. If the store went back, `start_over`."""
         with self.lock:
             try:
                 events = list(self._read(self.state.position))
             except Expired:  # the log was pruned, or a window was written into the empty stream
                 self._drop_state(self.position)
                 return self.refresh()
+            except StoreWentBack:
+                if self.is_recording:
+                    raise
+                self.start_over()
+                return []
             self._move_on(events)
             return events
+
+    def start_over(self) -> None:
+        """If the store went back, drop the State and fold the log that it has now. Raises StoreError.
+
+        `log` becomes a new object. The old one keeps failing, so that no reader mixes two histories.
+        """
+        with self.lock:
+            lost, store = self.log.seen, self.log.store
+            if lost.loss is None:
+                return
+            self._drop_state(self.position)
+            store.create_if_removed()
+            new = Cluster.open(store, self.log.stream, clock=self.clock)
+            self.log, self._snapshots, self.past_totals = new.log, new._snapshots, new.past_totals
+            self._state, self.lost_head = new.state, lost.head
+            self.jumps += 1
 
     def read_beginning(self) -> None:
         """`refresh` if the log was empty so far: its first event says whether the cluster is observed."""
@@ -624,6 +650,7 @@ class Cluster:
             return
         try:
             stored = self.log.get(state.position)
+            self.log.head()  # raises if `stored` is of another history than `state`
             if stored is not None:
                 self._snapshots.save(state.position, stored.hash, encode_state(state))
         except StoreError as error:

@@ -187,7 +187,8 @@ class Worker(Decider):
 
     def _refresh(self) -> None:
         self.cluster.refresh()
-        if self._jumps != self.cluster.jumps:  # events were pruned before the kubelet saw them
+        if self._jumps != self.cluster.jumps:  # events were pruned unseen, or the store went back
+            self._pod_gc = self._pod_gc and podgc.PodGC(self.cluster.log)
             self._jumps, self._kubelet = self.cluster.jumps, kubelet.Kubelet(self.cluster.state)
             self._controllers = manager.ControllerManager(self.cluster.state)
 

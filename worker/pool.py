@@ -225,7 +225,7 @@ class Pool:
 
     def _plan_again(self, name: str, job: _Job, found: LeaseStanding) -> None:
         """Plan a cluster of this process again, since the machine's date may have been changed."""
-        if found.position > job.position:
+        if found.position != job.position:  # it is lower if the store went back
             self._work_queue.plan(name)
         elif (wait_s := job.wait_s()) is not None:
             self._work_queue.plan(name, wait_s)

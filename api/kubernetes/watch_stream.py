@@ -19,6 +19,7 @@ from ganger.api.kubernetes.resource import Resource
 from ganger.api.log_stream import PASSING, RETRY_S, Tail
 from ganger.domain.errors import Expired, GangerError
 from ganger.queries.past.changes import Changes, ObjectVersions
+from ganger.store.errors import StoreWentBack
 from ganger.worker.cluster import Cluster
 from ganger.worker.error_status import status_body
 
@@ -45,6 +46,7 @@ class Broadcast:
 
     def __init__(self, cluster: Cluster, tail: Tail) -> None:
         self._cluster = cluster
+        self._seen = cluster.log.seen
         self._tail = tail
         self._watching = 0
         self._behind = 0
@@ -64,11 +66,16 @@ class Broadcast:
             try:
                 async with aclosing(self._follow(position, every_s, until)) as progresses:
                     async for progress in progresses:
+                        self._seen.raise_if_lost()
                         position = progress.position
                         yield progress
-                return
+                break
             except PASSING:
                 await asyncio.sleep(RETRY_S)
+            except StoreWentBack as error:
+                raise Expired(str(error)) from error
+        if self._seen.loss is not None:  # the client must list again: its position may exist once more
+            raise Expired(self._seen.loss)
 
     async def _follow(self, position: int, every_s: float, until: float) -> AsyncGenerator["Progress"]:
         self._watching += 1

@@ -29,6 +29,7 @@ class Adviser:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
+        self._log = cluster.log
         self._scheduler: SecondScheduler | None = None
         self._unseen: deque[Event] = deque()
         self._listed: deque[str] = deque()
@@ -67,6 +68,8 @@ class Adviser:
         self._findings.clear()
 
     def _note(self, _: State, events: Sequence[Event]) -> None:
+        if self._log is not self._cluster.log:  # the store went back, and another Adviser has taken over
+            self.pause()
         if self._scheduler is not None:
             self._unseen.extend(events)
 

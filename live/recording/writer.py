@@ -12,11 +12,14 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from ganger.domain.errors import Forbidden, Unfoldable
-from ganger.domain.log.events import ClusterObserved, Event, Payload
+from ganger.domain.kube.kinds import NODE, POD
+from ganger.domain.log.events import ClusterObserved, Event, NotWatched, Payload
 from ganger.domain.log.events import Keep as Keep
 from ganger.domain.state.state import State
 from ganger.live.journal import Journal, Journaled
 from ganger.live.observer import ObjectName, Observation, Observer, deletion_of
+from ganger.live.recording.arrivals import Scope
+from ganger.live.recording.logged_gaps import gaps_by_kind
 from ganger.store.recorder_pages import RecorderPages
 from ganger.worker.cluster import Cluster
 
@@ -44,7 +47,7 @@ class RecordWriter:
     `epoch` of its lease, and a `reconciler`.
 
     Raises Forbidden if the log is not this cluster's, and once another recorder has taken it over. After a
-    StoreError, the same call can be made again.
+    StoreError other than StoreWentBack, the same call can be made again.
     """
 
     def __init__(
@@ -58,6 +61,7 @@ class RecordWriter:
         epoch: int | None = None,
         reconciler: Reconciler = lambda _: iter,
     ) -> None:
+        cluster.is_recording = True
         self._cluster = cluster
         self._keep = keep
         self._pages = RecorderPages(cluster.log.store, cluster.log.stream, epoch)
@@ -77,6 +81,9 @@ class RecordWriter:
         written_at = self._pages.take_over()
         self.written_at = None if is_new else written_at
         """When an earlier recorder last wrote, if only versions; None for a new log."""
+        if cluster.lost_head is not None:
+            self._record_loss(cluster.lost_head.at)
+            cluster.lost_head = None
 
     def versions(self) -> dict[str, str]:
         """The resourceVersions that were written last, by the names that the caller gave them."""
@@ -152,6 +159,20 @@ class RecordWriter:
         cluster.refresh()
         return False
 
+    def _record_loss(self, seen_at: int) -> None:
+        """Commit a gap for a store that went back, and that each kind needs a list, also after a restart."""
+        names = list(self.versions())
+        for name in names:
+            self._recall().revisions[name] = 0
+        if self.written_at is None:  # the whole log is gone
+            kinds, since, until = {NODE.plural, POD.plural}, seen_at, self._cluster.clock.now()
+        else:  # the recorder ends this gap, like those that are open already
+            unended = {gap.kinds[0] for _, gap in gaps_by_kind(self._cluster.log) if gap.until is None}
+            kinds = {Scope.named(name).resource for name in names} - unended
+            since, until = self.written_at, None
+        gap = NotWatched(cause="store", kinds=tuple(sorted(kinds)), lost=True, since=since, until=until)
+        self.write((), {}, [gap] if kinds else [])
+
     def _recall(self) -> _Memory:
         if self._memory is None:
             journal = Journal(self._pages.read())
@@ -181,6 +202,7 @@ class RecordWriter:
         events = self._cluster.append_observed(
             payloads, partial(self._pages.add, body=body, complete=complete, at=now), listing=listing
         )
+        self._pages.note_commit()
         self._memory = memory
         return events
 

@@ -9,7 +9,7 @@ import ssl
 import time
 from collections import OrderedDict, deque
 from collections.abc import Callable, Mapping
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from http import HTTPStatus
 from threading import Condition, Thread
 from typing import Any, Final, Literal, NamedTuple, Protocol
@@ -131,6 +131,7 @@ class RequestPool:
         self._held_until_s: dict[str, float] = {}
         """By lane."""
         self._is_closed = False
+        self._unanswered: set[Future[ServerAnswer]] = set()
         self._threads: list[Thread] = []
 
     def send(self, request: WriteRequest) -> Future[ServerAnswer]:
@@ -140,6 +141,8 @@ class RequestPool:
             if self._is_closed:
                 future.set_result(no_answer("the scheduler has stopped"))
                 return future
+            self._unanswered.add(future)
+            future.add_done_callback(self._unanswered.discard)
             lanes = self._urgent if request.urgent else self._others
             lanes.setdefault(request.lane, deque()).append((request, future))
             if len(self._threads) < len(self._transports):
@@ -148,6 +151,16 @@ class RequestPool:
                 self._threads[-1].start()
             self._changed.notify()
         return future
+
+    def settle(self, timeout_s: float) -> bool:
+        """Send none of the requests that wait, and wait for those in flight; whether all have ended."""
+        with self._changed:
+            for lanes in (self._urgent, self._others):
+                while lanes:
+                    _, future = _take_turn(lanes, next(iter(lanes)))
+                    if future.set_running_or_notify_cancel():
+                        future.set_result(no_answer("the request was not sent"))
+        return not wait(self._unanswered.copy(), timeout_s).not_done
 
     def close(self) -> None:
         """Send nothing more. What waits or is under way gets no answer."""

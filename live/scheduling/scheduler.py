@@ -2,10 +2,11 @@
 
 import logging
 import time
-from collections.abc import Callable
-from contextlib import ExitStack, closing
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager
 from threading import Event as Flag
 
+from ganger.domain.errors import GangerError
 from ganger.domain.log.events import Keep, SchedulerConfigured
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.identity import uid_of_cluster
@@ -14,6 +15,7 @@ from ganger.live.recording.handover import LOOK_S, SchedulerRole
 from ganger.live.recording.obstacles import STARTING, obstacle_of
 from ganger.live.recording.progress import RecorderProgress
 from ganger.live.recording.recorder import OUTAGES, Recorder
+from ganger.live.recording.starting_over import has_gone_back
 from ganger.live.recording.writer import check_same_record
 from ganger.live.scheduling.configuring import Configuring
 from ganger.live.scheduling.figures import SchedulerFigures
@@ -25,7 +27,7 @@ from ganger.live.scheduling.telling import Because, Teller
 from ganger.live.scheduling.term import Term
 from ganger.live.scheduling.trials import ANY_BINDING, MAY_BIND, MAY_READ, Trial
 from ganger.live.scheduling.watchdog import Watchdog
-from ganger.store.errors import ClockWrong, StaleEpoch
+from ganger.store.errors import ClockWrong, StaleEpoch, StoreWentBack
 from ganger.worker.cluster import Cluster
 from ganger.worker.peers import own_name
 
@@ -58,7 +60,9 @@ class Replica:
         self.progress = RecorderProgress()
         self.figures = SchedulerFigures(cluster)
         self._teller = Teller(self.figures, because)
-        self._configuring = Configuring(cluster, config and config.for_scheduler(role.name))
+        self._config = config and config.for_scheduler(role.name)
+        self._configuring = Configuring(cluster, self._config)
+        cluster.is_recording = True
         self._cluster = cluster
         self._client = client
         self._role = role
@@ -79,6 +83,8 @@ class Replica:
                     self._serve_term(lead)
                 except StaleEpoch as error:
                     log.warning("%s", error)
+                except StoreWentBack:
+                    continue  # it was logged when it was found
                 except ClockWrong as error:
                     self.progress.obstacle = obstacle_of(error)
 
@@ -93,17 +99,41 @@ class Replica:
         self._watchdog.lead = None
         while not self._stopped.is_set():
             try:
-                self._cluster.refresh()
+                self._follow_log()
                 self._clock_check.require()
                 if (lead := self._candidate.lead()) is not None:
                     return lead
                 self.progress.obstacle = None
             except OUTAGES as error:
                 self.progress.obstacle = obstacle_of(error)
+            except StoreWentBack as error:
+                has_gone_back(self._cluster, error)
             with self.progress.changing() as figures:
                 figures.stand_by()
             self._stopped.wait(LOOK_S)
         return None
+
+    def _follow_log(self) -> None:
+        """Fold what is new. If the store went back, begin as a new process would, with the configuration."""
+        cluster = self._cluster
+        if cluster.log.seen.loss is not None:
+            cluster.start_over()
+            self._configuring = Configuring(cluster, self._config)
+        if cluster.refresh():
+            cluster.lost_head = None  # another replica leads, and its watches continue this log
+
+    @contextmanager
+    def _settling(self, requests: RequestPool) -> Iterator[None]:
+        """If the store went back, wait for the requests in flight: the next list must have their results."""
+        try:
+            yield
+        except GangerError as error:
+            if not has_gone_back(self._cluster, error):
+                raise
+            self.progress.obstacle = STARTING
+            while not requests.settle(LOOK_S) and not self._stopped.is_set():
+                pass
+            raise StoreWentBack(self._cluster.log.seen.loss) from error
 
     def _serve_term(self, lead: Lead) -> None:
         self.progress.obstacle, self._watchdog.lead = STARTING, lead
@@ -115,6 +145,7 @@ class Replica:
             )
             name = NameLease(self._role.name, lead, requests, self._steady)
             stack.callback(name.release)
+            stack.enter_context(self._settling(requests))
             term = Term(
                 self._cluster, self._role, lead, requests, name, self._teller, configuring=self._configuring
             )

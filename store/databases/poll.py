@@ -6,9 +6,11 @@
 import socket
 import sqlite3
 import time
+from collections.abc import Callable
 from typing import Final
 
 from ganger.store.change_feed import HEADS, Positions, readable
+from ganger.store.errors import StoreRemoved
 
 SHORTEST_S: Final = 0.01
 LONGEST_S: Final = 0.1
@@ -16,9 +18,10 @@ LONGEST_S: Final = 0.1
 
 
 class FilePoll:
-    """Polls on `connection`, which no other code may use from here on."""
+    """Polls on `connection`, which no other code may use from here on. `file` identifies its file."""
 
-    def __init__(self, connection: sqlite3.Connection) -> None:
+    def __init__(self, connection: sqlite3.Connection, file: Callable[[], object] = lambda: None) -> None:
+        self._file, self._opened = file, file()
         self._connection = connection
         self._version: int | None = None
         self._pause_s = SHORTEST_S
@@ -28,6 +31,8 @@ class FilePoll:
         readable([woken], self._due - time.monotonic())
         if time.monotonic() < self._due:
             return []
+        if self._file() != self._opened:
+            raise StoreRemoved("the file of the store was removed or replaced")
         (version,) = self._connection.execute("PRAGMA data_version").fetchone()
         changed = version != self._version
         self._version = version

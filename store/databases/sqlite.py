@@ -13,6 +13,7 @@ from sqlalchemy import URL, Connection, Engine, create_engine, event
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.store import errors
 from ganger.store.databases.backend import DiskUse, Rows, StreamRow
+from ganger.store.databases.file_identity import FileIdentity
 from ganger.store.databases.poll import FilePoll
 from ganger.store.location import sqlite_path
 from ganger.store.retention.stored_lines import packed
@@ -83,6 +84,7 @@ class SQLite:
             pool_size=8,
             max_overflow=56,
         )
+        self.file = None if path is None else FileIdentity(self.engine, path)
         self.reader = self.engine
         self.writer: Engine = self.engine.execution_options(**{_BEGIN: "BEGIN IMMEDIATE"})
         synchronous = "FULL" if durable else "OFF"
@@ -107,7 +109,7 @@ class SQLite:
         connection = pooled.driver_connection
         assert isinstance(connection, sqlite3.Connection)
         pooled.detach()
-        return FilePoll(connection)
+        return FilePoll(connection, lambda: self.file and self.file.current())
 
     def lock_stream(self, connection: Connection, name: str) -> StreamRow:
         # BEGIN IMMEDIATE has locked the file already.

@@ -11,7 +11,7 @@ from ganger.cli.settings import Settings, pass_settings
 if TYPE_CHECKING:
     from ganger.domain.log.events import Keep
     from ganger.live.api_server.client import ApiClient
-    from ganger.live.recording.recorder import Recorder
+    from ganger.live.recording.starting_over import LastingRecorder
     from ganger.worker.cluster import Cluster
 
 
@@ -28,9 +28,9 @@ def command(settings: Settings, /, namespaces: tuple[str, ...], **given: Any) ->
     it is started again. Meanwhile why, history, queue and whatif answer from the store.
     """
 
-    def begin(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "Recorder":
-        from ganger.live.recording.recorder import Recorder
+    def begin(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "LastingRecorder":
+        from ganger.live.recording.starting_over import LastingRecorder
 
-        return Recorder(cluster, client, namespaces=namespaces, keep=keep)
+        return LastingRecorder(cluster, client, namespaces=namespaces, keep=keep)
 
     follow_cluster(settings, lambda _: "recording", begin, **given)

@@ -31,6 +31,8 @@ def gap_sentence(gap: NotWatched) -> str:
     if len(kinds) > _MOST_KINDS:
         named = f"{kinds[0]}, {kinds[1]} and {len(kinds) - 2} more kinds"
     since, cause = rfc3339(gap.since), CAUSES[gap.cause]
+    if gap.cause == "store" and gap.lost:  # an outage only delays changes
+        cause = "the store went back, as after a failover or a restore"
     if gap.until is None:
         return f"{named} have not been watched since {since}: {cause}"
     changes = "only the result of their changes is known" if gap.lost else "their changes were recorded late"

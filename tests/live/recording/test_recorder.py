@@ -31,6 +31,7 @@ from ganger.live.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.live.recording.arrivals import Scope
 from ganger.live.recording.recorder import OtherNamespaces, Recorder
 from ganger.live.recording.resources import RESOURCES
+from ganger.live.recording.starting_over import LastingRecorder
 from ganger.live.recording.writer import RecordWriter
 from ganger.queries.past.gaps import gaps_between
 from ganger.queries.past.history import history
@@ -46,6 +47,7 @@ from support.api_servers.scripted_api_server import write_kubeconfig
 from support.objects.build import group, node, pod
 from support.objects.claim_users import disk_user, gpu_user
 from support.running.advising import refused
+from support.stores.going_back import backed_up
 from support.stores.growing import wait_for
 
 
@@ -70,6 +72,18 @@ class Recording:
                 self.until(
                     lambda: all(recorder.progress.figures().kinds[each.resource].watched for each in allowed)
                 )
+                yield recorder
+            finally:
+                recorder.stop()
+                self._task.result()
+
+    @contextmanager
+    def lasting(self) -> Iterator[LastingRecorder]:
+        """The recorder of `ganger record`."""
+        with closing(ApiClient(self._access)) as client, ThreadPoolExecutor(1) as threads:
+            recorder = LastingRecorder(self.cluster, client)
+            self._task = threads.submit(recorder.run)
+            try:
                 yield recorder
             finally:
                 recorder.stop()
@@ -380,3 +394,22 @@ def test_with_an_earlier_role_there_is_one_line_and_no_gap(
 
     assert object_of(recording.cluster.state, RESOURCE_QUOTA, "default/cap")
     assert recording.gaps("forbidden") == []
+
+
+def test_after_the_store_went_back_there_is_a_gap_and_a_list(recording: Recording, sqlite_path: Path) -> None:
+    cluster, server = recording.cluster, recording.server
+    with recording.lasting() as recorder:
+        recording.until(recorder.has_listed)
+        recording.until(lambda: all(gap.until for gap in recording.gaps("listing")))
+        with backed_up(str(sqlite_path)) as restore:
+            server.put(POD, pod("b"))
+            recording.until_pods("a", "b")
+            with cluster.lock:
+                restore()
+        server.put(POD, pod("c"))
+        wait_for(lambda: cluster.jumps)
+        recording.until_pods("a", "b", "c")
+        recording.until(lambda: any(gap.until for gap in recording.gaps("store")))
+        assert recorder.progress.figures().kinds["pods"].lists == 2
+    assert all(gap.lost for gap in recording.gaps("store"))
+    assert recording.types().count("PodAdded") == 3

@@ -81,3 +81,13 @@ def test_what_waits_is_not_sent_once_the_lead_is_lost(way):
     waiting, way.leads = way.send("/late"), False
     way.release.set()
     assert (waiting.result(PATIENCE_S).code, way.got) == (0, ["/held"])
+
+
+def test_settling_waits_for_a_request_in_flight_and_sends_no_other(way):
+    held = way.send("/held")
+    assert way.holds.wait(PATIENCE_S)
+    queued = way.send("/queued")
+    assert not way.pool.settle(0)
+    way.release.set()
+    assert way.pool.settle(PATIENCE_S)
+    assert (held.result(0).code, queued.result(0).code, way.got) == (409, 0, ["/held"])

@@ -1,0 +1,87 @@
+"""What a recorder does when its store has gone back: it ends, and a new one lists the cluster again.
+
+Its watches are ahead of the log. If it went on, the log would never get the changes in between.
+"""
+
+import logging
+from collections.abc import Sequence
+from contextlib import ExitStack, closing, suppress
+from functools import partial
+from threading import Event as Flag
+
+from ganger.domain.errors import GangerError
+from ganger.domain.log.events import Keep
+from ganger.live.api_server.client import ApiClient
+from ganger.live.recording.progress import RecorderProgress
+from ganger.live.recording.recorder import OUTAGES, RETRY_S, Recorder
+from ganger.store.errors import StaleEpoch, StoreError, StoreWentBack
+from ganger.worker.cluster import Cluster
+
+log = logging.getLogger("ganger.recorder")
+
+
+def has_gone_back(cluster: Cluster, error: GangerError) -> bool:
+    """Whether a store that went back is the cause of `error`, which may be about a lease or a lost event."""
+    with suppress(StoreError):  # the log remembers a loss
+        cluster.log.head()
+    if isinstance(error, StoreWentBack):
+        cluster.log.seen.lose(str(error))
+    elif isinstance(error, StaleEpoch) and error.current <= error.epoch:
+        cluster.log.seen.lose(f"it no longer has the lease with epoch {error.epoch}")
+    return cluster.log.seen.loss is not None
+
+
+class LastingRecorder:
+    """A Recorder, and a new one each time that the store goes back. Raises as a Recorder."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        client: ApiClient,
+        *,
+        namespaces: Sequence[str] = (),
+        keep: Keep = "scheduling",
+    ) -> None:
+        self.progress = RecorderProgress()
+        self._cluster = cluster
+        self._client = client
+        self._new = partial(Recorder, cluster, namespaces=namespaces, keep=keep, progress=self.progress)
+        self._stopped = Flag()
+        self._recorder = self._new(client)
+
+    def run(self) -> None:
+        """Record until `stop`."""
+        with ExitStack() as clients:
+            while True:
+                try:
+                    return self._recorder.run()
+                except GangerError as error:
+                    if not has_gone_back(self._cluster, error):
+                        raise
+                clients.close()  # a recorder aborts its client in the end
+                if not self._start_over(clients.enter_context(closing(self._client.another()))):
+                    return None
+
+    def stop(self) -> None:
+        """Have `run` write what has arrived, and return. For any thread."""
+        self._stopped.set()
+        self._recorder.stop()
+
+    def has_listed(self) -> bool:
+        """As `Recorder.has_listed`."""
+        return self._recorder.has_listed()
+
+    def _start_over(self, client: ApiClient) -> bool:
+        """Make the next recorder as soon as the store allows it; False after `stop`."""
+        has_warned = False
+        while not self._stopped.is_set():
+            try:
+                self._cluster.start_over()
+                self._recorder = self._new(client)
+                break
+            except (*OUTAGES, StoreWentBack) as error:
+                if not has_warned:
+                    log.warning("%s; the recorder waits for the store", error)
+                has_warned = True
+                self._stopped.wait(RETRY_S)
+        return not self._stopped.is_set()
