@@ -16,7 +16,8 @@ class SchedulerFigures:
     leads: Callable[[], bool] = lambda: False
     obstacle: Callable[[], Obstacle | None] = lambda: None
     """Why the replica binds nothing, or as a standby could not."""
-    has_last_binding_failed: bool = False
+    doubts_bindings: bool = False
+    """Whether a binding has failed, and since then neither another binding nor a trial has passed."""
     short_gangs: int = 0
     status_failures: int = 0
     dropped_events: int = 0

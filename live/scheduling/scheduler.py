@@ -25,7 +25,7 @@ from ganger.live.scheduling.requests import RequestPool
 from ganger.live.scheduling.rights import check_rights
 from ganger.live.scheduling.telling import Because, Teller
 from ganger.live.scheduling.term import Term
-from ganger.live.scheduling.trials import ANY_BINDING, MAY_BIND, MAY_READ, Trial
+from ganger.live.scheduling.trials import MAY_BIND, MAY_READ, Trial, binding_trial
 from ganger.live.scheduling.watchdog import Watchdog
 from ganger.store.errors import ClockWrong, StaleEpoch, StoreWentBack
 from ganger.worker.cluster import Cluster
@@ -168,7 +168,7 @@ class Replica:
     def _trials(self) -> list[Trial]:
         if self._watchdog.lead is None:
             return [MAY_BIND, *MAY_READ, lease_trial(self._role.name, self._name)]
-        return [MAY_BIND, ANY_BINDING] if self.figures.has_last_binding_failed else [MAY_BIND]
+        return [MAY_BIND, binding_trial(self.figures)] if self.figures.doubts_bindings else [MAY_BIND]
 
     def _wake(self) -> None:
         if (recorder := self._recorder) is not None:

@@ -113,4 +113,4 @@ class Term:
             news += events
         for event in events:
             if isinstance(event.payload, BindingCompleted | BindingFailed):
-                self._figures.has_last_binding_failed = isinstance(event.payload, BindingFailed)
+                self._figures.doubts_bindings = isinstance(event.payload, BindingFailed)

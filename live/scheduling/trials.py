@@ -6,6 +6,7 @@ from http import HTTPStatus
 from typing import Final, NamedTuple
 
 from ganger.live.recording.obstacles import Obstacle, Reason
+from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.live.scheduling.requests import ServerAnswer, WriteRequest, pod_path
 from ganger.live.scheduling.rights import REVIEWS, NeededRight, review_of
 
@@ -29,11 +30,22 @@ def _missing(reason: Reason, right: NeededRight, answer: ServerAnswer) -> Obstac
     return None  # a server that fails reviews may still take bindings
 
 
-def _refused_binding(answer: ServerAnswer) -> Obstacle | None:
-    """Admission comes before the Pod is looked up, so 404 means that the binding has passed it."""
-    if answer.ok or answer.code in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):
-        return None
-    return Obstacle("binding", f"the API server refuses bindings: {answer.message}")
+def binding_trial(figures: SchedulerFigures) -> Trial:
+    """A dry run for a Pod that does not exist. Admission comes before the Pod is looked up.
+
+    A policy may refuse this Pod alone. So the trial is only for the time in which `figures` doubt bindings.
+    """
+
+    def obstacle(answer: ServerAnswer) -> Obstacle | None:
+        if answer.ok or answer.code in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):
+            figures.doubts_bindings = False
+            return None
+        return Obstacle("binding", f"the API server refuses bindings: {answer.message}")
+
+    named = {"name": "ganger-trial"}
+    binding = {"apiVersion": "v1", "kind": "Binding", "metadata": named, "target": {"kind": "Node", **named}}
+    path = pod_path("kube-system/ganger-trial") + "/binding?dryRun=All"
+    return Trial(WriteRequest("POST", path, binding), obstacle)
 
 
 MAY_BIND: Final = _right_trial("binding", NeededRight("create", "pods/binding"))
@@ -43,17 +55,3 @@ MAY_READ: Final = tuple(
     for verb in ("list", "watch")
 )
 """For a standby. A leader sees it in its watches."""
-ANY_BINDING: Final = Trial(
-    WriteRequest(
-        "POST",
-        pod_path("kube-system/ganger-trial") + "/binding?dryRun=All",
-        {
-            "apiVersion": "v1",
-            "kind": "Binding",
-            "metadata": {"name": "ganger-trial"},
-            "target": {"kind": "Node", "name": "ganger-trial"},
-        },
-    ),
-    _refused_binding,
-)
-"""A policy may refuse this Pod or node alone. So it is tried only after a real binding has failed."""
