@@ -55,12 +55,13 @@ class Harness:
         self._rounds = rounds
         self._names = count(1)
 
-    def rounds(self) -> Iterator[int]:
-        """The number of each round, from 0, until the last one; there is at least one."""
+    def rounds(self, least: int = 1) -> Iterator[int]:
+        """The number of each round, from 0, until the last one. A time limit allows at least `least`."""
         for number in count():
             self.figures.rounds += 1
             yield number
-            if time.monotonic() >= self._until if self._rounds is None else number + 1 >= self._rounds:
+            is_late = time.monotonic() >= self._until and number + 1 >= least
+            if is_late if self._rounds is None else number + 1 >= self._rounds:
                 return
 
     def file(self) -> str:

@@ -1,41 +1,45 @@
-"""`ganger schedule` has two replicas on a real API server. The leader is killed or paused while it binds.
+"""`ganger schedule` has two replicas on a real API server. They decide by the policy `gpu`.
 
-They decide by the policy `gpu`.
+While the leader binds, a clock jumps, the leader is killed, the store goes back, or the leader is paused.
 """
 
 import subprocess
 import time
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
-from itertools import count
+from datetime import timedelta
+from itertools import count, cycle
 from typing import Final
 
 import psutil
 
 from ganger.store import leases
-from ganger.testing.manifests import GPU, Manifest, node, pod, priority_class
-from ganger.worker.cluster import Cluster
+from ganger.testing.manifests import Manifest, node, pod, priority_class
 from real_cluster.at_rest import reading, unrest
 from real_cluster.cluster import (
     RealCluster,
     condition_of,
     gang_labels,
     gangs_of,
-    has_ended,
     node_of,
     real_cluster,
     stopped,
 )
 from real_cluster.gateway import Gateway, Write
+from soak.clocks import MOST_OFF
 from soak.harness import Harness
+from soak.jumping import jump, with_own_clock
 from soak.log_check import Event, read_events
+from soak.room import Room, watching
+from soak.standby import Standby
 
 MOST_S: Final = 40
 """Until another replica leads, and until all is at rest."""
 
 _NODES, _GPUS = 8, 4
 _MOST_WAITING: Final = 3
+_JUMPS: Final = (timedelta(hours=2), timedelta(days=40), -timedelta(hours=2), -timedelta(days=40))
+_STARTED: Final = "scheduling as "
 _REFUSED: Final = "-refused"
 """A Pod whose name ends so passes the dry run, but not the binding. Its gang ends up short."""
 _THEIRS: Final = "theirs"
@@ -48,23 +52,22 @@ def run(harness: Harness) -> None:
         harness.command(store, "db", "upgrade").check_returncode()
         cluster.create(priority_class("high", 10), *(node(f"n{each}", gpu=_GPUS) for each in range(_NODES)))
         _refuse_some_bindings(cluster)
-        cluster.create(pod(_THEIRS, nodeName="n0"))
-        with reading(store) as log, cluster.behind_a_gateway() as gateway, ExitStack() as stack:
-            attack = _Attack(
-                harness,
-                cluster,
-                gateway,
-                log,
-                lambda: stack.enter_context(cluster.ganger(store, "--policy", "gpu")),
-            )
-            for number in harness.rounds():
+        began_s = time.time()
+        with watching(cluster) as room, cluster.behind_a_gateway() as gateway, ExitStack() as stack:
+            cluster.create(pod(_THEIRS, nodeName="n0"))
+            attack = _Attack(harness, cluster, gateway, room, store, stack)
+            for number in harness.rounds(least=len(attack.faults)):
                 attack.round(number)
-                if harness.figures.broken:
+                if harness.figures.broken or room.overbooked:
                     break
+        for fault in room.overbooked:
+            harness.figures.check(False, fault)
         export = harness.command(store, "log", "export")
         export.check_returncode()
         events = read_events(export.stdout.splitlines(keepends=True))
-        for fault in (*placed_twice(events, attack.bound), *harmed(events, attack.written_when_bound)):
+        bound = {uid: name for uid, name in attack.bound.items() if uid not in attack.forgotten}
+        written = attack.written_when_bound - attack.forgotten
+        for fault in (*placed_twice(events, bound), *harmed(events, written), *misdated(events, began_s)):
             harness.figures.check(False, fault)
         harness.figures.acknowledged = len(attack.bound)
         replay = harness.command(store, "replay")
@@ -97,17 +100,42 @@ def harmed(events: Sequence[Event], written: Iterable[str]) -> Iterator[str]:
             yield f"the bound Pod {name} was written to, but is no victim"
 
 
+def misdated(events: Sequence[Event], began_s: float) -> Iterator[str]:
+    """Tells of events whose time is not between `began_s` and now."""
+    slack_s = MOST_OFF.total_seconds()
+    for event in events:
+        if not began_s - slack_s < event["at"] / 10**6 < time.time() + slack_s:
+            yield f"position {event['position']} is at {event['at'] / 10**6 - began_s:.0f} s after the start"
+
+
 class _Attack:
-    def __init__(self, harness: Harness, cluster: RealCluster, gateway: Gateway, log: Cluster, start) -> None:
+    def __init__(
+        self,
+        harness: Harness,
+        cluster: RealCluster,
+        gateway: Gateway,
+        room: Room,
+        store: str,
+        stack: ExitStack,
+    ) -> None:
+        self.faults = (self._jump, self._kill, self._fail_over, self._pause)
+        """In this order, a replica whose clock was wrong must lead, and the store can lose that takeover."""
         self.bound: dict[str, str] = {}
         self.written_when_bound: set[str] = set()
-        self._harness, self._cluster, self._log, self._start = harness, cluster, log, start
-        self._random, self._gateway = harness.random, gateway
+        self.forgotten: set[str] = set()
+        """The keys of these two whose decisions a failover may have lost."""
+        self._harness, self._cluster, self._room, self._store = harness, cluster, room, store
+        self._random, self._gateway, self._stack = harness.random, gateway, stack
+        self._log = stack.enter_context(reading(store))
+        self._standby = Standby(harness.postgres(), harness.folder / "standby")
+        self._replicated: set[str] = set()
+        self._jumps = cycle(self._random.sample(_JUMPS, len(_JUMPS)))
         self._running: set[str] = set()
         """The names of the Pods that were bound in an earlier time of rest. No name is used twice."""
         gateway.refuse = self._note
-        self._replicas: list[subprocess.Popen[bytes]] = [start(), start()]
+        self._replicas: list[subprocess.Popen[bytes]] = [self._start(), self._start()]
         self._gangs = count()
+        self._when = ""
 
     def round(self, number: int) -> None:
         self._harness.wait(lambda: self._leader() is not None, MOST_S, "until a replica leads")
@@ -116,20 +144,83 @@ class _Attack:
         self._disrupt()
         self._add_gangs(leader)
         self._await_a_decision()
-        if number % 2 == 0:
-            leader.kill()
-            leader.wait()
-        else:
-            with stopped(leader):
-                self._pause(leader, is_long=number % 10 == 3)
-        self._await_none(self._untold, f"in round {number} until all gangs are whole or told")
+        fault = self.faults[number % len(self.faults)]
+        self._when = f"in round {number} ({fault.__name__.strip('_')})"
+        fault(leader)
+        self._await_gangs()
         self._end_gangs()
-        self._await_none(self._unrest, f"in round {number} until the State equals the server's lists")
-        self._await_none(self._writes, f"in round {number} until the writes end")
+        self._await_none(self._in_vain, "until gangs use the room that was freed")
+        self._await_none(self._unrest, "until the State equals the server's lists")
+        self._await_none(self._writes, "until the writes end")
         self._running |= {name for name, each in self._pods().items() if node_of(each)}
-        ended = [each for each in self._replicas if each.poll() is not None and each is not leader]
+        ended = [each for each in self._replicas if each.poll() is not None]
         self._harness.figures.check(not ended, f"a replica has ended by itself: {self._cluster.notes()}")
-        self._replicas = [each if each.poll() is None else self._start() for each in self._replicas]
+        if len(self._replicas) < 2:
+            self._replicas.append(self._start())
+
+    def _start(self) -> subprocess.Popen[bytes]:
+        """Return once the replica has opened the store. It would end if the store failed before."""
+        options, through = ("--policy", "gpu", "--retain", "30d"), with_own_clock(self._harness.folder)
+        before = self._cluster.notes().count(_STARTED)
+        replica = self._stack.enter_context(self._cluster.ganger(self._store, *options, through=through))
+        self._harness.wait(lambda: self._cluster.notes().count(_STARTED) > before, MOST_S, "for a start")
+        return replica
+
+    def _jump(self, leader: subprocess.Popen[bytes]) -> None:
+        """A clock is wrong for some seconds, or until new gangs have started in spite of it."""
+        replica, error = self._random.choice([leader, *self._replicas]), next(self._jumps)
+        self._when += f", with the clock of the {'leader' if replica is leader else 'standby'} {error} off,"
+        jump(self._harness.folder, replica.pid, error)
+        self._add_gangs(leader)
+        if self._random.random() < 0.3:
+            time.sleep(self._random.uniform(1, 5))
+        else:
+            self._await_gangs()
+        jump(self._harness.folder, replica.pid, timedelta(0))
+
+    def _kill(self, leader: subprocess.Popen[bytes]) -> None:
+        leader.kill()
+        leader.wait()
+        self._replicas.remove(leader)
+        self._replicate()
+
+    def _fail_over(self, leader: subprocess.Popen[bytes]) -> None:
+        """The store loses the last decisions, or all since the last kill. New gangs ask for their room."""
+        if self._random.random() < 0.5:
+            with stopped(leader):
+                self._replicate()
+        self._add_gangs(leader)
+        self._await_a_decision()
+        time.sleep(self._random.choice([0, 1]))
+        self._standby.take_over()
+        self._log = self._stack.enter_context(reading(self._store))
+        self._add_gangs(leader)
+        self._await_gangs()
+        self.forgotten |= {*self.bound, *self.written_when_bound} - self._replicated
+
+    def _replicate(self) -> None:
+        self._replicated = {*self.bound, *self.written_when_bound}
+        self._standby.catch_up()
+
+    def _pause(self, leader: subprocess.Popen[bytes]) -> None:
+        with stopped(leader):
+            if self._random.random() < 0.4:
+                self._harness.wait(
+                    lambda: self._leader() not in (None, leader), MOST_S, "to replace a leader"
+                )
+            time.sleep(self._random.uniform(0, 1))
+
+    def _await_gangs(self) -> None:
+        self._await_none(
+            lambda: [*self._untold(), *self._in_vain()], "until all gangs are whole, or cannot be"
+        )
+
+    def _in_vain(self) -> Iterator[str]:
+        pods = self._pods()
+        if _versions(pods) != _versions(self._room.pods):
+            yield "the watch of Pods differs from their list"
+        refused = gangs_of({name: each for name, each in pods.items() if name.endswith(_REFUSED)})
+        yield from self._room.waiting_in_vain(but=refused)
 
     def _note(self, write: Write) -> None:
         if write.pod in self._running:
@@ -157,7 +248,9 @@ class _Attack:
             last[:] = found or last
             return not found
 
-        self._harness.wait(are_gone, MOST_S, what)
+        if self._harness.figures.broken:
+            return
+        self._harness.wait(are_gone, MOST_S, f"{self._when} {what}")
         if self._harness.figures.broken:
             self._harness.figures.check(False, f"last seen: {last}\n{self._cluster.notes()[-3000:]}")
 
@@ -185,20 +278,11 @@ class _Attack:
             self._log.refresh()
         time.sleep(self._random.uniform(0, 0.05))
 
-    def _pause(self, leader: subprocess.Popen[bytes], *, is_long: bool) -> None:
-        if is_long:
-            self._harness.wait(lambda: self._leader() not in (None, leader), MOST_S, "to replace a leader")
-        time.sleep(self._random.uniform(0, 1))
-
     def _pods(self) -> dict[str, Manifest]:
-        """The server's Pods. Room is freed only after such a look, so no overbooking is missed."""
         pods = self._cluster.objects("Pod")
-        used: Counter[str] = Counter()
         for each in pods.values():
-            if (name := node_of(each)) and not has_ended(each) and each["metadata"]["name"] != _THEIRS:
-                used[name] += int(each["spec"]["containers"][0]["resources"]["limits"][GPU])
+            if (name := node_of(each)) and each["metadata"]["name"] != _THEIRS:
                 self.bound[each["metadata"]["uid"]] = name
-        self._harness.figures.check(max(used.values(), default=0) <= _GPUS, f"a node is overbooked: {used}")
         self._cluster.act_as_kubelets(pods)
         return pods
 
@@ -227,6 +311,10 @@ class _Attack:
                 self._cluster.finish(members if is_done else [])
                 for each in members:
                     self._cluster.delete("Pod", each["metadata"]["name"])
+
+
+def _versions(pods: dict[str, Manifest]) -> set[str]:
+    return {each["metadata"]["resourceVersion"] for each in pods.values()}
 
 
 def _refuse_some_bindings(cluster: RealCluster) -> None:
