@@ -31,6 +31,7 @@ MODULES = {
     "why_waiting": ("P67", "P68"),
     "why_large": ("P66",),
     "schedule": ("P70", "P74", "P75"),
+    "schedule_memory": ("P76",),
     "plan": ("P80", "P81", "P82", "P83"),
     "policies": ("P84",),
     "plan_error": ("P85",),

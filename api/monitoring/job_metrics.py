@@ -5,6 +5,7 @@ else gets the figures of the last time.
 """
 
 import asyncio
+import gc
 import logging
 import time
 from collections import defaultdict
@@ -80,6 +81,8 @@ class JobMetrics:
         try:
             for cluster in list(self._clusters):
                 self._check(cluster)
+            if self._followed:
+                _collect_garbage()
         finally:
             self._not_before = time.monotonic() + self.pause * (time.thread_time() - began)
             self._is_idle.set()
@@ -95,6 +98,12 @@ class JobMetrics:
                 followed.found = _JobsFound(cluster.clock.now(), followed.by_cause.current())
         except GangerError as error:
             log.warning("the jobs of cluster %r were not checked: %s", name, error)
+
+
+def _collect_garbage() -> None:
+    """A check leaves its copy of the State in reference cycles. Python does not count the Pods of that copy,
+    so it would let hundreds of copies pile up. Old objects are searched every tenth time, as Python does."""
+    gc.collect(2 if gc.get_count()[2] >= gc.get_threshold()[2] else 1)
 
 
 class _OfJobs(Collector):

@@ -170,6 +170,9 @@ this, their sum may not fit int64."""
 _CACHED_NODES = 2_000_000
 """The size of all caches: shapes times nodes, at a few dozen bytes each."""
 
+_MOST_CACHES = 2_000
+"""A cache takes some kilobytes however few nodes there are, and each new job can bring a new shape."""
+
 
 class NodeUsage:
     """What N nodes have, and what is in use on them. Nodes are sorted by name; a row is the index of a node.
@@ -470,7 +473,7 @@ class NodeUsage:
             found = self._from_original(make, about)
         if found is None:
             found = make(self, about)
-            if len(self._caches) >= max(1, _CACHED_NODES // len(self)):
+            if len(self._caches) >= min(_MOST_CACHES, max(1, _CACHED_NODES // len(self))):
                 del self._caches[next(iter(self._caches))]
         self._caches[make, about] = found
         found.catch_up(self)

@@ -1,7 +1,8 @@
 """What made each Pod and group. A State does not say so, and the manifests in a log are slow to read.
 
-So each manifest is read once. What it says is kept by its position, which a log never gives to another event.
-The uid is kept beside it, since a cluster can be removed and begun again under its name.
+So each manifest is read once, and what it says is kept by its position. A store that goes back gives a
+position to another event. Its Cluster then makes a new State, so the entries belong to the current State,
+and end with it. An entry also has the uid, since a reader may still ask about a State from before.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -10,16 +11,14 @@ from weakref import WeakKeyDictionary
 
 from ganger.domain.kube.uids import KeptUid
 from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.state import State
 from ganger.live.jobs.owners import Maker
 from ganger.worker.cluster import MANIFESTS_AT_A_TIME, Cluster
 
 ManifestsAt: TypeAlias = Callable[[Sequence[int]], Mapping[int, Mapping[str, Any]]]
 _Known: TypeAlias = dict[int, tuple[KeptUid, Maker]]
 
-_MOST_KNOWN: Final = 500_000
-"""More than a cluster has Pods. A server that has seen so many begins again."""
-
-_KNOWN: Final[WeakKeyDictionary[Cluster, _Known]] = WeakKeyDictionary()
+_KNOWN: Final[WeakKeyDictionary[State, _Known]] = WeakKeyDictionary()
 
 
 class Makers(NamedTuple):
@@ -34,9 +33,7 @@ class Makers(NamedTuple):
         cls, cluster: Cluster, manifests_at: ManifestsAt | None = None, forked_at: int | None = None
     ) -> "Makers":
         """For the States of `cluster`, or for a copy which has its own manifests after `forked_at`."""
-        if len(_KNOWN.setdefault(cluster, {})) > _MOST_KNOWN:
-            _KNOWN[cluster] = {}
-        return cls(manifests_at or cluster.manifests_at, _KNOWN[cluster], forked_at)
+        return cls(manifests_at or cluster.manifests_at, _known_in(cluster.state), forked_at)
 
     def each(self, records: Sequence[Pod | Group]) -> Iterator[tuple[Pod | Group, Maker]]:
         """`records`, each with what made it."""
@@ -61,3 +58,16 @@ class Makers(NamedTuple):
 
     def _is_logged(self, record: Pod | Group) -> bool:
         return self.forked_at is None or record.manifest <= self.forked_at
+
+
+def _known_in(state: State) -> _Known:
+    """The entries of the current State of a cluster: at most two for each of its Pods and groups.
+
+    Beyond that, only those of present objects stay. Other threads may change `state` meanwhile.
+    """
+    known = _KNOWN.setdefault(state, {})
+    kinds: tuple[Mapping[str, Pod | Group], ...] = state.pods, state.groups, state.composites
+    if len(known) > 2 * sum(map(len, kinds)):
+        present = (record.manifest for records in kinds for record in list(records.values()))
+        known = _KNOWN[state] = {position: known[position] for position in present if position in known}
+    return known

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any, Final
 
-from ganger.domain.explaining.kube_events import What, cut
+from ganger.domain.explaining.kube_events import PREEMPTED, RELEASED, What, cut
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.state.objects import Pod
 from ganger.live.scheduling.requests import MERGE_PATCH, Requests, ServerAnswer, WriteRequest
@@ -26,6 +26,8 @@ SERIES_EVERY_US: Final = 60 * SECOND
 MOST_SERIES: Final = 20_000
 MOST_IN_FLIGHT: Final = 4
 MOST_TRIES: Final = 6
+
+_WHY_GONE: Final = (PREEMPTED.reason, RELEASED.reason)
 
 log = logging.getLogger("ganger.recorder")
 
@@ -59,6 +61,7 @@ class EventWriter:
         self.dropped = 0
         self._instance = socket.gethostname()
         self._series: OrderedDict[tuple[str, str], _EventSeries] = OrderedDict()
+        self._reasons: set[str] = set()
         self._waiting: dict[_EventSeries, None] = {}
         self._in_flight: dict[_EventSeries, tuple[Future[ServerAnswer], int]] = {}
         self._spent_until_us = 0
@@ -76,6 +79,7 @@ class EventWriter:
                 self._waiting.pop(series, None)
             series = _EventSeries(self._event(pod, what, note, now, by or pod.spec.scheduler), now)
         self._series[key] = series
+        self._reasons.add(what.reason)
         if series not in self._in_flight:
             self._waiting[series] = None
         if (
@@ -84,6 +88,13 @@ class EventWriter:
         ):
             del self._waiting[oldest]
             self.dropped += 1
+
+    def forget(self, uid: str) -> None:
+        """The Pod `uid` is gone. Of its Events that still wait, only one that says why is written."""
+        for reason in self._reasons:
+            series = self._series.pop((uid, reason), None)
+            if series is not None and (reason not in _WHY_GONE or len(self._waiting) > MOST_SERIES):
+                self._waiting.pop(series, None)
 
     def advance(self, requests: Requests, now: int) -> None:
         """Read the answers, and send what is next."""

@@ -119,6 +119,8 @@ class Teller:
                 return ()
             case ev.PodAdded(key=key) | ev.PodUpdated(key=key) | ev.PodDeleted(key=key):
                 pod = state.pods.get(key)
+                if isinstance(payload, ev.PodDeleted):
+                    self._events.forget(payload.uid)
             case ev.PodAssumed() | ev.PodBound() | ev.PodPlaced() | ev.BindingFailed() | ev.PodEvicted():
                 key = payload.pod
                 self._pods.forget(key)

@@ -5,7 +5,6 @@ for those that it has changed.
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from functools import lru_cache
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -33,6 +32,10 @@ _SHARED: Final = (kinds.CLUSTER_QUEUE.kind.name, kinds.COHORT.kind.name, kinds.K
 """An object of these kinds can have or hold the quota of any queue."""
 
 _T = TypeVar("_T")
+
+_TRANSLATED: Final[dict[tuple[str, object], dict[str, tuple[bytes, Any, QueueStop | None]]]] = {}
+"""By kind and reader, then by key: the last bytes of an object, and their translation. Objects that are gone
+are dropped when they outnumber those of the State that is read."""
 
 
 class KueueReading:
@@ -120,9 +123,15 @@ class KueueReading:
         return QueueStop("unread" if kind in self.objects.unread else "missing", kind, name)
 
     def _all(self, state: State, kind: ReadKind, read: Callable[[Section], _T]) -> dict[str, _T]:
-        found = {}
-        for key, each in sorted(state.read_objects.get(kind.name, {}).items()):
-            value, fault = _translated(read, kind.kind.name, key, each.body)
+        found, objects = {}, state.read_objects.get(kind.name, {})
+        known = _TRANSLATED.setdefault((kind.name, read), {})
+        if len(known) > 2 * len(objects):
+            known = _TRANSLATED[kind.name, read] = {key: known[key] for key in objects if key in known}
+        for key, each in sorted(objects.items()):
+            body, value, fault = known.get(key, (None, None, None))
+            if body != each.body:
+                value, fault = _translated(read, kind.kind.name, key, each.body)
+                known[key] = each.body, value, fault
             if fault is not None:
                 self.faults.append(fault)
             if value is not None:
@@ -171,7 +180,6 @@ def invalid_object(kind: str, key: str, error: str) -> QueueStop:
     return QueueStop("notModelled", kind, key, field, rule)
 
 
-@lru_cache(maxsize=1 << 15)
 def _translated(
     read: Callable[[Section], Any], kind: str, key: str, body: bytes
 ) -> tuple[Any, QueueStop | None]:

@@ -9,7 +9,7 @@ from starlette.testclient import TestClient
 
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.api.monitoring.scheduler_metrics import metrics_of
-from ganger.domain.explaining.kube_events import NOTE_BYTES, SCHEDULED
+from ganger.domain.explaining.kube_events import NOTE_BYTES, PREEMPTED, SCHEDULED
 from ganger.domain.kube.messages import HELD_ROOM_MESSAGE, RELEASED_MESSAGE
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
@@ -354,6 +354,17 @@ def test_events_are_written_at_a_bounded_rate(world):
             writer.advance(world.server, now)
             world.server.serve_all()
         assert len(world.server.events) == written
+
+
+def test_of_a_pod_that_is_gone_only_the_reason_for_that_is_written(world):
+    world.put(_pod("ml/p", 1))
+    writer, pod = EventWriter(), world.cluster.state.pods["ml/p"]
+    for what in (SCHEDULED, PREEMPTED):
+        writer.add(pod, what, "note", world.now)
+    writer.forget(pod.uid)
+    writer.advance(world.server, world.now)
+    world.server.serve_all()
+    assert [each["reason"] for each in world.server.events.values()] == ["Preempted"]
 
 
 @pytest.mark.parametrize("message", ["2 scheduled, 1 remaining", "2 scheduled, 1 remaining."])

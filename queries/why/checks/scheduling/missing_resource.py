@@ -13,6 +13,7 @@ from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import amounts_of
 from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import NodeRecord, Pod
+from ganger.domain.state.state import State
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.node_health import failing_provider
@@ -20,15 +21,16 @@ from ganger.queries.why.checks.pod_faults import advice, of_its_pods
 from ganger.queries.why.checks.scheduling.autoscaler import scale_up_answers
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 from ganger.queries.why.checks.scheduling.unplaced_pods import unplaced_pods, with_other_spec
-from ganger.worker.cluster import Cluster
 
 _SIMILAR: Final = 0.8
 """By difflib. `nvidia.com/gpus` is that near to `nvidia.com/gpu`, and `amd.com/gpu` is not."""
 
-_CAPACITIES: Final[WeakKeyDictionary[Cluster, dict[str, tuple[NodeRecord, dict[str, int]]]]] = (
+_CAPACITIES: Final[WeakKeyDictionary[State, dict[str, tuple[NodeRecord, dict[str, int]]]]] = (
     WeakKeyDictionary()
 )
-"""By node: a record of it in the log, and its capacity then. All jobs and all forks ask for the same."""
+"""By node: a record of it in the log, and its capacity then. All jobs and all forks ask for the same.
+
+The key is the current State of the cluster, which is replaced if the store goes back."""
 
 
 class _Lack(NamedTuple):
@@ -193,7 +195,7 @@ def _is_node_coming(case: Case) -> bool:
 
 
 def _capacities(case: Case, nodes: Sequence[str], resource: str) -> dict[str, int]:
-    known, made = _CAPACITIES.setdefault(case.cluster, {}), case.made or {}
+    known, made = _CAPACITIES.setdefault(case.cluster.state, {}), case.made or {}
     found: dict[str, int] = {}
     unread: dict[int, NodeRecord] = {}
     for node in nodes:

@@ -1,0 +1,128 @@
+"""What a scheduler keeps does not grow with the Pods and Jobs that have ended."""
+
+import asyncio
+import gc
+from collections import Counter
+from types import FunctionType, ModuleType
+from weakref import WeakSet
+
+import pytest
+
+from ganger.api.monitoring.job_metrics import JobMetrics
+from ganger.domain.admission import check_stored
+from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.log.events import SchedulerConfigured
+from ganger.domain.nodes import node_columns, node_usage
+from ganger.domain.state import residents, stored_manifests
+from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
+from ganger.domain.state.state import State
+from ganger.live.jobs import makers
+from ganger.live.jobs.owners import JOB_NAME
+from ganger.live.queues.kueue import reading
+from ganger.live.scheduling import telling
+from ganger.live.scheduling.figures import SchedulerFigures
+from ganger.live.scheduling.requests import ServerAnswer
+from ganger.queries.why.because import because
+from ganger.store.log import EventLog
+from support.running.binding_world import BindingWorld
+
+FIXED_SIZES = (
+    (stored_manifests, "_REMEMBERED_SPECS"),
+    (check_stored, "_REMEMBERED"),
+    (node_columns, "_REMEMBERED"),
+    (node_usage, "_MOST_CACHES"),
+    (residents, "_CACHES"),
+)
+"""Caches that hold a few megabytes at most. A test has too few Jobs to fill them."""
+
+
+def scrape(world, metrics):
+    reading.kueue_reading(world.state)
+    return asyncio.run(metrics.text(lambda *_: True))
+
+
+def run_job(world, metrics, number):
+    """A gang is refused, starts when a Pod has left, succeeds, and is deleted with its Job and Workload."""
+    name, server = f"job-{number}", world.server
+    metadata = {"name": name, "namespace": "ns", "uid": f"uid-of-{name}"}
+    owners = [
+        {"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": metadata["uid"], "controller": True}
+    ]
+    container = {"name": "c", "image": name, "resources": {"requests": {"cpu": "1", "memory": f"{number}"}}}
+    template = {"spec": {"containers": [container], "restartPolicy": "Never"}}
+    job = {"parallelism": 2, "template": template}
+    server.put({"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": job})
+    workload = {"queueName": "q", "podSets": [{"name": "main", "count": 2, "template": template}]}
+    server.put(
+        {"apiVersion": "kueue.x-k8s.io/v1beta2", "kind": "Workload", "metadata": metadata, "spec": workload}
+    )
+    world.add_pod(f"{name}-rival", {"nodeName": "n"})
+    for index in range(2):
+        labels = {GANG_NAME: name, GANG_MINIMUM: "2"}
+        world.add_pod(f"{name}-{index}", template["spec"], labels=labels, ownerReferences=owners)
+    world.run(2, seconds=10)
+    assert b"ganger_unstarted_jobs{" in scrape(world, metrics)
+    server.remove("Pod", f"ns/{name}-rival")
+    world.run(5, seconds=10)
+    for key, pod in server.pods().items():
+        assert pod["spec"]["nodeName"] == "n"
+        server.edit("Pod", key, "status", phase="Succeeded")
+    world.run(1)
+    for kind, key in list(server.objects):
+        if kind != "Node":
+            server.remove(kind, key)
+    world.run(2, seconds=10)
+    assert b"ganger_unstarted_jobs{" not in scrape(world, metrics)
+
+
+def reachable(roots, but):
+    """How many objects of each type `roots` keep alive, without those behind `but`."""
+    seen, found, todo = set(map(id, but)), Counter(), list(roots)
+    while todo:
+        if id(each := todo.pop()) not in seen and not isinstance(each, type | ModuleType | FunctionType):
+            seen.add(id(each))
+            found[type(each).__name__] += 1
+            todo += gc.get_referents(each) + (list(each) if isinstance(each, dict) else [])
+    return found
+
+
+@pytest.mark.parametrize("policy", [None, GpuPolicy()], ids=["kube-scheduler", "gpu"])
+def test_nothing_stays_of_a_job_that_is_gone(sqlite_store, monkeypatch, request, policy):
+    request.addfinalizer(gc.enable)
+    gc.disable()  # `ganger` sets a threshold that these Jobs do not reach
+    for module, size in FIXED_SIZES:
+        monkeypatch.setattr(module, size, 1)
+    monkeypatch.setattr(telling, "EXPLAINING_SHARE", 0)  # each refusal is explained
+    world = BindingWorld(EventLog(sqlite_store, "c"), {"n": 2})
+    world.server.edit("Node", "n", "status", allocatable={"cpu": "2", "memory": "1Gi", "pods": "9"})
+    world.commit([SchedulerConfigured(gpu=policy, scheduler_names=("ganger",))])
+    world._carriers.append(telling.Teller(SchedulerFigures(world.cluster), because))
+    answer = world.server._answer
+    world.server._answer = lambda asked: ServerAnswer(201, {}) if asked.lane == "Events" else answer(asked)
+    metrics = JobMetrics([world.cluster])
+    metrics.pause, metrics.patience_s = 0, 60
+    copies, fork = WeakSet(), State.fork
+    monkeypatch.setattr(State, "fork", lambda *state, **how: copies.add(made := fork(*state, **how)) or made)
+    counts = []
+    for numbers in (range(10, 12), range(12, 17)):
+        for number in numbers:
+            run_job(world, metrics, number)
+        roots = world._writer, world._carriers, metrics, makers._KNOWN[world.state], reading._TRANSLATED
+        counts.append(reachable(roots, but=(sqlite_store, world.server, world.cluster.log)))
+    assert {kind: more for kind, more in (counts[1] - counts[0]).items() if more >= 5} == {}
+    assert len(copies) <= 1
+
+
+def test_a_position_that_is_used_again_is_read_again(sqlite_store):
+    world = BindingWorld(EventLog(sqlite_store, "c"), {})
+    world.add_pod("p")
+    world.watch()
+
+    def job_named(name):
+        manifests = {world.state.pods["ns/p"].manifest: {"metadata": {"labels": {JOB_NAME: name}}}}
+        ((_, maker),) = makers.Makers.of(world.cluster, lambda _: manifests).each([world.state.pods["ns/p"]])
+        return dict(maker.labels)[JOB_NAME]
+
+    assert [job_named("lost"), job_named("not read")] == ["lost", "lost"]
+    world.cluster._drop_state(world.cluster.position)  # as when its store goes back
+    assert job_named("new") == "new"
