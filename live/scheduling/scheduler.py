@@ -108,6 +108,7 @@ class Replica:
                 self.progress.obstacle = obstacle_of(error)
             except StoreWentBack as error:
                 has_gone_back(self._cluster, error)
+                self.progress.obstacle = obstacle_of(error)
             with self.progress.changing() as figures:
                 figures.stand_by()
             self._stopped.wait(LOOK_S)
