@@ -24,10 +24,13 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.log.unchecked_names import as_name
 from ganger.domain.state.gating import GANG_NAME
+from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.live.foreign.adapter import ForeignGang
+from ganger.live.foreign.gang_members import maker_of
 from ganger.live.foreign.gang_terms import GangTerms
 from ganger.live.foreign.groups import MadeGroup, groups_of
 from ganger.live.foreign.labelled import Labelled
+from ganger.live.foreign.present_pods import PresentPod, PresentPods, present_in
 from ganger.live.foreign.registry import ADAPTERS
 from ganger.live.journal import Journal
 from ganger.live.kept_objects import (
@@ -48,6 +51,7 @@ class ObservedGang(NamedTuple):
     """A gang of another system, and the groups that it is in the log.
 
     `api_group` is that of its object; None if only Pods name it. `original` is the object, if all is kept.
+    A gang without an object has the uid and the age of a Pod, whose owner has the uid `founder`.
     """
 
     metadata: KeptMetadata
@@ -55,6 +59,7 @@ class ObservedGang(NamedTuple):
     api_group: str | None = None
     original: str | None = None
     groups: Sequence[MadeGroup] = ()
+    founder: str = ""
 
 
 class ObservedGangs:
@@ -75,7 +80,8 @@ class ObservedGangs:
         self._gang_with = journal.open("gangWith", str, tuple[str, str])
         """System and key of the gang that a group is of, by the group's key in the log."""
         self._priorities = journal.open("priorities", str, int)
-        """The priority of the first Pod of each gang, by the gang's key in the log."""
+        """The priority of each gang, by its key in the log. Without present Pods, it is the last one."""
+        self._present = PresentPods(journal)
 
     def is_made(self, kind: Kind, key: str) -> bool:
         """Whether `key` is that of a group which the cluster does not have under this kind."""
@@ -98,12 +104,17 @@ class ObservedGangs:
 
     def put_pod(self, key: str, pod: KeptPod, group: str | None) -> Iterator[Payload]:
         """Events for what a Pod that is in the log adds to its `group`."""
-        if group is not None and pod.spec.scheduling_group is None:
-            yield from self._set_priority(group, pod.spec.priority or 0)
+        if group is None or pod.spec.scheduling_group is not None:
+            yield from self._put_present(key, None)
+        else:
+            yield from self._put_present(key, present_in(group, pod))
+            if group not in self._priorities:  # all its Pods can have ended
+                yield from self._set_priority(group, pod.spec.priority or 0)
         yield from self._follow_terms(self._terms.put_pod(key, pod, group, self._schedules()))
 
     def drop_pod(self, key: str) -> Iterator[Payload]:
         yield from self._drop_unnamed(self._members.drop_pod(key))
+        yield from self._put_present(key, None)
         yield from self._follow_terms(self._terms.drop_pod(key))
         yield from self._change_groups(self._of_workloads.drop_pod(key))
 
@@ -132,15 +143,36 @@ class ObservedGangs:
             yield from self._drop_unnamed(unnamed)
         group = self._members.gang_of(key)
         system = None if group is None else self._members.system_of(group)
-        if made_up and system is None:
+        is_new_run = group is not None and self._begins_run(pod, group)
+        if made_up and (system is None or is_new_run):
             return (yield from self._imply_gang(pod, Labelled.system, made_up, ForeignGang(1)))
         if group is None:
             return None
-        if system is not None and (system == named_by[0].system or named_by[0].system != Labelled.system):
+        is_known = system is not None and not is_new_run
+        if is_known and (system == named_by[0].system or named_by[0].system != Labelled.system):
             return group  # but the two labels go before the Workload that Kueue has for the same Pods
         adapter, name = next((each, name) for each in ADAPTERS if (name := each.gang_of(pod)))
         gang = adapter.implied_by(pod)
         return group if gang is None else (yield from self._imply_gang(pod, adapter.system, name, gang))
+
+    def _begins_run(self, pod: KeptPod, group: str) -> bool:
+        """Whether `pod` only uses the name of a gang without an object again.
+
+        The group is then made anew, so that it does not get the age or the backoff of the earlier run.
+        """
+        named = self._gang_with.get(group)
+        if named is None or self._gangs[named].api_group is not None or self._present.get(pod.metadata.key):
+            return False
+        gang, new = self._gangs[named], present_in(group, pod)
+        if new is None or (new.owner_uid and new.owner_uid == gang.founder):
+            return False
+        if (pod.metadata.creation_timestamp or "") < (gang.metadata.creation_timestamp or ""):
+            return False
+        # The garbage collector may not have reached the Pods of a job that was made again.
+        return all(
+            old.owner == new.owner and old.owner_uid not in ("", new.owner_uid)
+            for old in self._present.of(group)
+        )
 
     def _imply_gang(
         self, pod: KeptPod, system: str, name: str, gang: ForeignGang
@@ -153,7 +185,9 @@ class ObservedGangs:
             namespace=own.namespace,
             uid=own.uid,
         )
-        yield from self.put_gang(system, ObservedGang(metadata, gang))
+        if (before := self._gangs.get((system, metadata.key))) is not None:
+            self._priorities[before.groups[0].key] = pod.spec.priority or 0
+        yield from self.put_gang(system, ObservedGang(metadata, gang, founder=maker_of(pod)[1]))
         return self._members.gang_of(own.key)
 
     def _drop_unnamed(self, namings: Iterable[Naming]) -> Iterator[Payload]:
@@ -174,7 +208,12 @@ class ObservedGangs:
                 continue
             self._known[POD.name, key] = replace(known, group=group)
             yield PodUpdated(key=key, group=group, node=known.node)
-            if group is not None:
+            if group is None or known.phase in TERMINAL_PHASES:
+                yield from self._put_present(key, None)
+            else:
+                present = self._present.get(key) or PresentPod(group, known.priority, known.owner)
+                yield from self._put_present(key, replace(present, group=group))
+            if group is not None and group not in self._priorities:
                 yield from self._set_priority(group, known.priority)
             yield from self._follow_terms(self._terms.members.move(key, group))
 
@@ -276,13 +315,13 @@ class ObservedGangs:
         yield from self._update_groups(members.pods_naming((metadata.key, *gang.owners, *names)))
 
     def _record_groups(self, gang: ObservedGang) -> Iterator[Payload]:
-        """Events for the groups of `gang`, with the priority of their first Pod, and the terms that count.
+        """Events for the groups of `gang`, with the priority of their Pods, and the terms that count.
 
         While a minimum is unreadable the log has no group, so that its Pods wait for one.
         """
         groups = gang.groups
-        found = (self._priorities[group.key] for group in groups if group.key in self._priorities)
-        priority = next(found, 0)
+        ranked = [group.key for group in groups if group.key in self._priorities]
+        priority = self._priorities[next(filter(self._present.of, ranked), ranked[0])] if ranked else 0
         for group in groups:
             manifest = group.manifest
             spec = self._terms.applied_to(
@@ -328,11 +367,18 @@ class ObservedGangs:
         if named is not None and gang is not None:
             yield from self.put_gang(named[0], gang)
 
+    def _put_present(self, key: str, pod: PresentPod | None) -> Iterator[Payload]:
+        """A gang keeps its priority while a present Pod has it. Then it takes the lowest one of these."""
+        for group in self._present.put(key, pod):
+            priorities = {each.priority for each in self._present.of(group)}
+            if priorities and self._priorities.get(group) not in priorities:
+                yield from self._set_priority(group, min(priorities))
+            elif (named := self._gang_with.get(group)) is not None and self._gangs[named].gang.subgroups:
+                yield from self._record_groups(self._gangs[named])  # another subgroup may decide now
+
     def _set_priority(self, group: str, priority: int) -> Iterator[Payload]:
-        """Give a gang of another system the priority of its first Pod."""
-        if group in self._priorities or self._members.system_of(group) == KUBERNETES:
+        if self._members.system_of(group) == KUBERNETES:
             return
         self._priorities[group] = priority
-        named = self._gang_with.get(group)
-        if priority and named is not None:
+        if (named := self._gang_with.get(group)) is not None:
             yield from self._record_groups(self._gangs[named])

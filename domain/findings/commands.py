@@ -34,15 +34,24 @@ def kubectl_patch(ref: Ref, patch: Mapping[str, Any], *, group: str = "") -> str
 def kubectl_set(ref: Ref, path: Sequence[str | int], value: object, *, group: str = "") -> str:
     """Set the field at `path`, or remove it with None. Within a list, the field must exist already."""
     if any(isinstance(step, int) for step in path):
-        pointer = "".join("/" + str(step).replace("~", "~0").replace("/", "~1") for step in path)
         step = {"op": "remove"} if value is None else {"op": "replace", "value": value}
         return kubectl_on(
-            "patch", ref, "--type=json", "-p", _compact([{**step, "path": pointer}]), group=group
+            "patch", ref, "--type=json", "-p", _compact([{**step, "path": _pointer(path)}]), group=group
         )
     patch: Any = value
     for name in reversed(path):
         patch = {name: patch}
     return kubectl_patch(ref, patch, group=group)
+
+
+def kubectl_replace(ref: Ref, values: Mapping[tuple[str | int, ...], object], *, group: str = "") -> str:
+    """Set several fields, which exist already, in one request. `values` are by path."""
+    steps = [{"op": "replace", "path": _pointer(path), "value": value} for path, value in values.items()]
+    return kubectl_on("patch", ref, "--type=json", "-p", _compact(steps), group=group)
+
+
+def _pointer(path: Sequence[str | int]) -> str:
+    return "".join("/" + str(step).replace("~", "~0").replace("/", "~1") for step in path)
 
 
 def _compact(patch: object) -> str:

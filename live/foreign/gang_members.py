@@ -20,7 +20,7 @@ _USUAL_NAME: Final = "ganger"
 
 
 class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A Pod of `group` that has not failed. The fields and their order are in users' stores.
+    """A Pod of `group`. The fields and their order are in users' stores.
 
     Of the Pods of other schedulers, only those are members that are pending or have `succeeded`.
     """
@@ -42,6 +42,8 @@ class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Whether it is a pending member by its owner alone."""
     leader: Leader | None = None
     """Only of a pending one, and only where ganger schedules: a record does not know the policy."""
+    failed: bool = False
+    """Whether it has failed on a node. It only shows that its run has started."""
 
     @property
     def ageless(self) -> "GangMember":
@@ -50,7 +52,12 @@ class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def is_active(self) -> bool:
-        return not (self.succeeded or self.is_terminating)
+        return not (self.succeeded or self.failed or self.is_terminating)
+
+    @property
+    def was_placed(self) -> bool:
+        """Whether it has got a node, and was not taken from it."""
+        return self.succeeded or self.failed or (self.is_bound and not self.is_terminating)
 
     @property
     def is_pending(self) -> bool:
@@ -68,7 +75,7 @@ def owner_uid_of(pod: KeptPod) -> str:
     return next((each for each in owners if each.controller), owners[0]).uid if owners else ""
 
 
-def _maker_of(pod: KeptPod) -> tuple[str | None, str]:
+def maker_of(pod: KeptPod) -> tuple[str | None, str]:
     """The owner and its uid. A Pod that its Job has left as an orphan still has them in its labels."""
     owner, labels = owner_among(pod.metadata.owner_references), pod.metadata.labels or {}
     if owner is None and JOB_NAME in labels and JOB_UID in labels:
@@ -85,16 +92,19 @@ def required_by(pod: KeptPod) -> tuple[Required, ...]:
 
 def member_of(pod: KeptPod, group: str | None, schedules: Sequence[str]) -> GangMember | None:
     """What `pod` means for `group`; None if nothing."""
-    if group is None or pod.status.phase == "Failed":
+    if group is None:
         return None
     metadata, ours = pod.metadata, is_ours(pod.spec.scheduler_name, schedules)
     succeeded, is_bound = pod.status.phase == "Succeeded", bool(pod.spec.node_name)
     is_terminating = bool(metadata.deletion_timestamp)
+    failed = pod.status.phase == "Failed"
+    if failed and (not ours or not is_bound or is_terminating):
+        return None
     if not ours and (pod.spec.scheduling_group or (not succeeded and (is_bound or is_terminating))):
         return None
-    owner, owner_uid = _maker_of(pod)
-    if succeeded:
-        return GangMember(group, owner, True, owner_uid=owner_uid)
+    owner, owner_uid = maker_of(pod)
+    if succeeded or failed:
+        return GangMember(group, owner, succeeded, owner_uid=owner_uid, failed=failed)
     adapter = None if is_bound else next((each for each in ADAPTERS if each.gang_of(pod)), None)
     minimum = 1 if adapter is None else (gang := adapter.implied_by(pod)) and gang.minimum
     if not ours:
@@ -135,6 +145,9 @@ class GangMembers:
     def of(self, group: str) -> Mapping[GangMember, set[str]]:
         """The keys of the Pods that are each member, whatever their age."""
         return self._pods.get(group, {})
+
+    def get(self, pod: str) -> GangMember | None:
+        return self._members.get(pod)
 
     def groups_of(self, owner_uid: str) -> set[str]:
         return {each.group for each in self._by_owner.get(owner_uid, ())}

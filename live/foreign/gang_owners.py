@@ -5,10 +5,12 @@ from collections.abc import Iterator
 from typing import Annotated, Final
 
 import msgspec
+from msgspec.structs import replace
 
 from ganger.live.foreign.leaders import Leader, MadeLater, later_in_job, later_in_set
 from ganger.live.jobs.readers.batch import BatchJobReader
 from ganger.live.jobs.readers.leader_worker_set import LeaderWorkerSetReader
+from ganger.live.jobs.registry import READER_OF
 from ganger.live.journal import Journal
 from ganger.live.kept_objects import (
     Kept,
@@ -20,6 +22,7 @@ from ganger.live.kept_objects import (
 )
 from ganger.live.memberships import namings_of
 from ganger.live.read_kinds.keeping import as_json
+from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.live.read_kinds.observing import MOST_OWNERS
 from ganger.live.required_topologies import Required, required_of_job
 
@@ -41,6 +44,34 @@ class JobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
     parallelism: int
     completions: int | None
     succeeded: int
+    failed_indexes: int = 0
+    is_followed: bool = False
+    """Whether it is known from before its spec was changed or an index failed. Not so after a lost store."""
+    was_scaled_down: bool = False
+    placed: int = 0
+    """The most Pods of its gang that had got a node together with its own, in this run."""
+
+    def after(self, before: "JobProgress") -> "JobProgress":
+        """With what is remembered of the same Job. A suspension ends its run, unless indexes have failed."""
+        return replace(
+            self,
+            is_followed=self.is_followed or before.is_followed,
+            was_scaled_down=before.was_scaled_down or 0 < self.parallelism < before.parallelism,
+            placed=before.placed if self.parallelism or self.failed_indexes else 0,
+        )
+
+    def has_started(self, minimum: int) -> bool:
+        """Whether this run has started with `minimum` Pods.
+
+        If that could not be seen, its traces must do: ganger gives a Pod a node only with its whole gang.
+        """
+        has_traces = self.placed > 0 or self.failed_indexes >= minimum
+        return self.placed >= minimum or (has_traces and not self.is_followed)
+
+    @property
+    def may_have_shrunk(self) -> bool:
+        """Whether it can run with fewer Pods than it began with, although none has succeeded."""
+        return self.was_scaled_down or self.failed_indexes > 0 or not self.is_followed
 
     def wants(self, succeeded: int) -> int:
         """How many Pods it wants at once, if at least so many have `succeeded`. Its own count is late."""
@@ -51,13 +82,15 @@ class JobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Owner(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A job of any kind. `parent` is the uid of its controller."""
+    """A job of any kind, or a Workload that Kueue has admitted in part. `parent` is its controller's uid."""
 
     uid: str
     parent: str | None
     required: tuple[Required, ...]
     progress: JobProgress | None
     later: MadeLater | None = None
+    not_admitted: int = 0
+    """How many of the Pods that a Workload asks for are left out."""
 
 
 class GangOwners:
@@ -69,28 +102,53 @@ class GangOwners:
         self._by_uid: dict[str, Owner] = {}
         self._naming: dict[str, set[str]] = {}
         """The uids of the Jobs whose templates name each gang."""
+        self._names: dict[str, tuple[str, str]] = {}
+        """Kind and key of each owner, by its uid."""
+        self._not_admitted: dict[str | None, dict[str, int]] = {}
+        """By the uid of a job, and that of its Workload."""
         for name in self._owners:
-            self._index(self._owners[name])
+            self._index(name, self._owners[name])
 
     def put(self, kind: str, key: str, source: Source | None) -> list[Owner]:
         """Say what a job is now, None if it is gone. If that is news, return what it was and what it is."""
         before, owner = self._owners.get((kind, key)), None if source is None else _owner_in(kind, source)
+        if before and owner and before.uid == owner.uid and before.progress and owner.progress:
+            owner = replace(owner, progress=owner.progress.after(before.progress))
         if before == owner:
             return []
         if before is not None:
             self._owners.pop((kind, key))
             self._by_uid.pop(before.uid, None)
+            self._names.pop(before.uid, None)
+            if before.not_admitted:
+                self._not_admitted[before.parent].pop(before.uid, None)
+                if not self._not_admitted[before.parent]:
+                    del self._not_admitted[before.parent]
             if before.progress is not None and (gang := before.progress.gang) in self._naming:
                 self._naming[gang].discard(before.uid)
                 if not self._naming[gang]:
                     del self._naming[gang]
         if owner is not None:
             self._owners[kind, key] = owner
-            self._index(owner)
+            self._index((kind, key), owner)
         return [each for each in (before, owner) if each is not None]
 
-    def _index(self, owner: Owner) -> None:
-        self._by_uid[owner.uid] = owner
+    def note_placed(self, uid: str, number: int) -> None:
+        """`number` Pods of the gang of a known Job have got a node."""
+        owner = self._by_uid[uid]
+        job = owner.progress
+        if job is not None and job.parallelism and number > job.placed:
+            owner = replace(owner, progress=replace(job, placed=number))
+            self._owners[self._names[uid]] = self._by_uid[uid] = owner
+
+    def not_admitted(self, uid: str) -> int:
+        """How many Pods of a job Kueue has left out by a partial admission."""
+        return max(self._not_admitted.get(uid, {}).values(), default=0)
+
+    def _index(self, name: tuple[str, str], owner: Owner) -> None:
+        self._by_uid[owner.uid], self._names[owner.uid] = owner, name
+        if owner.not_admitted:
+            self._not_admitted.setdefault(owner.parent, {})[owner.uid] = owner.not_admitted
         if owner.progress is not None and owner.progress.gang is not None:
             self._naming.setdefault(owner.progress.gang, set()).add(owner.uid)
 
@@ -157,22 +215,59 @@ class _BatchJob(_AnyJob, kw_only=True):
     status: _JobStatus = msgspec.field(default_factory=_JobStatus)
 
 
+class _Pods(Kept):
+    count: _Count | None = None
+    name: str = ""
+
+
+class _WorkloadSpec(Kept):
+    pod_sets: tuple[_Pods, ...] = ()
+
+
+class _Admission(Kept):
+    pod_set_assignments: tuple[_Pods, ...] = ()
+
+
+class _WorkloadStatus(Kept):
+    admission: _Admission | None = None
+
+
+class _Workload(_AnyJob, kw_only=True):
+    spec: _WorkloadSpec = msgspec.field(default_factory=_WorkloadSpec)
+    status: _WorkloadStatus = msgspec.field(default_factory=_WorkloadStatus)
+
+
+_FORMS: Final[dict[str, type[_AnyJob]]] = {
+    BatchJobReader.declared.name: _BatchJob,
+    KUEUE_WORKLOAD.name: _Workload,
+}
+
+
 def _owner_in(kind: str, source: Source) -> Owner | None:
     """None if it means nothing for a gang, or is invalid. `why` tells of that, and it counts as unknown."""
+    if kind not in READER_OF and kind not in _FORMS:
+        return None
     try:
-        job = msgspec.json.decode(
-            as_json(source), type=_BatchJob if kind == BatchJobReader.declared.name else _AnyJob
-        )
+        job = msgspec.json.decode(as_json(source), type=_FORMS.get(kind, _AnyJob))
     except msgspec.ValidationError:
         return None
     metadata = job.metadata
     parent = next((each.uid for each in metadata.owner_references or () if each.controller), None)
+    if isinstance(job, _Workload):
+        left_out = _not_admitted(job)
+        return Owner(metadata.uid, parent, (), None, not_admitted=left_out) if left_out else None
     required = tuple(required_of_job(metadata.annotations or {}))
     if isinstance(job, _BatchJob):
         later = later_in_job(job.spec.template.metadata.annotations or {})
         return Owner(metadata.uid, parent, required, _progress_of(job), later)
     later = later_in_set(as_json(source)) if kind == _SET else None
     return Owner(metadata.uid, parent, required, None, later) if parent or required or later else None
+
+
+def _not_admitted(workload: _Workload) -> int:
+    asked = {each.name: each.count or 0 for each in workload.spec.pod_sets}
+    admitted = (workload.status.admission or _Admission()).pod_set_assignments
+    return sum(max(0, asked.get(each.name, 0) - each.count) for each in admitted if each.count is not None)
 
 
 def _progress_of(job: _BatchJob) -> JobProgress:
@@ -184,10 +279,12 @@ def _progress_of(job: _BatchJob) -> JobProgress:
     return JobProgress(
         gang=_gang_in(spec.template, metadata.namespace),
         created=metadata.creation_timestamp or "",
-        ended=min((each.last_transition_time or "" for each in ends), default=None),
+        ended=min((each.last_transition_time or "" for each in ends), default=metadata.deletion_timestamp),
         parallelism=0 if ends or spec.suspend or metadata.deletion_timestamp else spec.parallelism,
         completions=None if spec.completions is None else spec.completions - failed,
         succeeded=status.succeeded,
+        failed_indexes=failed,
+        is_followed=(metadata.generation or 1) == 1 and not failed,
     )
 
 

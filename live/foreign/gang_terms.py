@@ -12,10 +12,16 @@ from msgspec.structs import replace
 from ganger.domain.log.unchecked_names import as_name
 from ganger.domain.state.stored_manifests import FOLLOWERS, REFUSED_BECAUSE
 from ganger.live.foreign.followers import followers_of
-from ganger.live.foreign.gang_members import GangMembers, is_ours, member_of, owner_uid_of, required_by
+from ganger.live.foreign.gang_members import (
+    GangMember,
+    GangMembers,
+    is_ours,
+    member_of,
+    owner_uid_of,
+    required_by,
+)
 from ganger.live.foreign.gang_owners import GangOwners
-from ganger.live.foreign.minimums import minimum_of
-from ganger.live.jobs.registry import READER_OF
+from ganger.live.foreign.minimums import minimum_of, note_placed
 from ganger.live.journal import Journal
 from ganger.live.kept_objects import KeptPod, KeptPodSpec, Source
 from ganger.live.read_kinds.keeping import owner_among
@@ -38,12 +44,28 @@ class GangTerms:
             self._loners[key] = _trimmed(pod)
         else:
             self._loners.pop(key)
-        return self.members.put(key, member_of(pod, group, schedules))
+        return self._put_member(key, member_of(pod, group, schedules))
 
     def drop_pod(self, key: str) -> list[str]:
         """`put_pod` for a Pod that is gone."""
         self._loners.pop(key)
-        return self.members.drop(key)
+        return [*self._put_member(key, None), *self.members.drop(key)]
+
+    def _put_member(self, key: str, member: GangMember | None) -> list[str]:
+        before = self.members.get(key)
+        if before == member:
+            return []
+        groups = self.members.put(key, member)
+        if member is not None and member.was_placed and self._owners.progress_of(member.owner_uid):
+            note_placed(self.members.of(member.group), self._owners)
+        changed = (each for each in (before, member) if each is not None and not each.is_pending)
+        shrunk = (each.group for each in changed if self._may_have_shrunk(each.owner_uid))
+        return list(dict.fromkeys((*groups, *shrunk)))
+
+    def _may_have_shrunk(self, owner_uid: str) -> bool:
+        """Its minimum must follow also while no Pod waits, or the running gang would count as short."""
+        job = self._owners.progress_of(owner_uid)
+        return job is not None and job.may_have_shrunk
 
     def loners_below(self, kind: str, key: str) -> list[KeptPod]:
         """The Pods without a gang that need one, now that this job is known."""
@@ -55,13 +77,19 @@ class GangTerms:
     def put_job(self, kind: str, key: str, source: Source | None) -> list[str]:
         """Say what an object is now, None if it is gone; return the groups that must be looked at again."""
         groups: set[str] = set()
-        for owner in self._owners.put(kind, key, source) if kind in READER_OF else ():
-            groups |= self.members.groups_of(owner.uid)
+        shrunk: set[str] = set()
+        for owner in self._owners.put(kind, key, source):
+            own = self.members.groups_of((owner.parent or "") if owner.not_admitted else owner.uid)
+            groups |= own
             if owner.progress is not None:
                 groups.add(owner.progress.gang or "")
+                for group in sorted(own):  # its Pods can be seen before it
+                    note_placed(self.members.of(group), self._owners)
+                if self._may_have_shrunk(owner.uid):
+                    shrunk |= own
             elif owner.required or owner.later:  # its Pods can be further down
                 groups.update(self.members)
-        return sorted(filter(self.members.has_pending, groups))
+        return sorted(shrunk.union(filter(self.members.has_pending, groups)))
 
     def gang_for_topology(self, pod: KeptPod, schedules: Sequence[str]) -> str | None:
         """The name of a gang for a Pod that names none, but requires a topology: one for each owner."""

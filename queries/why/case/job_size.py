@@ -13,13 +13,15 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.commands import kubectl_set
+from ganger.domain.findings.commands import kubectl_replace, kubectl_set
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.state.gating import GANG_MINIMUM, minimum_in
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.live.advising.scheduler_verdicts import system_of
-from ganger.live.jobs.reader import FieldPath
+from ganger.live.jobs.reader import FieldPath, PodRole
+from ganger.live.jobs.readers.batch import BatchJobReader
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.jobs.view import JobPart
 from ganger.queries.why.case.case import Case
@@ -39,8 +41,12 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
     role = max(roles, key=lambda each: each.number, default=None)
     if role is None or top.declared is None or top.manifest is None or not role.path:
         return None
-    if _fixed_minimum(case, top) > sum(each.number for each in roles) - by:
+    total = sum(each.number for each in roles)
+    labelled = [each for each in roles if _labelled_minimum(each) > total - by]
+    if _fixed_minimum(case, top) > total - by:
         return None
+    if any(_labelled_minimum(each) > total or not each.path for each in labelled):
+        return None  # other jobs are in its gang, or the label is not its user's
     size = role.number - by
     for holder in (role.path[:length] for length in range(len(role.path) - 1, 0, -1)):
         fields = field_at(top.manifest, holder)
@@ -53,17 +59,26 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
         names = ["minReplicas", name] if (fields.get("minReplicas") or 0) > size else [name]
         group = top.declared.kind.group
         patches = tuple(kubectl_set(top.ref, (*holder, each), size, group=group) for each in names)
+        changes: dict[FieldPath, int | str] = {(*holder, each): size for each in names}
+        changes |= {(*each.path, "metadata", "labels", GANG_MINIMUM): str(total - by) for each in labelled}
+        also, step = "", further_step(case, is_template=False)
+        if labelled:  # in one request: a queue could admit the smaller job at once, which fixes its template
+            also = f", and its label min-available to {total - by}"
+            patches = (kubectl_replace(top.ref, changes, group=group),)
+            if not _has_open_labels(top):
+                step = further_step(case, is_template=True)
+                patches = patches if not step or READER_OF[top.declared.name].in_the_way else ()
         return Remedy(
             kind=LOWER_MINIMUM,
             phrase=(
                 f"lower {' and '.join(names)} of {whose}",
                 top.ref,
-                f" from {fields[name]} to {size}",
-                *further_step(case, is_template=False),
+                f" from {fields[name]} to {size}{also}",
+                *step,
             ),
             edits=tuple(
-                ChangeObject(top.declared.name, top.ref.key, partial(_set, holder, each, size))
-                for each in names
+                ChangeObject(top.declared.name, top.ref.key, partial(_set, path[:-1], str(path[-1]), value))
+                for path, value in changes.items()
             ),
             subjects=(top.ref.subject,),
             before=str(fields[name]),
@@ -71,6 +86,21 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
             commands=() if READER_OF[top.declared.name].keeps_its_size else patches,
         )
     return None
+
+
+def _labelled_minimum(role: PodRole) -> int:
+    """The minimum in the labels of the template of `role`; 0 if they have none."""
+    labels = ((role.template or {}).get("metadata") or {}).get("labels") or {}
+    return minimum_in(str(labels.get(GANG_MINIMUM))) or 0
+
+
+def _has_open_labels(top: JobPart) -> bool:
+    """The labels in the template of a Job can change only while it is suspended and has no start time."""
+    if top.declared is not BatchJobReader.declared or top.manifest is None:
+        return False
+    return bool(top.manifest["spec"].get("suspend")) and not (top.manifest.get("status") or {}).get(
+        "startTime"
+    )
 
 
 def _fixed_minimum(case: Case, top: JobPart) -> int:
@@ -150,5 +180,5 @@ def field_at(manifest: Any, path: FieldPath) -> Any:
     return reduce(getitem, path, manifest)
 
 
-def _set(holder: FieldPath, name: str, value: int, manifest: Manifest) -> None:
+def _set(holder: FieldPath, name: str, value: int | str, manifest: Manifest) -> None:
     field_at(manifest, holder)[name] = value

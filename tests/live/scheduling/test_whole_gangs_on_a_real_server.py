@@ -1,5 +1,7 @@
 """All or nothing, with the real Job controller: a Job that is made again, waves, and required topologies."""
 
+import json
+import shlex
 import subprocess
 from collections.abc import Iterator
 
@@ -133,6 +135,61 @@ def test_a_last_wave_starts_after_the_succeeded_pods_are_deleted(cluster: RealCl
         cluster.delete("Pod", each["metadata"]["name"], gracePeriodSeconds=0)
     assert decided(cluster, 2) == []
     cluster.patch("Node", "n", {"spec": {"unschedulable": False}})
+    bound(cluster, 2)
+
+
+def test_a_job_that_was_scaled_down_gets_a_lost_pod_back(cluster: RealCluster) -> None:
+    cluster.create(node("n", gpu=4), job("scaled", 4))
+    bound(cluster, 4)
+    cluster.patch("Job", "scaled", {"spec": {"parallelism": 2}})
+    lost = bound(cluster, 2)[0]["metadata"]["name"]
+    cluster.patch("Pod", f"{lost}/status", {"status": {"phase": "Failed"}})
+    bound(cluster, 2)
+
+
+FAIL_INDEX = {"action": "FailIndex", "onPodConditions": [{"type": "example.com/Broken", "status": "True"}]}
+
+
+@pytest.mark.parametrize(
+    "rules",
+    [{"backoffLimitPerIndex": 0}, {"backoffLimitPerIndex": 3, "podFailurePolicy": {"rules": [FAIL_INDEX]}}],
+    ids=["limit", "FailIndex"],
+)
+def test_the_last_indexes_start_after_a_wave_has_failed(cluster: RealCluster, rules: Manifest) -> None:
+    indexed = job("indexed", 4, completions=6)
+    indexed["spec"] |= {"completionMode": "Indexed", **rules}
+    cluster.create(node("n", gpu=4), indexed)
+    first = bound(cluster, 4)
+    cluster.patch("Node", "n", {"spec": {"unschedulable": True}})
+    for each in first:
+        status = {"phase": "Failed", "conditions": FAIL_INDEX["onPodConditions"]}
+        cluster.patch("Pod", f"{each['metadata']['name']}/status", {"status": status})
+    wait_until(lambda: cluster.objects("Job")["indexed"]["status"].get("failedIndexes") == "0-3", "they fail")
+    cluster.patch("Node", "n", {"spec": {"unschedulable": False}})
+    bound(cluster, 2)
+
+
+def test_the_command_for_a_smaller_job_lets_it_start(cluster: RealCluster) -> None:
+    large = job("large", 4)
+    large["spec"]["suspend"] = True
+    cluster.create(node("n", gpu=2), large)
+    commands: list[str] = []
+
+    def is_offered() -> bool:
+        told = json.loads(ganger(cluster, "why", "job/large", "-o", "json").stdout or "{}")
+        smaller = (each for each in told.get("wouldHelp", ()) if "lower parallelism" in each["change"])
+        commands.extend(next(smaller, {}).get("commands", ()))
+        return bool(commands)
+
+    wait_until(is_offered, "a smaller Job is offered")
+    [words] = (shlex.split(each) for each in commands if "parallelism" in each)
+    reply = cluster.client.patch(
+        "/apis/batch/v1/namespaces/default/jobs/large",
+        content=words[words.index("-p") + 1],
+        headers={"Content-Type": f"application/{'json' if '--type=json' in words else 'merge'}-patch+json"},
+    )
+    assert reply.is_success, reply.text
+    cluster.patch("Job", "large", {"spec": {"suspend": False}})
     bound(cluster, 2)
 
 
