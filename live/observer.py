@@ -11,6 +11,7 @@ event, and so is one that began to run, and what a scheduler says of it.
 
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import suppress
+from itertools import starmap
 from sys import intern
 from typing import Final, Literal, TypeAlias
 
@@ -39,9 +40,11 @@ from ganger.domain.log.events import (
     PodPlaced,
     PodUpdated,
     VerdictObserved,
+    Wait,
 )
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
-from ganger.live.foreign.adapter import Adapter
+from ganger.live.foreign.adapter import Adapter, ForeignGang
+from ganger.live.foreign.kueue import Kueue
 from ganger.live.foreign.registry import adapter_for, said_in
 from ganger.live.journal import Journal
 from ganger.live.kept_fields import upgrade_to_v1
@@ -74,6 +77,7 @@ from ganger.live.observed_manifests import (
     without_devices,
 )
 from ganger.live.observed_pods import EncodedPod, status_of
+from ganger.live.observed_waits import ObservedWaits
 from ganger.live.other_kinds import other_kind
 from ganger.live.read_kinds.event_slots import is_kept
 from ganger.live.read_kinds.keeping import owner_among
@@ -144,6 +148,7 @@ class Observer:
         self._objects = KnownObjects(journal, self._on_gone)
         self._known = self._objects.known
         self._gangs = ObservedGangs(journal, self._objects, schedules)
+        self._waits = ObservedWaits(journal, schedules)
         self._early = journal.open("early", str, Verdict)
         """What Kubernetes Events said last of objects that were not there yet, by `_early_key`."""
         self._events = journal.open("events", tuple[str, str, str], bytes)
@@ -160,7 +165,7 @@ class Observer:
         key = ""
         try:
             if seen.change == "DELETED":
-                key = yield from self._deleted(seen, kind)
+                key = yield from self._deleted(seen, kind, at)
             elif kind is POD:
                 key = yield from self._pod(seen, at)
             elif kind is not None:
@@ -205,7 +210,7 @@ class Observer:
 
     # The methods for an observation return the key of its object.
 
-    def _deleted(self, seen: Observation, kind: Kind | None) -> Generator[Payload, None, str]:
+    def _deleted(self, seen: Observation, kind: Kind | None, at: int) -> Generator[Payload, None, str]:
         """Only the name is read, so that an object which cannot be read any more goes, too."""
         key = key_in(seen.object) if seen.pod is None else indexable(seen.pod.metadata.key)
         if kind is None:
@@ -214,6 +219,7 @@ class Observer:
                 yield from self._only_read.events.drop(key)
             if (adapter := adapter_for(seen.api_group, seen.kind)) is not None:
                 yield from self._gangs.drop_gang(adapter.system, key)
+                yield from self._waits_with(adapter, key, None, at)
         elif kind is POD:
             yield from self._forget_pod(key)
         elif kind in GROUP_KINDS:
@@ -245,8 +251,11 @@ class Observer:
         started = pod.status.start_time and intern(pod.status.start_time)
         owner = owner_among(pod.metadata.owner_references)
         now = Known(uid, digest, told, group, node, pod.spec.priority or 0, phase, started, nominated, owner)
+        wait = self._waits.put_pod(key, pod, seen.object, at)
+        if wait is not None and known is not None:  # before the manifest that removes its gates
+            yield self._wait_changed(key, wait)
         if now != known:
-            yield from _pod_changes(key, known, now, body)
+            yield from _pod_changes(key, known, now, body, wait)
             self._known[POD.name, key] = now
         yield from self._gangs.put_pod(key, pod, group)
         if verdicts:
@@ -265,7 +274,18 @@ class Observer:
         if (known := self._known.pop((POD.name, key))) is not None:
             yield from self._only_read.drop_pod(key)
             yield PodDeleted(key=key, group=known.group, node=known.node, uid=known.uid)
+        self._waits.drop_pod(key)
         yield from self._gangs.drop_pod(key)
+
+    def _waits_with(
+        self, adapter: Adapter, key: str, found: tuple[KeptMetadata, ForeignGang] | None, at: int
+    ) -> Iterator[Payload]:
+        """The events for the Pods whose wait depends on a gang's object. `found` is None if it is gone."""
+        if isinstance(adapter, Kueue):
+            yield from starmap(self._wait_changed, self._waits.put_workload(key, found, at))
+
+    def _wait_changed(self, key: str, wait: Wait) -> PodUpdated:
+        return PodUpdated(key=key, group=self._known[POD.name, key].group, wait=wait)
 
     def _on_gone(self, kind: Kind, key: str) -> Iterator[Payload]:
         return self._gangs.on_gone(kind, key)
@@ -345,6 +365,7 @@ class Observer:
         original = canonical(as_written(seen.object)).decode() if self._keeps_all else None
         found = ObservedGang(metadata, gang, seen.api_group, original)
         yield from self._gangs.put_gang(adapter.system, found)
+        yield from self._waits_with(adapter, metadata.key, (metadata, gang), at)
         root = self._gangs.root_of(adapter.system, metadata.key)
         yield from self._add_verdicts(root.kind.name, root.key, gang.verdicts, at)
         yield from self._add_early_event(root.kind.name, root.key, at)
@@ -440,12 +461,16 @@ class Observer:
         self._known[kind, key] = replace(known, verdicts=tuple(told.values()))
 
 
-def _pod_changes(key: str, known: Known | None, now: Known, body: msgspec.Raw | None) -> list[Payload]:
+def _pod_changes(
+    key: str, known: Known | None, now: Known, body: msgspec.Raw | None, wait: Wait | None
+) -> list[Payload]:
     """The events from `known` to `now`; `body` is the manifest, if that has changed."""
     group, node = now.group, now.node
+    if known is None:
+        assert body is not None, "a new Pod has a manifest"
+        return [PodAdded(key=key, group=group, node=node, object=body, wait=wait)]
     if body is not None:
-        return [(PodAdded if known is None else PodUpdated)(key=key, group=group, node=node, object=body)]
-    assert known is not None, "a new Pod has a manifest"
+        return [PodUpdated(key=key, group=group, node=node, object=body)]
     changes: list[Payload] = []
     if known.group != group:
         changes.append(PodUpdated(key=key, group=group, node=known.node))

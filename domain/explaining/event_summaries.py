@@ -11,6 +11,7 @@ from ganger.domain.explaining.changed_fields import binding_fields
 from ganger.domain.explaining.misfits.member_outcomes import shape_outcomes
 from ganger.domain.explaining.waiting.not_watched import gap_sentence
 from ganger.domain.kube.resources import quantity_of
+from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log import events as ev
 from ganger.domain.state.stored_manifests import read_group, read_node, read_status
@@ -138,6 +139,8 @@ def _pod_changed(payload: ev.PodAdded | ev.PodUpdated | ev.PodDeleted, changed: 
             return "deleted"
         case ev.PodDeleted():
             return f"deleted from {payload.node}"
+        case ev.PodUpdated(wait=ev.Wait(since=since, admitted=admitted)):
+            return f"has waited since {rfc3339(since)}{', and Kueue has admitted it' if admitted else ''}"
         case ev.PodUpdated():
             parts = ["is no longer preempted"] if payload.spared else []
             if payload.object is not UNSET:

@@ -29,6 +29,18 @@ class Deletion(Fact, frozen=True, kw_only=True):
     grace: int
 
 
+class Wait(Fact, frozen=True, kw_only=True):
+    """A pending Pod of a real cluster has waited `since` a time (microseconds), by what the cluster tells.
+
+    `ungated` says that it had gates until then, or may have had. If Kueue has admitted it, `since` is the
+    creation of its Workload, and `admitted` is since when the Pod itself could be tried.
+    """
+
+    admitted: int | None = None
+    since: int
+    ungated: bool = False
+
+
 class Added(Fact, frozen=True, kw_only=True):
     """An object was created. `key` is `namespace/name`, or `name` for a cluster-wide kind."""
 
@@ -70,12 +82,13 @@ class PodAdded(Fact, frozen=True, kw_only=True):
     key: str
     node: str | None = None
     object: msgspec.Raw
+    wait: Wait | None = None
 
 
 class PodUpdated(Fact, frozen=True, kw_only=True):
     """A Pod changed: its whole `object`, or its `status` alone, or a deletion began.
 
-    `spared` says that its eviction was called off before a real cluster had deleted it.
+    `spared` says that its eviction was called off before a real cluster had deleted it. A `wait` comes alone.
     """
 
     deletion: Deletion | None = None
@@ -85,6 +98,7 @@ class PodUpdated(Fact, frozen=True, kw_only=True):
     object: msgspec.Raw | UnsetType = UNSET
     spared: bool = False
     status: msgspec.Raw | UnsetType = UNSET
+    wait: Wait | None = None
 
 
 class PodDeleted(Fact, frozen=True, kw_only=True):

@@ -6,10 +6,12 @@ Two programs with the same rules decide the same, whatever their versions (decis
 import re
 
 VERSION = "0.2.0"
-RULES = 2
+RULES = 3
 """Raise it with each change after which a log of the last release would be decided differently.
 
 2: a preemption takes no Pod for a victim only because another program has given it a DisruptionTarget.
+3: under the policy `gpu`, a wait counts from the cluster's times, and a gang that Kueue has admitted may hold
+   nodes at once. Only Pods whose events have a `wait` are concerned.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"

@@ -25,7 +25,7 @@ from ganger.domain.state.state import State
 _Record = TypeVar("_Record")
 
 _OF_ENTITIES: Final = (
-    "arrival attempts changed incomplete_us snapshot timestamp verdict wakes_on woken".split()
+    "admitted_us arrival attempts changed incomplete_us snapshot timestamp verdict wakes_on woken".split()
 )
 
 
@@ -93,6 +93,7 @@ def _copy_numbers(saved: State, state: State) -> None:
     state.queue.last_changes[:] = saved.queue.last_changes
     for old, new in _pairs(saved.pods, state.pods):
         new.phase, new.started_us, new.revision = old.phase, old.started_us, old.revision
+        new.wait = old.wait
     for entity, again in _pairs(saved.queue.entities, state.queue.entities):
         for field in _OF_ENTITIES:
             setattr(again, field, getattr(entity, field))

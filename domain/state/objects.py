@@ -22,7 +22,7 @@ from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.uids import KeptUid, uid_text
-from ganger.domain.log.events import Deletion
+from ganger.domain.log.events import Deletion, Wait
 from ganger.domain.nodes.plugins.claims.claimant import ContainerRequest, ExtendedClaim, Generated
 from ganger.domain.volumes.needs import VolumeNeeds
 
@@ -114,11 +114,19 @@ class Exceptions(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like
     extended_claim: ExtendedClaim | None = None
     refusals: int = 0
     rack: Rack | None = None
+    wait: Wait | None = None
 
 
 _NO_EXCEPTIONS = Exceptions()
 _ONLY_HELD_BACK = Exceptions(held_back=True)
 """Shared too: each Pod of a Job has a finalizer."""
+
+
+@lru_cache(maxsize=1024)
+def _with_wait(exceptions: Exceptions, wait: Wait | None) -> Exceptions:
+    """The Pods of a gang share the result, and all Pods share it again once they have their nodes."""
+    made = replace(exceptions, wait=wait)
+    return next((each for each in (_NO_EXCEPTIONS, _ONLY_HELD_BACK) if each == made), made)
 
 
 _T = TypeVar("_T")
@@ -218,6 +226,16 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
     refusals = _InExceptions[int]("refusals")
     """How often its binding has failed in a real cluster."""
     rack = _InExceptions[Rack | None]("rack")
+
+    @property
+    def wait(self) -> Wait | None:
+        """What a real cluster tells of its wait. It ends with a node, also if that binding then fails."""
+        return self.exceptions.wait
+
+    @wait.setter
+    def wait(self, wait: Wait | None) -> None:
+        if wait is not self.exceptions.wait:
+            self.exceptions = _with_wait(self.exceptions, wait)
 
     @property
     def held_back(self) -> bool:

@@ -112,7 +112,8 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
 
     Times are in microseconds, positions are those of events:
 
-    - `timestamp`: when it was queued, or last tried. Under the policy `gpu`, since when it could be tried.
+    - `timestamp`: when it was queued, or last tried. Under the policy `gpu`, since when it waits (`waits`).
+    - `admitted_us`: under the policy `gpu`, since when Kueue has let it be tried; None without Kueue.
     - `due_us`: when its backoff ends.
     - `attempts`: all of them. `unschedulable`, `errors`: those in a row that its backoff grows with.
     - `last_attempt`: the position of its last attempt. `snapshot`: the position that this was decided on.
@@ -146,6 +147,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     incomplete_us: int | None = None
     is_short: bool = False
     gpus: int = 0
+    admitted_us: int | None = None
 
     @property
     def kind(self) -> str:

@@ -156,6 +156,8 @@ def _pod_added(state: State, added: ev.PodAdded, position: int, at: int) -> None
         pod.deletion, pod.deletion_observed = _deletion_in(metadata, at), True
     if metadata.finalizers:
         pod.held_back = True
+    if added.wait is not None:
+        pod.wait = added.wait
     if metadata.annotations is not None:
         pod.run_us, pod.rack = run_time(metadata), rack_in(metadata)
     if status.resource_claim_statuses:
@@ -190,7 +192,14 @@ def _pod_updated(state: State, updated: ev.PodUpdated, position: int, at: int) -
     pod.revision = position
     if updated.spared:
         _pod_spared(state, pod, position)
-        return
+    elif updated.wait is None:
+        _pod_changed(state, pod, updated, position, at)
+    elif pod.node is None:  # else it was assumed meanwhile, which has ended its wait
+        pod.wait = updated.wait
+        update_entity(state, pod, position, at)
+
+
+def _pod_changed(state: State, pod: Pod, updated: ev.PodUpdated, position: int, at: int) -> None:
     if state.observed is not None and updated.group != pod.group:
         _change_group(state, pod, updated.group, position, at)
     if _is_status_report(updated, pod) and updated.status is not UNSET:
@@ -211,7 +220,7 @@ def _pod_updated(state: State, updated: ev.PodUpdated, position: int, at: int) -
     if status is not None:
         _set_status(pod, status, at)
     if pod.node is not None:
-        pod.nominated = None
+        pod.nominated, pod.wait = None, None
         if pod.assumed is None and (pod.condition is None or pod.condition.status != "True"):
             pod.condition = scheduled_since(at)
     state.add_pod(pod)
@@ -364,7 +373,7 @@ def _put_on_node(state: State, pod: Pod, node: str, position: int, at: int) -> N
     """Put `pod`, which has no node, on `node`, and bring up to date what waits."""
     nominated = pod.nominated if pod.key in state.nominated else None
     state.bind(pod, str(state.name_of_node(node)))
-    pod.revision = position
+    pod.revision, pod.wait = position, None
     pod.condition = scheduled_since(at)
     ask_hints(state, pod, pod.spec, nominated, node, position, bound=True)
     recheck_nominated(state, node, position)
@@ -494,7 +503,7 @@ def _binding_failed(state: State, failed: ev.BindingFailed, position: int, at: i
         # An entity ends when its Pods are assumed, so only they can remember how often they came back.
         entity.errors = max(entity.errors, pod.refusals) if state.schedules else entity.errors + 1
         entity.verdict = LastOutcome.ERROR
-        entity.timestamp = at
+        entity.timestamp, entity.admitted_us = at, None  # a gang that cannot be bound must not hold for ever
         entity.due_us = end_of_backoff(state, at, entity.errors, asks_of(state, entity).pods)
         if entity.is_short and entity.errors == 1:
             entity.due_us = at  # before another gang takes its room

@@ -17,7 +17,8 @@ Line: TypeAlias = list[tuple[SortKey, str]]
 class Demand(NamedTuple):
     """An entity starts only if `needed` of its Pods get a place. `counts` are those of each shape.
 
-    With a `topology_key`, the places must be in one domain of that label.
+    With a `topology_key`, the places must be in one domain of that label. Entities that Kueue has
+    admitted stand in lines of their own, since they may hold nodes before older ones.
     """
 
     counts: tuple[tuple[PodShape, int], ...]
@@ -25,6 +26,7 @@ class Demand(NamedTuple):
     priority: int
     scheduler: str
     topology_key: str | None = None
+    is_admitted: bool = False
 
 
 class Refused:

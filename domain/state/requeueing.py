@@ -21,6 +21,7 @@ from ganger.domain.state.objects import (
 )
 from ganger.domain.state.queue import Asks, ChangeKind, Entity, Hold, LastOutcome
 from ganger.domain.state.state import State
+from ganger.domain.state.waits import date_back
 
 
 def node_used_by(state: State, pod: Pod) -> str | None:
@@ -98,6 +99,7 @@ def _update_pod_entity(state: State, name: str, pod: Pod, position: int, at: int
     entity.arrival = pod.arrival
     entity.changed = position
     _set_turn(state, entity, hold_of_pod(state, pod), gpus_in(pod.spec.shape.requests), at)
+    date_back(state, entity, None, pod)
     state.queue.put(entity)
 
 
@@ -126,6 +128,7 @@ def update_group_entity(state: State, name: str, waiting: Waiting, position: int
     entity.arrival = oldest.arrival
     entity.changed = position
     _set_turn(state, entity, hold_of_group(state, root, waiting, oldest), waiting.gpus, at)
+    date_back(state, entity, root, state.pods[next(reversed(waiting.pending))])
     goes_first = bool(state.schedules) or state.policy is not None
     entity.is_short = goes_first and root is not None and state.is_short(root)
     if root is not None and root.parent is None:

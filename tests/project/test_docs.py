@@ -29,6 +29,7 @@ from ganger.domain.log.events import (
     PreemptionFinding,
     ResourceFinding,
     ShapeFinding,
+    Wait,
 )
 from ganger.domain.nodes.plugins.registry import FILTERS, SCORES
 from ganger.live.recording.resources import RESOURCES
@@ -60,6 +61,7 @@ _PARTS: dict[str, type[msgspec.Struct]] = {
         NodeReason,
         ResourceFinding,
         GpuPolicy,
+        Wait,
         Profile,
         Weights,
         AddedScore,

@@ -63,6 +63,8 @@ def waiting_since(state: State, record: Pod | Group) -> int | None:
 def entity_waits_since(state: State, entity: Entity) -> int:
     """`waiting_since` for an entry of the queue."""
     first = min(pod.created_us for pod in state.pending_of(entity))
+    if entity.admitted_us is not None:  # its Workload is older than the Pods that were made after an eviction
+        first = min(first, entity.timestamp)
     root = None if entity.is_pod else state.group_of(entity.name)
     return first if root is None or _has_run(state, root) else min(first, root.created_us)
 

@@ -1,5 +1,6 @@
 """Hold nodes: the oldest gang that has waited `holdAfter` keeps others off the nodes that it needs.
 
+A gang that Kueue has admitted need not wait: it has its quota, and `waitForPodsReady` would evict it first.
 The nodes are chosen anew in each cycle (`draining`), and nothing is evicted. A gang that would not fit even
 if the others ended passes its turn on. A second gang holds only if no node is eligible for both.
 """
@@ -63,7 +64,10 @@ def fits_when_others_end(state: State, entity: Entity) -> bool:
 
 def begin_of_hold(policy: GpuPolicy, entity: Entity) -> int | None:
     """From when on `entity` may hold nodes; None: never."""
-    return None if policy.hold_after_us is None else entity.timestamp + policy.hold_after_us
+    if policy.hold_after_us is None:
+        return None
+    overdue = entity.timestamp + policy.hold_after_us
+    return overdue if entity.admitted_us is None else min(overdue, entity.admitted_us)
 
 
 def begins_of_holds(state: State, policy: GpuPolicy) -> Iterator[int]:

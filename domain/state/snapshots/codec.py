@@ -22,12 +22,13 @@ from ganger.domain.state.snapshots.columns import GroupColumns, PodColumns, Spec
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import Specs
 
-FORMAT = 15
+FORMAT = 16
 """The version of the encoded form. Snapshots with another version are not used."""
 
-READABLE = (7, 8, 9, 10, 11, 12, 13, 14, FORMAT)
-"""The versions in which a window of a log may begin. Version 14 has nothing of the policy `gpu`, which
-takes its Pods for ones that never end. Version 13 also has no refused topologies.
+READABLE = (7, 8, 9, 10, 11, 12, 13, 14, 15, FORMAT)
+"""The versions in which a window of a log may begin. Version 15 has no waits by the cluster's times.
+Version 14 also has nothing of the policy `gpu`, which takes its Pods for ones that never end.
+Version 13 also has no refused topologies.
 Version 12 also has no refused bindings and no short gangs.
 Version 11 also has no kinds that are only read. Version 10 also has no `listed` kinds. Version 9 also
 has no volumes and claims. Version 8 also has no observed clusters. Version 7 also has no `absent` nodes, nor

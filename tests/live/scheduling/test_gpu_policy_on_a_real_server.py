@@ -36,9 +36,9 @@ JOB_BACKOFF_S = 10
 class World:
     """A control plane with one scheduler."""
 
-    def __init__(self, cluster: RealCluster, stack: ExitStack) -> None:
+    def __init__(self, cluster: RealCluster, stack: ExitStack, store: str = "ganger.db") -> None:
         self.cluster, self.create, self._stack = cluster, cluster.create, stack
-        self.store = str(cluster.folder / "ganger.db")
+        self.store = str(cluster.folder / store)
         self.log = stack.enter_context(reading(self.store))
         self._settings, self._scheduler = None, None
         self._start_times = count(wall_us() - 3600 * SECOND, SECOND)
@@ -46,15 +46,18 @@ class World:
 
     def schedule_with(self, settings: Manifest) -> None:
         if settings != self._settings:
-            if self._scheduler is not None:
-                self._scheduler.terminate()
-                self._scheduler.wait(TIMEOUT_S)
+            self.stop()
             file = self.cluster.folder / "scheduler.yaml"
             file.write_text(json.dumps(configuration(ganger=settings)))
             self._scheduler = self._stack.enter_context(
                 self.cluster.ganger(self.store, "--config", str(file))
             )
             self._settings = settings
+
+    def stop(self) -> None:
+        if self._scheduler is not None:
+            self._scheduler.terminate()
+            self._scheduler.wait(TIMEOUT_S)
 
     def nodes(self, number: int, gpu: int = 1) -> None:
         self.create(*(node(f"n{each}", gpu=gpu) for each in range(number)))

@@ -1,0 +1,164 @@
+"""Since when each Pod that ganger is to place has waited, by what the cluster tells.
+
+The cluster tells when a Pod and a Workload of Kueue were created, but not when gates were removed: the
+condition PodScheduled stays False and keeps its time, and `managedFields` has no entry for a removal. So a
+Pod that may have had gates counts from the first moment at which it is known to have had none. A time that
+is too late only delays a hold. A time that is too early would take nodes from other jobs.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.domain.log.events import Wait
+from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
+from ganger.live.foreign.adapter import ForeignGang
+from ganger.live.foreign.kueue import Kueue
+from ganger.live.journal import Journal
+from ganger.live.kept_objects import KeptMetadata, KeptPod, Source, whole
+from ganger.live.verdicts import ADMITTED, GATED
+
+_LONGEST_WAIT_US: Final = 365 * 24 * 3600 * SECOND
+"""An older time is taken for that of a wrong clock."""
+
+_KUEUE: Final = Kueue()
+_PATH_OF_REASON: Final = ("fieldsV1", "f:status", "f:conditions", 'k:{"type":"PodScheduled"}', "f:reason")
+
+
+class _Pending(NamedTuple):
+    """`names` are the key and the owners that its Workload can have. `own` is its wait without Kueue, and
+    `told` that in the log; both are None while it has gates."""
+
+    names: tuple[str, ...]
+    own: Wait | None
+    told: Wait | None
+
+
+class _Admitted(NamedTuple):
+    """A Workload. `names` are its key, and the uids of its owners."""
+
+    names: tuple[str, ...]
+    created: str | None
+
+
+class ObservedWaits:
+    """`schedules` gives the scheduler names for which ganger decides."""
+
+    def __init__(self, journal: Journal, schedules: Callable[[], Sequence[str]]) -> None:
+        self._schedules = schedules
+        self._pods = journal.open("waits", str, _Pending)
+        self._workloads = journal.open("admittedWorkloads", str, _Admitted)
+        self._pods_with, self._workloads_with = _ByName(), _ByName()
+        for key, pod in self._pods.items():
+            self._pods_with.add(key, pod.names)
+        for key, workload in self._workloads.items():
+            self._workloads_with.add(key, workload.names)
+
+    def put_pod(self, key: str, pod: KeptPod, source: Source, at: int) -> Wait | None:
+        """The wait of `pod`, if that is news."""
+        spec, before = pod.spec, self._pods.get(key)
+        is_pending = not spec.node_name and pod.status.phase not in TERMINAL_PHASES
+        if not is_pending or (spec.scheduler_name or DEFAULT_SCHEDULER) not in self._schedules():
+            self.drop_pod(key)
+            return None
+        if spec.scheduling_gates:
+            own = None
+        elif before is None:
+            own = _at_first_sight(pod, source, at)
+        else:
+            own = before.own or Wait(since=at, ungated=True)
+        named = _KUEUE.gang_of(pod)
+        names = (*([f"{pod.metadata.namespace}/{named}"] if named else ()), *_KUEUE.owners_of(pod))
+        if before is not None:
+            self._pods_with.remove(key, before.names)
+        self._pods_with.add(key, names)
+        return self._news(key, _Pending(names, own, before and before.told), at)
+
+    def drop_pod(self, key: str) -> None:
+        if (before := self._pods.pop(key)) is not None:
+            self._pods_with.remove(key, before.names)
+
+    def put_workload(
+        self, key: str, found: tuple[KeptMetadata, ForeignGang] | None, at: int
+    ) -> Iterator[tuple[str, Wait]]:
+        """The Pods whose wait changes with a Workload of Kueue. `found` is None if it is gone."""
+        before, now = self._workloads.get(key), None
+        if found is not None:
+            metadata, gang = found
+            if any((each.condition, each.status) == (ADMITTED, "True") for each in gang.verdicts):
+                now = _Admitted((key, *gang.owners), metadata.creation_timestamp)
+        if now == before:
+            return
+        old, new = (() if each is None else each.names for each in (before, now))
+        self._workloads_with.remove(key, old)
+        self._workloads_with.add(key, new)
+        if now is None:
+            self._workloads.pop(key)
+        else:
+            self._workloads[key] = now
+        for pod in self._pods_with.find((*old, *new)):
+            if (wait := self._news(pod, self._pods[pod], at)) is not None:
+                yield pod, wait
+
+    def _news(self, key: str, pod: _Pending, at: int) -> Wait | None:
+        """Remember `pod`; its wait, unless the log has that."""
+        wait = pod.own
+        if wait is not None and (workloads := self._workloads_with.find(pod.names)):
+            # A finished Workload of the same job can stay beside the present one.
+            created = max(_believed(self._workloads[each].created, at) for each in workloads)
+            wait = Wait(admitted=wait.since, since=min(created, wait.since))
+        self._pods[key] = pod._replace(told=wait)
+        return None if wait == pod.told else wait
+
+
+class _ByName:
+    """The keys of objects, by each of their names."""
+
+    def __init__(self) -> None:
+        self._keys: dict[str, set[str]] = {}
+
+    def add(self, key: str, names: Sequence[str]) -> None:
+        for name in names:
+            self._keys.setdefault(name, set()).add(key)
+
+    def remove(self, key: str, names: Sequence[str]) -> None:
+        for name in set(names):
+            self._keys[name].remove(key)
+            if not self._keys[name]:
+                del self._keys[name]
+
+    def find(self, names: Sequence[str]) -> list[str]:
+        return sorted({key for name in names for key in self._keys.get(name, ())})
+
+
+def _at_first_sight(pod: KeptPod, source: Source, at: int) -> Wait:
+    """The wait of a Pod that has no gates now, and of whose past nothing was observed."""
+    generation, created = pod.metadata.generation, _believed(pod.metadata.creation_timestamp, at)
+    if generation == 1:  # its spec has never changed
+        return Wait(since=created)
+    reason = next((each.reason for each in pod.status.conditions or () if each.type == POD_SCHEDULED), None)
+    if not generation and reason is None:  # Pods of older clusters have no generation; gates leave a reason
+        return Wait(since=created)
+    tried = None if reason in (None, GATED) else _last_refusal(source)
+    return Wait(since=max(created, _believed(tried, at)), ungated=True)
+
+
+def _last_refusal(source: Source) -> str | None:
+    """When the scheduler that wrote the reason of PodScheduled last wrote. It tries no Pod with gates."""
+    for entry in whole(source)["metadata"].get("managedFields", ()):
+        fields = entry
+        for step in _PATH_OF_REASON:
+            fields = fields.get(step) if isinstance(fields, dict) else None
+        if fields is not None:
+            return str(entry.get("time"))
+    return None
+
+
+def _believed(text: str | None, at: int) -> int:
+    """The time in `text`; `at` if there is none, or if it is in the future or absurdly old."""
+    try:
+        moment = parse_rfc3339(text or "")
+    except ValueError:
+        return at
+    return moment if at - _LONGEST_WAIT_US <= moment <= at else at
