@@ -14,7 +14,7 @@ from ganger.domain.devices.claim_entries import ENTRY_ANNOTATION
 from ganger.domain.devices.resource_claims import EXTENDED_RESOURCE_ANNOTATION
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
 from ganger.domain.kube.versions.alpha_groups import WorkloadRef
-from ganger.domain.state.stored_manifests import MIRROR, PREFERRED_TOPOLOGY
+from ganger.domain.state.stored_manifests import INFER_GANG, MIRROR, PREFERRED_TOPOLOGY
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE
 from ganger.live.required_topologies import REQUIRING
 
@@ -39,6 +39,7 @@ COUNTED_ANNOTATIONS: Final = frozenset(
         *DEFAULT_CLASS_ANNOTATIONS,
         ENTRY_ANNOTATION,
         EXTENDED_RESOURCE_ANNOTATION,
+        INFER_GANG,
         MIRROR,
         PREFERRED_TOPOLOGY,
         *REQUIRING,
@@ -97,6 +98,11 @@ class KeptMetadata(Kept, kw_only=True):
     def key(self) -> str:
         """`namespace/name`, or `name` without a namespace."""
         return f"{self.namespace}/{self.name}" if self.namespace else self.name
+
+    @property
+    def declines_gang(self) -> bool:
+        """Whether its user wants no gang to be inferred from a Workload."""
+        return (self.annotations or {}).get(INFER_GANG) == "false"
 
 
 class KeptCondition(Kept):

@@ -329,6 +329,7 @@ class ObservedGangs:
                 {**manifest["spec"], "priority": priority},
                 has_object=gang.api_group is not None,
                 unplaceable=gang.gang.unplaceable,
+                is_inferred=gang.gang.is_inferred,
             )
             if spec is None:
                 yield from self._objects.forget(group.kind, group.key)

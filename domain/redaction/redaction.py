@@ -23,7 +23,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.redaction import claims
 from ganger.domain.redaction.pseudonyms import Pseudonyms
-from ganger.domain.state.stored_manifests import RUN_SECONDS, SYSTEM
+from ganger.domain.state.stored_manifests import INFER_GANG, RUN_SECONDS, SYSTEM
 from ganger.domain.volumes.needs import volume_needs
 
 _Findings = TypeVar("_Findings", ev.GroupAttempted, ev.Advised)
@@ -46,6 +46,7 @@ _WELL_KNOWN = frozenset(
     {
         *claims.WELL_KNOWN,
         *_DEVICE_LABELS,
+        INFER_GANG,
         RUN_SECONDS,
         PROTECTION,
         SYSTEM,
@@ -437,7 +438,7 @@ class Redactor:
             return value
         if (key in claims.SWITCHES and value == "true") or (key == WRITTEN_IN and value in ALPHA_VERSIONS):
             return value
-        if key in _DEVICE_LABELS and (value in ("true", "false") or _is_number(value)):
+        if (key in _DEVICE_LABELS or key == INFER_GANG) and (value in ("true", "false") or _is_number(value)):
             return value
         if key in claims.ZONE_KEYS and "__" in value:
             return "__".join(map(self.name, value.split("__")))

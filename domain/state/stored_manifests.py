@@ -40,6 +40,9 @@ from ganger.domain.volumes.needs import volume_needs
 RUN_SECONDS = "ganger.dev/run-seconds"
 """Annotation: how long the simulated kubelet lets the Pod run, in whole seconds of at most ten digits."""
 
+INFER_GANG = "ganger.dev/gang"
+"""Annotation of a job or its Pods: with `false`, their Workload of Kueue is no gang."""
+
 SYSTEM = "ganger.dev/system"
 """Annotation: the system that a gang belongs to which is not Kubernetes' own, such as `Volcano`."""
 

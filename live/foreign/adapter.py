@@ -42,7 +42,8 @@ class ForeignGang(NamedTuple):
     of its object, where it has one; its Pods have a priority in any case. `pod_sets` are known for gangs
     that may have no Pods while they wait. If they are not, `requests` can have what all its Pods request
     together. `not_judged` are the fields that it sets, that limit where its Pods go, and that are not read.
-    `unplaceable` is a field that requires a topology, but names no node label.
+    `unplaceable` is a field that requires a topology, but names no node label. A gang `is_inferred` if its
+    object is for quota, and no user has asked for a gang.
     """
 
     minimum: int | None
@@ -55,6 +56,7 @@ class ForeignGang(NamedTuple):
     requests: Mapping[str, str] = {}
     not_judged: Sequence[str] = ()
     unplaceable: str = ""
+    is_inferred: bool = False
 
 
 def size_in(pod: KeptPod, annotation: str) -> int | None:

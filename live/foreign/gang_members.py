@@ -44,6 +44,7 @@ class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Only of a pending one, and only where ganger schedules: a record does not know the policy."""
     failed: bool = False
     """Whether it has failed on a node. It only shows that its run has started."""
+    declines_gang: bool = False
 
     @property
     def ageless(self) -> "GangMember":
@@ -123,6 +124,7 @@ def member_of(pod: KeptPod, group: str | None, schedules: Sequence[str]) -> Gang
         required=required_by(pod),
         names_no_gang=not is_bound and adapter is None,
         leader=None if is_bound or is_terminating else leader_in(pod),
+        declines_gang=metadata.declines_gang,
     )
 
 

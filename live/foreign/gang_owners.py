@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.live.foreign.leaders import Leader, MadeLater, later_in_job, later_in_set
+from ganger.live.foreign.stages import Stage, stages_in
 from ganger.live.jobs.readers.batch import BatchJobReader
 from ganger.live.jobs.readers.leader_worker_set import LeaderWorkerSetReader
 from ganger.live.jobs.registry import READER_OF
@@ -91,6 +92,8 @@ class Owner(msgspec.Struct, frozen=True, array_like=True, gc=False):
     later: MadeLater | None = None
     not_admitted: int = 0
     """How many of the Pods that a Workload asks for are left out."""
+    stages: tuple[Stage, ...] = ()
+    declines_gang: bool = False
 
 
 class GangOwners:
@@ -172,10 +175,18 @@ class GangOwners:
 
     def required_by(self, uid: str) -> Iterator[Required]:
         """What an owner requires, and those above it."""
+        return (each for owner in self.line_of(uid) for each in owner.required)
+
+    def limits_inference(self, owner: Owner) -> bool:
+        """Whether `owner`, or one above it, makes the gang of a Workload smaller."""
+        return any(each.stages or each.declines_gang for each in (owner, *self.line_of(owner.parent or "")))
+
+    def line_of(self, uid: str) -> Iterator[Owner]:
+        """An owner and those above it, as far as they are known."""
         for _ in range(MOST_OWNERS):
             if (owner := self._by_uid.get(uid)) is None:
                 return
-            yield from owner.required
+            yield owner
             uid = owner.parent or ""
 
 
@@ -259,9 +270,15 @@ def _owner_in(kind: str, source: Source) -> Owner | None:
     required = tuple(required_of_job(metadata.annotations or {}))
     if isinstance(job, _BatchJob):
         later = later_in_job(job.spec.template.metadata.annotations or {})
-        return Owner(metadata.uid, parent, required, _progress_of(job), later)
+        return Owner(
+            metadata.uid, parent, required, _progress_of(job), later, declines_gang=metadata.declines_gang
+        )
     later = later_in_set(as_json(source)) if kind == _SET else None
-    return Owner(metadata.uid, parent, required, None, later) if parent or required or later else None
+    stages = () if later else stages_in(kind, metadata, source)
+    owner = Owner(
+        metadata.uid, parent, required, None, later, stages=stages, declines_gang=metadata.declines_gang
+    )
+    return None if owner == Owner(metadata.uid, None, (), None) else owner
 
 
 def _not_admitted(workload: _Workload) -> int:

@@ -21,6 +21,7 @@ from ganger.live.foreign.gang_members import (
     required_by,
 )
 from ganger.live.foreign.gang_owners import GangOwners
+from ganger.live.foreign.inferred_gangs import inferred_minimum
 from ganger.live.foreign.minimums import minimum_of, note_placed
 from ganger.live.journal import Journal
 from ganger.live.kept_objects import KeptPod, KeptPodSpec, Source
@@ -87,7 +88,9 @@ class GangTerms:
                     note_placed(self.members.of(group), self._owners)
                 if self._may_have_shrunk(owner.uid):
                     shrunk |= own
-            elif owner.required or owner.later:  # its Pods can be further down
+            elif (
+                owner.required or owner.later or self._owners.limits_inference(owner)
+            ):  # its Pods can be further down
                 groups.update(self.members)
         return sorted(shrunk.union(filter(self.members.has_pending, groups)))
 
@@ -101,20 +104,32 @@ class GangTerms:
         return as_name(owner.replace("/", "-").lower())
 
     def applied_to(
-        self, group: str, spec: Mapping[str, Any], *, has_object: bool = True, unplaceable: str = ""
+        self,
+        group: str,
+        spec: Mapping[str, Any],
+        *,
+        has_object: bool = True,
+        unplaceable: str = "",
+        is_inferred: bool = False,
     ) -> dict[str, Any] | None:
         """The `spec` of a group with its terms; None if a minimum is unreadable.
 
         `unplaceable` is a field of its object that requires a topology without a node label.
+        A gang that `is_inferred` from a Workload can have a lower minimum, or be none.
         """
         members, found = self.members.of(group), dict(spec)
         if "minCount" in (gang := spec.get("schedulingPolicy", {}).get("gang") or {}):
             minimum = minimum_of(members, self._owners, gang["minCount"], has_object=has_object)
             if minimum is None:
                 return None
-            found["schedulingPolicy"] = {"gang": {**gang, "minCount": minimum}}
-            if followers := followers_of(members, self._owners, minimum):
-                found[FOLLOWERS] = followers
+            most = inferred_minimum(members, self._owners, gang["minCount"]) if is_inferred else minimum
+            if most is None:
+                found["schedulingPolicy"] = {"basic": {}}
+            else:
+                minimum = min(minimum, most)
+                found["schedulingPolicy"] = {"gang": {**gang, "minCount": minimum}}
+                if followers := followers_of(members, self._owners, minimum):
+                    found[FOLLOWERS] = followers
         if ours := [each for each in members if each.is_ours and each.is_active]:
             required = [Required(unplaceable)] if unplaceable else []
             for each in ours:

@@ -110,6 +110,7 @@ class Kueue(Adapter):
             pod_sets=[_pod_set(each) for each in sets],
             not_judged=["spec.podSets.topologyRequest"] if is_unread else (),
             topology_key=level or None,
+            is_inferred=True,
         )
 
     def gang_of(self, pod: KeptPod) -> str | None:
@@ -135,7 +136,7 @@ class Kueue(Adapter):
     def implied_by(self, pod: KeptPod) -> ForeignGang | None:
         """A group of Pods that has no Workload yet."""
         size = size_in(pod, "kueue.x-k8s.io/pod-group-total-count")
-        return None if size is None else ForeignGang(size)
+        return None if size is None else ForeignGang(size, is_inferred=True)
 
     def said(self, event: KeptEvent) -> Verdict | None:
         """Why there is no Workload for a Pod, and how often one was not admitted."""

@@ -57,7 +57,7 @@ def fields(plain: str = "", names: str = "", **others: "Fields | Value") -> Fiel
 
 class ReadKind(NamedTuple):
     """A kind, and what is `kept` of it besides its metadata. Of its annotations, only the named ones are,
-    and `ADMISSION_GATES`.
+    `ADMISSION_GATES` and `INFER_GANG`.
 
     `kind.versions` are those that were checked against the types of its project. Others are read, too.
     `narrow_status` leaves out of a status what `kept` cannot tell from the rest.

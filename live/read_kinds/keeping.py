@@ -15,6 +15,7 @@ import msgspec
 
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.read_objects import MOST_BYTES
+from ganger.domain.state.stored_manifests import INFER_GANG
 from ganger.live.kept_objects import Kept, KeptOwner, Source, plain
 from ganger.live.observed_manifests import check_name
 from ganger.live.read_kinds.declaration import ADMISSION_GATES, Fields, ReadKind, Value
@@ -76,7 +77,7 @@ def picked(declared: ReadKind, source: Source, version: str = "") -> Picked:
     key = check_name(kind.key_of(metadata.namespace, metadata.name))
     metadata.uid = check_name(metadata.uid or key)
     written = metadata.annotations or {}
-    named = (*declared.annotations, ADMISSION_GATES)
+    named = (*declared.annotations, ADMISSION_GATES, INFER_GANG)
     metadata.annotations = {name: written[name] for name in named if name in written} or None
     listed_in = f"{kind.group}/{version or kind.version}".lstrip("/")
     manifest = {"apiVersion": heading.api_version or listed_in, "kind": kind.name, "metadata": metadata}
