@@ -48,8 +48,8 @@ class Watchdog:
         """Why the replica binds nothing, or as a standby could not. For any thread; it never waits."""
         if (idle_s := self._progress.idle_s()) > HUNG_S:
             return Obstacle("hung", f"the loop has been in one step for {idle_s:.0f}s")
-        lead = self.lead
-        found = filter(None, (self._progress.obstacle, lead and lead.obstacle(), self._refused))
+        of_lead = None if (lead := self.lead) is None else lead.obstacle()
+        found = [each for each in (self._progress.obstacle, of_lead, self._refused) if each is not None]
         return min(found, key=lambda each: each.is_usual, default=None)
 
     @contextmanager
