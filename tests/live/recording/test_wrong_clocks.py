@@ -92,6 +92,17 @@ def test_no_event_is_dated_by_a_wrong_clock(server, sqlite_path, tmp_path, caplo
     assert "right again" in right
 
 
+def test_on_postgresql_a_recorder_waits_for_the_right_time(server, postgres_url, tmp_path, caplog):
+    with Machine().running(postgres_url, write_kubeconfig(tmp_path, server.url)) as machine:
+        machine.off = 2 * HOUR
+        server.put(POD, pod("during"))
+        wait_for(lambda: "waits for the store" in caplog.text)
+        machine.off = 0
+        machine.records(server, "after")
+        assert "default/during" in machine.cluster.state.pods
+        assert all(pause < HOUR for pause in machine.pauses())
+
+
 def test_a_sleep_is_a_gap_once_the_api_server_confirms_it(server, sqlite_path, tmp_path, monkeypatch, caplog):
     machine = Machine(-HOUR)
     monkeypatch.setattr(
