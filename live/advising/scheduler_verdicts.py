@@ -96,6 +96,15 @@ def system_of(cluster: HasManifests, group: Group | None) -> "Adapter | None":
     return adapter_of(cluster.manifest_at(group.manifest)["metadata"]["annotations"][SYSTEM])
 
 
+def is_labelled(cluster: HasManifests, group: Group) -> bool:
+    """Whether the two labels of its Pods declare `group`."""
+    if (system := system_of(cluster, group)) is None:
+        return False
+    from ganger.live.foreign.labelled import Labelled
+
+    return isinstance(system, Labelled)
+
+
 def verdicts_about(cluster: Cluster, state: State, group: Group) -> Iterator[VerdictObserved]:
     """All that was ever said of `group` and its members, also of those that are gone, newest first."""
     return (said.words for said in _verdicts(cluster, state, _subjects(state, group)))

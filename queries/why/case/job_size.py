@@ -19,7 +19,7 @@ from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.state.gating import GANG_MINIMUM, minimum_in
 from ganger.domain.state.objects import POD_GROUP, Group
-from ganger.live.advising.scheduler_verdicts import system_of
+from ganger.live.advising.scheduler_verdicts import is_labelled, system_of
 from ganger.live.jobs.reader import FieldPath, PodRole
 from ganger.live.jobs.readers.batch import BatchJobReader
 from ganger.live.jobs.registry import READER_OF
@@ -88,6 +88,30 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
     return None
 
 
+def lower_label(case: Case, found: Remedy) -> Remedy | None:
+    """`found`, which lowers the minimum of a group, in the template of the job; None if it has no such label.
+
+    A job that is as large as its label gets smaller with it, so that no Pod is left waiting.
+    """
+    group, top = case.state.group_of(found.subjects[0]), _top_of(case)
+    if group is None or top is None or top.facts is None or not (label := _label_for(case, group, top)):
+        return None
+    total, size = sum(each.number for each in top.facts.roles), int(found.after or 0)
+    is_shared = case.state.members_of(group.key).created > total
+    if size < label == total and not is_shared and (smaller := fewer_pods(case, by=total - size)) is not None:
+        return replace(smaller, edits=(*found.edits, *smaller.edits))
+    others = " and the other jobs of its gang" if is_shared else ""
+    what = ("lower the label min-available of ", top.ref, f"{others} from {label} to {size}")
+    phrase = (*what, *further_step(case, is_template=True))
+    return replace(found, phrase=phrase, subjects=(top.ref.subject,), before=str(label))
+
+
+def _label_for(case: Case, group: Group, top: JobPart) -> int:
+    """The minimum in the templates of `top`, if that of `group` comes from there; else 0."""
+    label = max(map(_labelled_minimum, top.facts.roles if top.facts else ()), default=0)
+    return label if group.min_count <= label and is_labelled(case.trial(), group) else 0
+
+
 def _labelled_minimum(role: PodRole) -> int:
     """The minimum in the labels of the template of `role`; 0 if they have none."""
     labels = ((role.template or {}).get("metadata") or {}).get("labels") or {}
@@ -109,7 +133,7 @@ def _fixed_minimum(case: Case, top: JobPart) -> int:
     minimums = (
         group.min_count
         for group in case.job.groups
-        if group.foreign and group.kind == POD_GROUP
+        if group.foreign and group.kind == POD_GROUP and not _label_for(case, group, top)
         if not _is_size(case, group) and not (has_operator and _has_owner(case, group))
     )
     own = None if top.facts is None else top.facts.minimum

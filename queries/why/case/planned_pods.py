@@ -21,6 +21,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM
+from ganger.live.advising.scheduler_verdicts import is_labelled
 from ganger.live.creation.as_created import as_created
 from ganger.live.jobs.own_domains import in_domains
 from ganger.live.jobs.pods_of_jobs import owner_reference
@@ -106,6 +107,10 @@ class _Planner:
         self._is_job = is_about_job(case)
         keys = (key for root in case.job.groups for key in case.state.leaves_of(root.kind, root.key))
         self._leaves = [case.state.groups[key] for key in keys if key in case.state.groups]
+        if len(self._leaves) > 1 and any(is_labelled(self._trial, leaf) for leaf in self._leaves):
+            # The labels go before the Workload that Kueue has for the same Pods, which leaves that one empty.
+            with_pods = [leaf for leaf in self._leaves if case.state.members_of(leaf.key).created]
+            self._leaves = with_pods or self._leaves
         self._roles: dict[str, PodRole] = {}
         self._left_out: dict[str, None] = {}
 

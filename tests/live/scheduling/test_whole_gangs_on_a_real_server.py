@@ -193,6 +193,15 @@ def test_the_command_for_a_smaller_job_lets_it_start(cluster: RealCluster) -> No
     bound(cluster, 2)
 
 
+def test_a_job_that_is_scaled_down_before_its_start_is_told_of_its_label(cluster: RealCluster) -> None:
+    cluster.create(node("n", gpu=2), job("early", 4))
+    assert decided(cluster, 4) == []
+    cluster.patch("Job", "early", {"spec": {"parallelism": 2}})
+    advice = "lower the label min-available of Job early from 4 to 2"
+    wait_until(lambda: advice in ganger(cluster, "why", "job/early", "-o", "json").stdout, "it is named")
+    assert decided(cluster, 2) == []
+
+
 def racks(cluster: RealCluster) -> None:
     cluster.create(*(node(f"{rack}1", gpu=1, labels={RACK: rack}) for rack in "ab"))
 

@@ -13,7 +13,7 @@ from ganger.domain.kube.wording import named
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.live.advising.same_cause import causes_in
 from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.job_size import can_lower_group
+from ganger.queries.why.case.job_size import can_lower_group, lower_label
 from ganger.queries.why.case.kueue.stored import is_admitted, needs_no_room
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.check import Check
@@ -101,12 +101,17 @@ def _gated(case: Case, unit: SchedulingUnit) -> Finding:
 
 
 def _matching_sizes(case: Case, unit: SchedulingUnit) -> Iterator[Remedy]:
-    """The job has all the Pods that it wants, and a PodGroup that its user wrote asks for more."""
+    """The job has all the Pods that it wants, and its user's label or PodGroup asks for more."""
     job, group, system = case.job, unit.group, unit.reported.system
-    if group is None or system is None or not system.has_queues or not job.parts or job.missing:
+    if group is None or not job.parts or job.missing:
         return
     ref, has = Ref.of(f"{group.kind}/{group.key}"), case.state.members_of(group.key).created
-    if 0 < has < group.min_count and can_lower_group(case, ref.subject):
+    if not 0 < has < group.min_count:
+        return
+    lower = lower_label(case, Remedy(kind="matchSizes", phrase=(), subjects=(ref.subject,), after=str(has)))
+    if lower is not None:
+        yield replace(lower, phrase=("if no other job joins it, ", *lower.phrase))
+    elif system is not None and system.has_queues and can_lower_group(case, ref.subject):
         yield Remedy(
             kind="matchSizes",
             phrase=(
@@ -117,8 +122,10 @@ def _matching_sizes(case: Case, unit: SchedulingUnit) -> Iterator[Remedy]:
             subjects=(ref.subject,),
             commands=(kubectl_set(ref, ("spec", "minMember"), has, group=min(system.kinds)[0]),),
         )
-        more = f" by {group.min_count - has}"
-        yield Remedy(kind="matchSizes", phrase=("raise parallelism or replicas of ", job.parts[0].ref, more))
+    else:
+        return
+    more = f" by {group.min_count - has}"
+    yield Remedy(kind="matchSizes", phrase=("raise parallelism or replicas of ", job.parts[0].ref, more))
 
 
 def _finding(unit: SchedulingUnit, cause: str, summary: Phrase, *clauses: Phrase) -> Finding:

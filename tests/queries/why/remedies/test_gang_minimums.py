@@ -2,6 +2,7 @@
 
 import pytest
 
+from real_cluster.cluster import gang_labels
 from support.questions.asking import answer
 from support.questions.creating import job, spec_of, thing
 
@@ -33,6 +34,16 @@ def owned(made, owner):
     }
     made["metadata"]["ownerReferences"] = [{**reference, "controller": True}]
     return made
+
+
+def admitted(owner, count):
+    sets = [{"name": "main", "count": count}]
+    status = {
+        "admission": {"clusterQueue": "all", "podSetAssignments": sets},
+        "conditions": [{"type": each, "status": "True"} for each in ("QuotaReserved", "Admitted")],
+    }
+    spec = {"queueName": "team", "podSets": [sets[0] | {"template": {"spec": SPEC}}]}
+    return owned(thing("Workload", "w", api="kueue.x-k8s.io/v1beta2", spec=spec, status=status), owner)
 
 
 def pod_group(api, **marks):
@@ -69,6 +80,29 @@ def test_a_minimum_in_a_label_does_not_follow_the_job():
         "pod-group.scheduling.sigs.k8s.io/min-available": "3",
     }
     assert offered(JOB, {"labels": labels}) == ["lower minCount to 2"]
+
+
+@pytest.mark.parametrize(
+    ("size", "others", "expected"),
+    [
+        (3, 0, "lower parallelism of Job train from 3 to 2, and its label min-available to 2"),
+        (4, 0, "lower the label min-available of Job train from 3 to 2"),
+        (3, 1, "lower the label min-available of Job train and the other jobs of its gang from 3 to 2"),
+    ],
+)
+@pytest.mark.parametrize("queued", [False, True])
+def test_a_minimum_in_the_template_is_lowered_there(size, others, expected, queued):
+    labels = gang_labels("g", 3)
+    owner = job(SPEC, size, template={"metadata": {"labels": labels}, "spec": SPEC})
+    pods = [thing("Pod", f"p-{number}", spec=SPEC) for number in range(size + others)]
+    for pod in pods:
+        pod["metadata"]["labels"] = labels
+    own = (owned(pod, owner) for pod in pods[:size])
+    workloads = [admitted(owner, size)] if queued else []
+    told = answer([NODE, owner, *workloads, *own, *pods[size:]], "Job/team/train", forks=200)
+    [lower] = (each for each in told.would_help if "lower" in each.change)
+    assert (lower.change, lower.proved) == (f"{expected}, and submit it again", True)
+    assert not lower.commands, "the API server refuses to change the template of a Job that has Pods"
 
 
 @pytest.mark.parametrize(
