@@ -32,8 +32,9 @@ HISTORY_PAGE: Final = 2_000
 BEYOND: Final = 2**63 - 1
 """A position that no log reaches, the largest that a database supports."""
 
-KNOWN_OBJECTS: Final = 1 << 18
-"""Objects whose ids are kept in memory. If there are more, all are dropped and looked up again."""
+KNOWN_OBJECTS: Final = 1 << 15
+"""Objects whose ids are kept in memory. If there are more, all are dropped and looked up again. Deleted
+objects count, too, so this bounds what a process keeps of them: about 5 MB."""
 
 AppendOutcome = Appended | GangerError
 """The result of one of several batches."""

@@ -14,11 +14,13 @@ from ganger.store.engine import Store
 from ganger.store.errors import StreamNotEmpty
 from ganger.store.files.archive import Archive, Content, read_archive
 from ganger.store.fork_origins import Origin, write_origin
-from ganger.store.log import KNOWN_OBJECTS
 from ganger.store.verify import Progress
 
 CHUNK: Final = 2000
 """Events that are written at once, and between two reports of progress."""
+
+KNOWN_OBJECTS: Final = 1 << 18
+"""Objects whose ids an import keeps in memory. If there are more, all are dropped and looked up again."""
 
 
 def import_log(
