@@ -2,6 +2,9 @@
 
 The lease fences the log, but not the API server. So a leader also stops sending well before another replica
 may take it for dead.
+
+A leader that cannot use its lease leaves out its heartbeats. A standby that is fit then takes over, as from
+a dead leader. If there is none, the lease stays where it is, and the next heartbeat makes it good again.
 """
 
 import logging
@@ -9,6 +12,7 @@ from collections.abc import Callable
 from threading import Event, Thread
 from typing import Final, Self
 
+from ganger.live.recording.handover import LOOK_S
 from ganger.live.recording.obstacles import Obstacle, obstacle_of
 from ganger.store.engine import Store
 from ganger.store.errors import LeaseHeld, StaleEpoch, StoreError
@@ -19,6 +23,7 @@ from ganger.worker.pool import BEAT_S
 TRUSTED_S: Final = TTL_S * 2 / 3
 """How long after the beginning of its last heartbeat a leader may send."""
 _UNCONFIRMED: Final = Obstacle("store", f"the store has not confirmed the lease for {TRUSTED_S:.0f}s")
+_OFFERED: Final = Obstacle("starting", "this replica has offered its lease to a standby", is_usual=True)
 _ENDED: Final = Obstacle("starting", "the term of this replica ends", is_usual=True)
 
 log = logging.getLogger("ganger.recorder")
@@ -35,6 +40,8 @@ class Lead:
     ) -> None:
         self.lease = lease
         self.after = after
+        self.is_useless: Callable[[], bool] = lambda: False
+        """Asked before each heartbeat, on its thread."""
         self._store = store
         self._steady = steady
         self._until_s = taken_s + TRUSTED_S
@@ -83,8 +90,13 @@ class Lead:
             self._until_s, self._failure = began + TRUSTED_S, _UNCONFIRMED
 
     def _beat(self) -> None:
-        while not self._ended.wait(BEAT_S):
-            self.renew()
+        pause_s = BEAT_S
+        while not self._ended.wait(pause_s):
+            if self.is_useless():
+                self._failure, pause_s = _OFFERED, LOOK_S
+            else:
+                self.renew()
+                pause_s = BEAT_S
 
 
 class Candidate:
@@ -99,8 +111,8 @@ class Candidate:
         self._waits_for: str | None = None
         self._checked_until_s = 0.0
 
-    def lead(self) -> Lead | None:
-        """Take the lease, unless a living process has it. Raises StoreError.
+    def lead(self, *, is_fit: bool = True) -> Lead | None:
+        """Take the lease if this process `is_fit`, unless a living process has it. Raises StoreError.
 
         A standby must know whether it could write. So now and then it locks the stream, as a write does.
         """
@@ -109,6 +121,8 @@ class Candidate:
         try:
             if holder is not None and holder != self._name and not self._peers.has_gone(holder, beat):
                 raise LeaseHeld(self._stream, holder=holder)
+            if not is_fit:
+                return None
             lease = acquire(self._store, self._stream, self._name, abandoned=epoch)
         except LeaseHeld as held:
             if held.holder != self._waits_for:

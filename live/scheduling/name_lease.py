@@ -58,7 +58,9 @@ class NameLease:
         self._version: str | None = None
         """The resourceVersion of the Lease while this replica holds it."""
         self._other: tuple[str, str | None] | None = None
-        """Another holder and the resourceVersion with which it was first seen."""
+        """Another holder and the resourceVersion with which it was last seen."""
+        self._replaced_until_s = steady() + TRUSTED_S
+        """A leader whose lease was lost with the store's last commits may renew the Lease for so long."""
         self._is_unknown = False
         self._unanswered = Obstacle(
             "name", f"the API server has not confirmed the Lease kube-system/{self._name}", is_usual=True
@@ -127,7 +129,12 @@ class NameLease:
         beat = number_of_version(found.version or "")
         if holder in (None, "", own, self._lead.after) or self._peers.has_gone(holder, beat, lasts_s):
             self._ask(self._holding(found.version, own))
-        elif self._other is None or self._other[0] != holder or self._other[1] == found.version:
+        elif (
+            self._other is None
+            or self._other[0] != holder
+            or self._other[1] == found.version
+            or self._asked_s < self._replaced_until_s
+        ):
             self._other, self._is_unknown = (holder, found.version), False
             self._failure = Obstacle(
                 "name",

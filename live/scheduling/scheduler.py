@@ -9,10 +9,11 @@ from threading import Event as Flag
 from ganger.domain.errors import GangerError
 from ganger.domain.log.events import Keep, SchedulerConfigured
 from ganger.live.api_server.client import ApiClient
+from ganger.live.api_server.errors import ClusterError
 from ganger.live.api_server.identity import uid_of_cluster
 from ganger.live.recording.clock_check import ClockCheck
 from ganger.live.recording.handover import LOOK_S, SchedulerRole
-from ganger.live.recording.obstacles import STARTING, obstacle_of
+from ganger.live.recording.obstacles import STARTING, Obstacle, obstacle_of
 from ganger.live.recording.progress import RecorderProgress
 from ganger.live.recording.recorder import OUTAGES, Recorder
 from ganger.live.recording.starting_over import has_gone_back
@@ -26,7 +27,7 @@ from ganger.live.scheduling.rights import check_rights
 from ganger.live.scheduling.telling import Because, Teller
 from ganger.live.scheduling.term import Term
 from ganger.live.scheduling.trials import MAY_BIND, MAY_READ, Trial, binding_trial
-from ganger.live.scheduling.watchdog import Watchdog
+from ganger.live.scheduling.watchdog import TRY_EVERY_S, Watchdog
 from ganger.store.errors import ClockWrong, StaleEpoch, StoreWentBack
 from ganger.worker.cluster import Cluster
 from ganger.worker.peers import own_name
@@ -87,6 +88,9 @@ class Replica:
                     continue  # it was logged when it was found
                 except ClockWrong as error:
                     self.progress.obstacle = obstacle_of(error)
+                except ClusterError as error:  # a term begins with questions to the API server
+                    self.progress.obstacle = Obstacle("cluster", str(error))
+                    self._stopped.wait(TRY_EVERY_S)
 
     def stop(self) -> None:
         """Have `run` release the lease and return. For any thread."""
@@ -101,7 +105,7 @@ class Replica:
             try:
                 self._follow_log()
                 self._clock_check.require()
-                if (lead := self._candidate.lead()) is not None:
+                if (lead := self._candidate.lead(is_fit=self._watchdog.is_fit())) is not None:
                     return lead
                 self.progress.obstacle = None
             except OUTAGES as error:
@@ -138,6 +142,7 @@ class Replica:
 
     def _serve_term(self, lead: Lead) -> None:
         self.progress.obstacle, self._watchdog.lead = STARTING, lead
+        lead.is_useless = lambda: not self._watchdog.is_fit()
         with ExitStack() as stack:
             stack.enter_context(lead)
             client = stack.enter_context(closing(self._client.another()))  # a recorder aborts it in the end
@@ -167,7 +172,8 @@ class Replica:
                 self._recorder.run()
 
     def _trials(self) -> list[Trial]:
-        if self._watchdog.lead is None:
+        found = self._watchdog.obstacle()
+        if self._watchdog.lead is None or (found and found.reason == "name" and not found.is_usual):
             return [MAY_BIND, *MAY_READ, lease_trial(self._role.name, self._name)]
         return [MAY_BIND, binding_trial(self.figures)] if self.figures.doubts_bindings else [MAY_BIND]
 

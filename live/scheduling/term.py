@@ -79,7 +79,8 @@ class Term:
         """Take note of what was just written. Raises StaleEpoch and NameTaken."""
         self._lead.check()
         self._versions.note(arrivals)
-        self._name.keep()
+        if self._lead.holds():
+            self._name.keep()
 
     def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float | Obstacle:
         """Decide what is due, and let the carriers act. Returns the seconds until more is due, or why not."""

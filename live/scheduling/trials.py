@@ -12,10 +12,11 @@ from ganger.live.scheduling.rights import REVIEWS, NeededRight, review_of
 
 
 class Trial(NamedTuple):
-    """`obstacle` reads the answer to `request`."""
+    """`obstacle` reads the answer to `request`. Unless it `is_certain`, real requests may still pass."""
 
     request: WriteRequest
     obstacle: Callable[[ServerAnswer], Obstacle | None]
+    is_certain: bool = True
 
 
 def _right_trial(reason: Reason, right: NeededRight) -> Trial:
@@ -45,7 +46,7 @@ def binding_trial(figures: SchedulerFigures) -> Trial:
     named = {"name": "ganger-trial"}
     binding = {"apiVersion": "v1", "kind": "Binding", "metadata": named, "target": {"kind": "Node", **named}}
     path = pod_path("kube-system/ganger-trial") + "/binding?dryRun=All"
-    return Trial(WriteRequest("POST", path, binding), obstacle)
+    return Trial(WriteRequest("POST", path, binding), obstacle, is_certain=False)
 
 
 MAY_BIND: Final = _right_trial("binding", NeededRight("create", "pods/binding"))

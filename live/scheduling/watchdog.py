@@ -2,7 +2,7 @@
 
 Most obstacles are those at which the loop has stopped. The loop cannot see two kinds by itself: that it
 hangs, and what the API server would refuse while nothing is asked of it. So a thread watches the loop, and
-makes trials: requests which change nothing. A trial only reports, and gates no turn.
+makes trials: requests which change nothing. A replica whose trials fail does not take or keep the lease.
 """
 
 import logging
@@ -41,6 +41,8 @@ class Watchdog:
         self._asked: list[tuple[Trial, Future[ServerAnswer]]] = []
         self._due_s = 0.0
         self._refused: Obstacle | None = None
+        self._has_failed = False
+        """Whether the last round ended at a trial that is certain."""
         self._first_seen_s: dict[tuple[Reason, bool], float] = {}
         self._told: set[Reason] = set()
 
@@ -51,6 +53,15 @@ class Watchdog:
         of_lead = None if (lead := self.lead) is None else lead.obstacle()
         found = [each for each in (self._progress.obstacle, of_lead, self._refused) if each is not None]
         return min(found, key=lambda each: each.is_usual, default=None)
+
+    def is_fit(self) -> bool:
+        """Whether this replica should have the lease, as far as it can tell without one. For any thread.
+
+        The store shows its faults in the heartbeat itself. Another holder of the name stops every replica.
+        """
+        found = self._progress.obstacle
+        is_blind = found is not None and found.reason == "cluster"
+        return not (self._has_failed or is_blind or self._progress.idle_s() > HUNG_S)
 
     @contextmanager
     def watching(self, access: Access) -> Iterator[None]:
@@ -97,3 +108,4 @@ class Watchdog:
                 for _, later in self._asked:
                     later.cancel()
                 self._refused, self._asked = found, []
+                self._has_failed = found is not None and trial.is_certain

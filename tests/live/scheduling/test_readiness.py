@@ -9,12 +9,15 @@ from starlette.testclient import TestClient
 
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.domain.kube.kinds import POD
+from ganger.live.api_server.errors import Unreachable
 from ganger.store.errors import StoreFull, StoreReadOnly
 from ganger.testing.manifests import node, pod
+from ganger.worker.peers import TTL_S
 from real_cluster.cluster import node_of, real_cluster
 from support.api_servers.binding_api_server import BindingApiServer
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.running.replicas import World
+from support.stores.leasing import current_lease
 
 
 def verdict(client):
@@ -93,6 +96,34 @@ def test_a_standby_is_ready_only_if_it_could_take_over(world, sqlite_path, monke
                 with monkeypatch.context() as patch:
                     patch.setattr(*fault)
                     until(port, 503, False, reason)
+
+
+def test_the_lease_goes_to_a_replica_that_can_use_it(world, sqlite_store, sqlite_path, monkeypatch):
+    with world.running(sqlite_path) as first:
+        until(port_of(first), 200, True)
+        with world.running(sqlite_path) as second:
+            lease = current_lease(sqlite_store, "default")
+            world.server.missing_rights = {"create pods/binding"}
+            for replica in (first, second):
+                until(port_of(replica), 503, False, "binding")
+            for _ in range(3):
+                second.ahead_s += TTL_S
+                wait_until(lambda: second.follower.progress.idle_s() > 0.2, "the standby rests")
+                wait_until(lambda: second.follower.progress.idle_s() < 0.2, "it has looked at the lease")
+            assert current_lease(sqlite_store, "default") == lease, "no replica is fit"
+            monkeypatch.setattr(first.follower.progress, "idle_s", lambda: 60)  # as if it hung
+            world.server.missing_rights = set()
+            until(port_of(second), 200, True)
+
+
+def test_a_term_that_cannot_begin_is_tried_again(world, sqlite_path, monkeypatch):
+    monkeypatch.setattr("ganger.live.scheduling.scheduler.TRY_EVERY_S", 0.5)
+    with monkeypatch.context() as patch:
+        patch.setattr("ganger.live.recording.recorder.uid_of_cluster", raising(Unreachable("cut off")))
+        with world.running(sqlite_path) as replica:
+            until(port_of(replica), 503, False, "cluster")
+            patch.undo()
+            until(port_of(replica), 200, True)
 
 
 @pytest.mark.parametrize(("given", "lasts_s"), [(3600, 3600), (-1, 15), ("long", 15)])

@@ -1,6 +1,7 @@
 """Which replica of a scheduler leads, and what it takes over."""
 
 import time
+from itertools import count
 
 import pytest
 
@@ -98,6 +99,20 @@ def test_a_leader_that_was_taken_for_dead_waits_and_can_lead_again(world, postgr
     assert sorted(world.server.bindings) == ["a0", "a1", "b0", "b1", "c0", "c1"]
 
 
+def test_a_leader_that_the_store_has_forgotten_is_not_taken_for_another_scheduler(world, sqlite_path):
+    world.add_gang("a")
+    versions = count(1)
+
+    def renewed(*_):
+        version = next(versions)
+        spec = {"holderIdentity": "the old leader" if version < 4 else ""}
+        return 200, {"metadata": {"resourceVersion": str(version)}, "spec": spec}
+
+    world.server._lease = renewed
+    with world.running(sqlite_path) as replica:
+        replica.until_bound("a0", "a1")
+
+
 def test_the_lease_fences_the_pages_of_a_recorder(store):
     cluster = Cluster.open(store, "default", clock=SystemClock())
     lease = acquire(store, "default", "old")
@@ -148,8 +163,13 @@ def test_a_scheduler_of_the_same_name_with_another_store_ends(world, sqlite_path
     world.add_gang("a")
     with world.running(sqlite_path) as first:
         first.until(lambda state: state.assumed)
+
+        def has_ended():
+            second.ahead_s += TRUSTED_S * (not second.ahead_s and second.cluster.position > 0)
+            return second.task.done()
+
         with pytest.raises(NameTaken, match="another store"), world.running(tmp_path / "other.db") as second:
-            wait_for(second.task.done)
+            wait_for(has_ended)
     assert second.cluster.state.assumed == {}
 
 
