@@ -15,7 +15,8 @@ import msgspec
 
 from ganger.domain.log.events import Event, GroupAttempted
 from ganger.domain.log.upcasters import CURRENT, draft
-from ganger.domain.scheduling.cycle import Decision, decide
+from ganger.domain.scheduling.cycle import decide
+from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State

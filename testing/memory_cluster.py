@@ -9,7 +9,8 @@ from msgspec import UNSET
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.cycle import Decision, decide, decide_for, next_due
+from ganger.domain.scheduling.cycle import decide, decide_for, next_due
+from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.pre_bind import binding_events
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State

@@ -43,7 +43,7 @@ from ganger.worker.object_views import (
 from ganger.worker.past_totals import TOTALS_FORMAT, PastTotals, TotalsBetween, counting
 
 if TYPE_CHECKING:  # slow to import, and not needed for reading
-    from ganger.domain.scheduling.cycle import Decision
+    from ganger.domain.scheduling.decision import Decision
     from ganger.worker.batch import Batch, Request, RequestOutcome
 
 SNAPSHOT_EVERY = 1_000

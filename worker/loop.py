@@ -13,7 +13,8 @@ from typing import Final, NamedTuple
 
 from ganger.domain.errors import PositionConflict
 from ganger.domain.log.events import Event, GroupAttempted
-from ganger.domain.scheduling.cycle import Decision, decide, next_due
+from ganger.domain.scheduling.cycle import decide, next_due
+from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.pre_bind import binding_events, next_timeout
 from ganger.domain.state.state import State
 from ganger.store.errors import CommitConflict

@@ -1,13 +1,10 @@
 """What a cycle tries of an entity: its members in their order, and its tree of groups with them."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.gpu.followers import crews_of
-from ganger.domain.scheduling.gpu.rack import with_rack
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.placements import Running
-from ganger.domain.state.gating import leaders_are_enough
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import COMPOSITE, Group, Pod
 from ganger.domain.state.queue import Entity
@@ -32,28 +29,23 @@ def members_of(state: State, entity: Entity) -> list[Pod]:
     return [pod for pod in waiting if pod.deletion is None]
 
 
-def branch_of(state: State, tree: Tree, members: Sequence[Member]) -> GroupToTry:
-    """What to try of `tree`; `members` are those of all its PodGroups."""
+def branch_of(
+    state: State, tree: Tree, members: Sequence[Member], prepare: Callable[[State, GroupToTry], GroupToTry]
+) -> GroupToTry:
+    """What to try of `tree`; `members` are those of all its PodGroups. The policy can `prepare` each."""
     by_group: dict[str | None, list[Member]] = {}
     for member in members:
         by_group.setdefault(member[0].group, []).append(member)
 
     def branch(tree: Tree, held: bool) -> GroupToTry:
-        group, prefers = tree.group, None
+        group = tree.group
         if group.kind == COMPOSITE:
             held = held or group.topology_key is not None
             return GroupToTry(group, children=tuple(branch(child, held) for child in tree.children))
         own = tuple(by_group.get(group.key, ()))
-        if state.policy is not None:
-            group, prefers = with_rack(group, [pod for pod, _ in own], is_observed=state.observed is not None)
-        return GroupToTry(
-            group,
-            members=own,
-            bound=len(state.members_of(group.key).bound),
-            running=tuple(_running(state, group)) if held or prefers or group.topology_key else (),
-            prefers=prefers,
-            crews=crews_of(state, group, own) if leaders_are_enough(state, group) else (),
-        )
+        leaf = prepare(state, GroupToTry(group, members=own, bound=len(state.members_of(group.key).bound)))
+        has_domain = held or leaf.prefers or leaf.group.topology_key
+        return leaf._replace(running=tuple(_running(state, group))) if has_domain else leaf
 
     return branch(tree, held=False)
 

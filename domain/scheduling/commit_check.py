@@ -13,7 +13,7 @@ from ganger.domain.state.objects import COMPOSITE
 from ganger.domain.state.state import State
 
 if TYPE_CHECKING:
-    from ganger.domain.scheduling.cycle import Decision
+    from ganger.domain.scheduling.decision import Decision
 
 
 def still_holds(decision: "Decision", event: ev.Event, state: State) -> bool:

@@ -30,17 +30,16 @@ from ganger.domain.log.findings_digest import findings_digest
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
-from ganger.domain.scheduling.branches import branch_of, pending_in
+from ganger.domain.scheduling.branches import pending_in
+from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.diagnosis import diagnose
 from ganger.domain.scheduling.findings import group_findings, shape_finding, shape_findings
-from ganger.domain.scheduling.gpu.release import is_released
-from ganger.domain.scheduling.gpu.reservations import next_timer, reservations, room_for
-from ganger.domain.scheduling.gpu.retry import next_decision
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import GroupOutcome, GroupStatus, fail_tree, give_up, run_tree
 from ganger.domain.scheduling.homogeneity import Fault, Rule, disagreement
 from ganger.domain.scheduling.nominated_nodes import new_nominations, nominated_row
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
+from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.scheduling.preemption import (
     PreemptionResult,
     Rerun,
@@ -53,71 +52,17 @@ from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
 
 
-class Decision(msgspec.Struct, frozen=True):
-    """What a cycle decided at `at` microseconds, on the State of position `snapshot`.
-
-    `payloads` are the batch to append, GroupAttempted first; `cause` is the position of the change that led
-    to it. The other fields say what the decision relies on, so that it can be checked against later events:
-
-    - `pods`: the keys of the Pods that were tried. `groups`: the subjects of all groups of the tree.
-    - `nodes`: the chosen nodes, which must still have as much free as the snapshot says.
-    - `domain_nodes`: nodes with running members, of which the labels decide the domain of a group.
-    - `victims`: the keys of the Pods that it evicts.
-    - `rules`: whether rules about other Pods apply. Then it relies on all Pods on nodes, on all nodes, and on
-      the labels of namespaces.
-    - `claims`: whether Pods with volumes or devices were tried. Then it relies on all objects about those,
-      and on all Pods with volumes that are on nodes.
-    """
-
-    snapshot: int
-    at: int
-    payloads: tuple[Payload, ...]
-    pods: frozenset[str]
-    groups: frozenset[str]
-    nodes: frozenset[str]
-    victims: frozenset[str]
-    cause: int
-    domain_nodes: frozenset[str] = frozenset()
-    rules: bool = False
-    claims: bool = False
-
-    @property
-    def attempt(self) -> GroupAttempted:
-        first = self.payloads[0]
-        assert isinstance(first, GroupAttempted)
-        return first
-
-    @property
-    def bindings(self) -> list[PodBound | PodAssumed]:
-        """The Pods for which there is room, and where."""
-        return [payload for payload in self.payloads if isinstance(payload, (PodBound, PodAssumed))]
-
-    @property
-    def binds_all(self) -> bool:
-        """Whether there is room for all Pods that were tried."""
-        return len(self.bindings) == len(self.pods)
-
-
 def decide(state: State, now: int) -> Decision | None:
     """Try the first entity that is due at `now`; None if none is. `state` stays as it is."""
-    if state.policy is not None:
-        return next_decision(state, now, lambda entity: decide_for(state, entity, now))
-    entity = state.queue.first_due(now)
-    return None if entity is None else decide_for(state, entity, now)
+    return policy_of(state).next_decision(now, lambda entity: decide_for(state, entity, now))
 
 
 def next_due(state: State, now: int) -> int | None:
     """The earliest moment at which there may be a decision if no event comes before; None if there is none.
 
-    It can be before `now`. The first hold starts nothing, so a cluster in which gangs only wait is at rest.
+    It can be before `now`.
     """
-    due = state.queue.next_due()
-    if state.policy is None or not state.queue.refused.lines or (due is not None and due <= now):
-        return due
-    if decide(state, now) is not None:
-        return 0
-    timer = next_timer(state, now, of_holds=bool(reservations(state, now)))
-    return min((at for at in (due, timer) if at is not None), default=None)
+    return policy_of(state).next_due(now, lambda entity: decide_for(state, entity, now))
 
 
 def as_made_by(scheduler: str, payloads: Sequence[Payload]) -> tuple[Payload, ...]:
@@ -216,7 +161,7 @@ def _evictions(state: State, entity: Entity, first: Pod, found: _Found, now: int
     scheduler = first.spec.scheduler
     for pod in found.victims:
         if pod.deletion is None and pod.node is not None:
-            released = is_released(state, pod, now)
+            released = policy_of(state).is_released(pod, now)
             yield PodEvicted(
                 at=now,
                 grace=pod.spec.grace,
@@ -261,8 +206,8 @@ def _attempt(state: State, entity: Entity, now: int, found: _Found) -> GroupAtte
 
 
 def _try_pod(state: State, entity: Entity, now: int) -> _Found:
-    pod = state.pods[entity.key]
-    usage = room_for(state, entity, [pod], now)
+    policy, pod = policy_of(state), state.pods[entity.key]
+    usage = policy.room_for(entity, [pod], now)
     ((_, shape),) = shaped(state, [pod])
     nominated = nominated_row(usage, pod, shape)
     if nominated is not None:
@@ -276,7 +221,7 @@ def _try_pod(state: State, entity: Entity, now: int) -> _Found:
         return _Found("error", fault=fault, shapes=(shape_finding(shape, diagnosis, (pod.key,)),))
     if not diagnosis.total:
         return _Found("unschedulable", shapes=(shape_finding(shape, diagnosis, (pod.key,)),))
-    answer = preempt_for_pod(state, entity, diagnosis, now)
+    answer = preempt_for_pod(policy, entity, diagnosis, now)
     before = f"{texts.DEALLOCATED}, " if diagnosis.deallocations else ""
     finding = shape_finding(shape, diagnosis, (pod.key,), f"{before}preemption: {answer.text}")
     return _refused(answer, shapes=(finding,), claims=diagnosis.deallocations)
@@ -306,15 +251,16 @@ def _refused(
 def _try_tree(state: State, entity: Entity, tree: Tree, waiting: Sequence[Pod], now: int) -> _Found:
     """Try the pending members of `tree`. Those that are being deleted must agree with the others, too, but
     are then skipped."""
+    policy = policy_of(state)
     fault = disagreement(state, tree, waiting)
     if fault is not None:
-        failed = fail_tree(branch_of(state, tree, shaped(state, waiting)), fault)
+        failed = fail_tree(policy.to_try(tree, shaped(state, waiting)), fault)
         return _Found("error", fault=fault, groups=group_findings(state, failed, None))
     members = [pod for pod in waiting if pod.deletion is None]
     skipped = tuple(pod.key for pod in waiting if pod.deletion is not None)
     tried = shaped(state, members)
-    root = branch_of(state, tree, tried)
-    usage = room_for(state, entity, members, now)
+    root = policy.to_try(tree, tried)
+    usage = policy.room_for(entity, members, now)
     lean = state.config.siblings == "lean"
     outcome = run_tree(root, usage, lean=lean)
     if outcome.status is GroupStatus.ERROR:
@@ -331,7 +277,7 @@ def _try_tree(state: State, entity: Entity, tree: Tree, waiting: Sequence[Pod], 
                 (placed.pod, placed.node) for placed in outcome.placed if placed.pod.key in state.pods
             ),
         ).taking(usage)
-    answer = preempt_for_group(state, entity, tried, lambda cleared: _rerun(root, cleared, lean), now)
+    answer = preempt_for_group(policy, entity, tried, lambda cleared: _rerun(root, cleared, lean), now)
     if answer.fault is not None:
         failed = fail_tree(root, answer.fault)
         return _Found(

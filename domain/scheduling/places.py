@@ -14,8 +14,8 @@ from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.reservation import reserve
 from ganger.domain.scheduling.gpu.reservations import against
+from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
 from ganger.domain.scheduling.nominated_nodes import reserving
-from ganger.domain.scheduling.preemption import evictable_units
 from ganger.domain.scheduling.reprieve import remove_units
 from ganger.domain.scheduling.victims import units_below
 from ganger.domain.state.refused import Demand

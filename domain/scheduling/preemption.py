@@ -22,11 +22,9 @@ from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.diagnosis import Diagnosis
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.gpu.release import released_for
-from ganger.domain.scheduling.gpu.reservations import room_for
-from ganger.domain.scheduling.gpu.whole_gangs import with_whole, without_remnants, without_spare_members
 from ganger.domain.scheduling.homogeneity import Fault
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
+from ganger.domain.scheduling.policy import Policy
 from ganger.domain.scheduling.reprieve import (
     PreemptorNodes,
     choose_victims,
@@ -38,7 +36,6 @@ from ganger.domain.scheduling.victims import (
     DisruptionUnit,
     allowances,
     unit_priority,
-    units_below,
     violating,
 )
 from ganger.domain.state.objects import Pod
@@ -83,38 +80,29 @@ class Rerun(msgspec.Struct, frozen=True):
     placed: Sequence[tuple[Pod, PodShape, int]] = ()
 
 
-def evictable_units(
-    state: State, name: str, priority: int, now: int, *, may_preempt: bool = True
-) -> list[DisruptionUnit]:
-    """What the entity `name` of `priority` may evict, in any order."""
-    units = units_below(state, priority) if may_preempt else []
-    if state.policy is None:
-        return units
-    return with_whole(state, without_spare_members(state, units), released_for(state, name, priority, now))
-
-
 def preempt_for_group(
-    state: State, entity: Entity, members: Sequence[Member], again: Callable[[NodeUsage], Rerun], now: int
+    policy: Policy, entity: Entity, members: Sequence[Member], again: Callable[[NodeUsage], Rerun], now: int
 ) -> PreemptionResult:
     """Preemption for a refused group.
 
     `members` are those that were in the attempt, in order. `again` tries the group in another node usage.
     """
+    state = policy.state
     pods, root = [pod for pod, _ in members], state.group_of(entity.name)
     assert root is not None
     # A gang of another system has no policy of its own. Where ganger evicts for it, each Pod can forbid that.
     asked = pods if root.foreign and state.schedules else ()
     never = "Never" in (root.preemption_policy, *(pod.spec.preemption_policy for pod in asked))
-    if never and not released_for(state, entity.name, root.priority, now):
+    if never and not policy.evictable(entity, now, may_preempt=False):
         return PreemptionResult(texts.NEVER_PREEMPTS, PreemptionAnswer.NEVER)
     nodes = {pod.nominated for pod in pods if pod.nominated is not None}
-    if ending := _ending_on(state, nodes, root.priority):
+    if ending := _ending_on(policy, nodes, root.priority):
         return PreemptionResult(texts.ONGOING, PreemptionAnswer.ONGOING, victims=ending, nominations=None)
-    units = evictable_units(state, entity.name, root.priority, now, may_preempt=not never)
+    units = policy.evictable(entity, now, may_preempt=not never)
     if not units:
         return PreemptionResult(texts.NO_VICTIMS)
     rules = pod_rules_apply(state, pods)
-    usage = room_for(state, entity, pods, now)
+    usage = policy.room_for(entity, pods, now)
     remove_units(state, usage, units, rules=rules)
     rerun = again(usage)
     if not rerun.succeeded:
@@ -125,7 +113,7 @@ def preempt_for_group(
         usage.claims.skip_idle_plugins(shape.claimant for shape, _ in placed if shape.claimant is not None)
     while True:
         chosen = find_victims(state, usage, units, violating(allowances(state), units), placed, rules=rules)
-        if (wider := without_remnants(state, units, chosen)) is None:
+        if (wider := policy.regrouped(units, chosen)) is None:
             break
         units = wider
     victims = _pods_of(chosen)
@@ -137,23 +125,25 @@ def preempt_for_group(
     )
 
 
-def preempt_for_pod(state: State, entity: Entity, diagnosis: Diagnosis, now: int) -> PreemptionResult:
-    pod = state.pods[entity.key]
+def preempt_for_pod(policy: Policy, entity: Entity, diagnosis: Diagnosis, now: int) -> PreemptionResult:
+    pod = policy.state.pods[entity.key]
     spec, never = pod.spec, pod.spec.preemption_policy == "Never"
-    if never and not released_for(state, entity.name, spec.priority, now):
+    if never and not policy.evictable(entity, now, may_preempt=False):
         return PreemptionResult(texts.NEVER_PREEMPTS, PreemptionAnswer.NEVER, nominations=None)
     if pod.nominated in diagnosis.resolvable and (
-        ending := _ending_on(state, {pod.nominated}, spec.priority)
+        ending := _ending_on(policy, {pod.nominated}, spec.priority)
     ):
         return PreemptionResult(texts.VICTIM_ENDS, PreemptionAnswer.ONGOING, victims=ending, nominations=None)
-    units = evictable_units(state, entity.name, spec.priority, now, may_preempt=not never)
+    units = policy.evictable(entity, now, may_preempt=not never)
     while True:
         on_node = units_by_node(units, diagnosis.resolvable)
-        candidates, refusals = candidates_for_pod(state, entity, on_node, now) if on_node else ([], Counter())
+        candidates, refusals = (
+            candidates_for_pod(policy, entity, on_node, now) if on_node else ([], Counter())
+        )
         if not candidates:
             return PreemptionResult(_no_candidate(refusals, diagnosis, len(on_node)))
         best = min(candidates, key=NodeWithVictims.order)
-        if (wider := without_remnants(state, units, best.victims)) is None:
+        if (wider := policy.regrouped(units, best.victims)) is None:
             break
         units = wider
     victims = _pods_of(best.victims)
@@ -166,12 +156,13 @@ def preempt_for_pod(state: State, entity: Entity, diagnosis: Diagnosis, now: int
 
 
 def candidates_for_pod(
-    state: State, entity: Entity, on_node: "OnNode", now: int
+    policy: Policy, entity: Entity, on_node: "OnNode", now: int
 ) -> "tuple[list[NodeWithVictims], Counter[str]]":
     """The nodes on which a single Pod fits if it evicts units there, in any order, and how many of the
     others are refused for each reason."""
+    state = policy.state
     pod = state.pods[entity.key]
-    usage = room_for(state, entity, [pod], now)
+    usage = policy.room_for(entity, [pod], now)
     ((_, shape),) = shaped(state, [pod])
     search = _at_once if shape.peer is None and shape.claimant is None else _node_by_node
     return search(state, usage, shape, on_node)
@@ -295,12 +286,10 @@ def units_by_node(units: Sequence[DisruptionUnit], nodes: frozenset[str]) -> dic
     return found
 
 
-def _ending_on(state: State, nodes: set[str], priority: int) -> tuple[Pod, ...]:
-    """The Pods below `priority` on `nodes` that the scheduler has evicted and that have not ended yet.
-
-    Under the policy `gpu` they can have that priority, too: their gang was released.
-    """
-    priority += state.policy is not None
+def _ending_on(policy: Policy, nodes: set[str], priority: int) -> tuple[Pod, ...]:
+    """The Pods below `priority` on `nodes` that the scheduler has evicted and that have not ended yet."""
+    state = policy.state
+    priority += policy.evicts_equal_priority
     ending = [
         pod
         for pod in map(state.pods.__getitem__, state.evicted)

@@ -6,7 +6,7 @@ from typing import Any
 import msgspec
 
 from ganger.domain.log.events import Event, Payload
-from ganger.domain.scheduling.cycle import Decision
+from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.worker.clocks import Clock

@@ -5,7 +5,8 @@ from dataclasses import dataclass
 
 from ganger.domain.log.events import Event, GroupAttempted, Payload
 from ganger.domain.scheduling.commit_check import still_holds
-from ganger.domain.scheduling.cycle import Decision, as_made_by, decide
+from ganger.domain.scheduling.cycle import as_made_by, decide
+from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.state import State
 from ganger.queries.past.history import attempt_of
 from ganger.store.chain import StoredEvent

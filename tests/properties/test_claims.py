@@ -10,7 +10,8 @@ from ganger.domain.kube.kinds import KINDS, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.nodes.claim_usage import ClaimUsage, NodeAnswers
-from ganger.domain.scheduling.cycle import Decision, decide
+from ganger.domain.scheduling.cycle import decide
+from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State

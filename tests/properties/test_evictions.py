@@ -9,7 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.cycle import Decision, decide
+from ganger.domain.scheduling.cycle import decide
+from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state

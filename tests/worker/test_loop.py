@@ -13,7 +13,8 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import CURRENT
-from ganger.domain.scheduling.cycle import Decision, decide
+from ganger.domain.scheduling.cycle import decide
+from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import encode_state

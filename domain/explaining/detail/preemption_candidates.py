@@ -7,8 +7,9 @@ from ganger.domain.explaining.figures import EvictedUnit, Preemption, Preemption
 from ganger.domain.explaining.recorded_attempt import names
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.log.preemption_answers import PreemptionAnswer
+from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.scheduling.preemption import NodeWithVictims as Node
-from ganger.domain.scheduling.preemption import candidates_for_pod, evictable_units, units_by_node
+from ganger.domain.scheduling.preemption import candidates_for_pod, units_by_node
 from ganger.domain.scheduling.victims import DisruptionUnit as Evicted
 from ganger.domain.scheduling.victims import allowances, subject_of, violating
 from ganger.domain.state.objects import Pod
@@ -32,12 +33,12 @@ def in_detail(again: RepeatedAttempt, preemption: Preemption) -> Preemption:
     answered = again.recorded.findings.preemption
     awaited = answered is not None and answered.answer == PreemptionAnswer.ONGOING.value
     entity, at = again.entity, again.attempt.at
-    units = sorted(evictable_units(state, entity.name, entity.priority, at), key=Evicted.importance)
+    units = sorted(policy_of(state).evictable(entity, at), key=Evicted.importance)
     candidates: tuple[PreemptionCandidate, ...] = ()
     cleared = [] if awaited or not victims else units
     if again.entity.is_pod and not awaited:
         on_node = units_by_node(units, again.diagnosis().resolvable)
-        found, _ = candidates_for_pod(state, entity, on_node, at)
+        found, _ = candidates_for_pod(policy_of(state), entity, on_node, at)
         ranked = sorted(found, key=Node.order)
         candidates = tuple(_candidates(ranked))
         cleared = list(on_node[ranked[0].node]) if ranked else []

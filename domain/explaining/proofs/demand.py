@@ -9,11 +9,12 @@ import numpy as np
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.branches import branch_of, members_of
+from ganger.domain.scheduling.branches import members_of
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.placements import Running, candidates
 from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
@@ -70,7 +71,7 @@ def need_of(state: State, entity: Entity) -> Need:
 
 def branch_for(state: State, entity: Entity) -> GroupToTry:
     """What a scheduling cycle would try for the tree `entity`."""
-    return branch_of(state, state.tree_of(entity), shaped(state, members_of(state, entity)))
+    return policy_of(state).to_try(state.tree_of(entity), shaped(state, members_of(state, entity)))
 
 
 def _need(branch: GroupToTry) -> Need:

@@ -5,5 +5,6 @@
 3. No backoff for room: `retry`          7. Release a short gang: `release`
 4. Hold nodes: `holds`                   8. One rack: `rack`
 
-`reservations` puts 4 and 5 together, and `draining` chooses the nodes for both.
+`reservations` puts 4 and 5 together, and `draining` chooses the nodes for both. `policy` says where each
+rule enters the cycle.
 """

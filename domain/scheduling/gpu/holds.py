@@ -18,6 +18,7 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.topology_counts import topology_counts
 from ganger.domain.scheduling.branches import branch_of, members_of
 from ganger.domain.scheduling.gpu.draining import Share, Wanted, soonest_for_shape, soonest_for_tree
+from ganger.domain.scheduling.gpu.preparing import prepared
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation, reserve
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
@@ -99,7 +100,7 @@ def _to_try(state: State, entity: Entity, pods: Sequence[Pod]) -> GroupToTry:
     """The least with which `entity` starts. A lone Pod is a gang of one."""
     members = shaped(state, pods)
     if not entity.is_pod:
-        root = branch_of(state, state.tree_of(entity), members)
+        root = branch_of(state, state.tree_of(entity), members, prepared)
         return root.least()._replace(prefers=None)
     alone = Group(entity.key, entity.uid, "gang", 1, entity.priority, PREEMPT_LOWER, None, None, 0, 0, 0, 0)
     return GroupToTry(alone, members=tuple(members))

@@ -8,27 +8,26 @@ changed. A refusal that only repeats is not logged. All else here finds that dec
 - Where there are places, but rules or claims refuse them, the attempt is made once for each change.
 """
 
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Hashable, Iterator
 from heapq import merge
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TypeAlias
 
+from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.order import WITHOUT_ROOM, Turn, turn_at
 from ganger.domain.scheduling.gpu.release import releasable
 from ganger.domain.scheduling.gpu.reservation import Purpose
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.scheduling.places import Places
+from ganger.domain.scheduling.policy import Attempt
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
 from ganger.domain.state.refused import Demand, Line
 from ganger.domain.state.state import State
-
-if TYPE_CHECKING:
-    from ganger.domain.scheduling.cycle import Decision
 
 _InTurn: TypeAlias = tuple[Turn, str, Demand | None]
 """An entity by its name, with the demand that there must be places for; None if only an attempt can tell."""
 
 
-def next_decision(state: State, now: int, attempt: "Callable[[Entity], Decision]") -> "Decision | None":
+def next_decision(state: State, now: int, attempt: Attempt) -> Decision | None:
     queue = state.queue
     due = queue.first_due(now)
     if not queue.refused.lines and not reservations(state, now):

@@ -6,9 +6,18 @@ The members that would stay could do no work. A group of Kubernetes' own keeps i
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
-from ganger.domain.scheduling.victims import DisruptionUnit, whole_unit
+from ganger.domain.scheduling.gpu.release import released_for
+from ganger.domain.scheduling.victims import DisruptionUnit, units_below, whole_unit
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+
+
+def evictable_units(
+    state: State, name: str, priority: int, now: int, *, may_preempt: bool = True
+) -> list[DisruptionUnit]:
+    """What the entity `name` of `priority` may evict, in any order."""
+    units = units_below(state, priority) if may_preempt else []
+    return with_whole(state, without_spare_members(state, units), released_for(state, name, priority, now))
 
 
 def without_spare_members(state: State, units: Sequence[DisruptionUnit]) -> list[DisruptionUnit]:
@@ -26,8 +35,6 @@ def without_remnants(
     state: State, units: Sequence[DisruptionUnit], victims: Sequence[DisruptionUnit]
 ) -> list[DisruptionUnit] | None:
     """`units`, with each gang as one that `victims` leave below its minimum; None if there is none."""
-    if state.policy is None:
-        return None
     whole = []
     for root, members in _by_gang(state, (pod for unit in victims for pod in unit.pods)).values():
         unit = whole_unit(state, root, root.priority)

@@ -13,7 +13,7 @@ from ganger.domain.explaining.event_summaries import room_on
 from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import AGREES, INCOMPLETE, NodeDeleted, PodAdded, PodAssumed
-from ganger.domain.scheduling.cycle import Decision
+from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.pre_bind import not_ready
 from ganger.domain.state.queue import Entity

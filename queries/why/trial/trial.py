@@ -26,7 +26,8 @@ from ganger.domain.log.events import (
     PodUpdated,
     Updated,
 )
-from ganger.domain.scheduling.cycle import Decision, decide, decide_for, next_due
+from ganger.domain.scheduling.cycle import decide, decide_for, next_due
+from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.objects import starting_or_ending
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold

@@ -10,7 +10,8 @@ from msgspec import Raw
 from ganger.domain.log import events as ev
 from ganger.domain.log.events import Event
 from ganger.domain.scheduling.commit_check import still_holds
-from ganger.domain.scheduling.cycle import Decision, decide
+from ganger.domain.scheduling.cycle import decide
+from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import encode_state

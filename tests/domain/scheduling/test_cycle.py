@@ -3,7 +3,8 @@
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.scheduler_version import SCHEDULER
-from ganger.domain.scheduling.cycle import Decision, decide
+from ganger.domain.scheduling.cycle import decide
+from ganger.domain.scheduling.decision import Decision
 from support.objects.build import START, MemoryLog, fact, group, node, pod
 
 

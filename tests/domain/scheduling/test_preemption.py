@@ -7,7 +7,8 @@ import pytest
 from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.commit_check import still_holds
-from ganger.domain.scheduling.cycle import Decision, decide
+from ganger.domain.scheduling.cycle import decide
+from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.queue import LastOutcome
 from ganger.worker.object_views import as_shown
 from support.objects.books import MemoryCluster

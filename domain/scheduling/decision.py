@@ -1,0 +1,50 @@
+"""A decision: the batch of events of one attempt, and what it relies on."""
+
+import msgspec
+
+from ganger.domain.log.events import GroupAttempted, Payload, PodAssumed, PodBound
+
+
+class Decision(msgspec.Struct, frozen=True):
+    """What a cycle decided at `at` microseconds, on the State of position `snapshot`.
+
+    `payloads` are the batch to append, GroupAttempted first; `cause` is the position of the change that led
+    to it. The other fields say what the decision relies on, so that it can be checked against later events:
+
+    - `pods`: the keys of the Pods that were tried. `groups`: the subjects of all groups of the tree.
+    - `nodes`: the chosen nodes, which must still have as much free as the snapshot says.
+    - `domain_nodes`: nodes with running members, of which the labels decide the domain of a group.
+    - `victims`: the keys of the Pods that it evicts.
+    - `rules`: whether rules about other Pods apply. Then it relies on all Pods on nodes, on all nodes, and on
+      the labels of namespaces.
+    - `claims`: whether Pods with volumes or devices were tried. Then it relies on all objects about those,
+      and on all Pods with volumes that are on nodes.
+    """
+
+    snapshot: int
+    at: int
+    payloads: tuple[Payload, ...]
+    pods: frozenset[str]
+    groups: frozenset[str]
+    nodes: frozenset[str]
+    victims: frozenset[str]
+    cause: int
+    domain_nodes: frozenset[str] = frozenset()
+    rules: bool = False
+    claims: bool = False
+
+    @property
+    def attempt(self) -> GroupAttempted:
+        first = self.payloads[0]
+        assert isinstance(first, GroupAttempted)
+        return first
+
+    @property
+    def bindings(self) -> list[PodBound | PodAssumed]:
+        """The Pods for which there is room, and where."""
+        return [payload for payload in self.payloads if isinstance(payload, (PodBound, PodAssumed))]
+
+    @property
+    def binds_all(self) -> bool:
+        """Whether there is room for all Pods that were tried."""
+        return len(self.bindings) == len(self.pods)

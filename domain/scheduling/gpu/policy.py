@@ -1,0 +1,62 @@
+"""The policy `gpu`: where each of its rules enters the cycle."""
+
+from collections.abc import Sequence
+
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.scheduling.branches import branch_of
+from ganger.domain.scheduling.decision import Decision
+from ganger.domain.scheduling.gang import Member
+from ganger.domain.scheduling.gpu.order import turn_at
+from ganger.domain.scheduling.gpu.preparing import prepared
+from ganger.domain.scheduling.gpu.release import is_released
+from ganger.domain.scheduling.gpu.reservation import Reservation
+from ganger.domain.scheduling.gpu.reservations import next_timer, reservations, room_for
+from ganger.domain.scheduling.gpu.retry import next_decision
+from ganger.domain.scheduling.gpu.whole_gangs import evictable_units, without_remnants
+from ganger.domain.scheduling.group_to_try import GroupToTry
+from ganger.domain.scheduling.policy import Attempt, Order, Policy, Units
+from ganger.domain.state.group_forest import Tree
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+
+
+class GpuRules(Policy):
+    evicts_equal_priority = True  # see `release`
+
+    def __init__(self, state: State) -> None:
+        self.state = state
+
+    def order(self, now: int) -> Order:
+        return turn_at(self.state, now)
+
+    def next_decision(self, now: int, attempt: Attempt) -> Decision | None:
+        return next_decision(self.state, now, attempt)
+
+    def next_due(self, now: int, attempt: Attempt) -> int | None:
+        due = self.state.queue.next_due()
+        if not self.state.queue.refused.lines or (due is not None and due <= now):
+            return due
+        if self.next_decision(now, attempt) is not None:
+            return 0
+        # The first hold starts nothing, so a cluster in which gangs only wait is at rest.
+        timer = next_timer(self.state, now, of_holds=bool(self.reservations(now)))
+        return min((at for at in (due, timer) if at is not None), default=None)
+
+    def to_try(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
+        return branch_of(self.state, tree, members, prepared)
+
+    def reservations(self, now: int) -> Sequence[Reservation]:
+        return reservations(self.state, now)
+
+    def room_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
+        return room_for(self.state, entity, own, now)
+
+    def evictable(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
+        return evictable_units(self.state, entity.name, entity.priority, now, may_preempt=may_preempt)
+
+    def regrouped(self, units: Units, victims: Units) -> Units | None:
+        return without_remnants(self.state, units, victims)
+
+    def is_released(self, victim: Pod, now: int) -> bool:
+        return is_released(self.state, victim, now)

@@ -1,0 +1,57 @@
+"""The policy of a State, and the policy `kube-scheduler`. The other policy is in `gpu/policy`."""
+
+from collections.abc import Sequence
+
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.scheduling.branches import branch_of
+from ganger.domain.scheduling.decision import Decision
+from ganger.domain.scheduling.gang import Member
+from ganger.domain.scheduling.gpu.policy import GpuRules
+from ganger.domain.scheduling.gpu.reservation import Reservation
+from ganger.domain.scheduling.group_to_try import GroupToTry
+from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
+from ganger.domain.scheduling.policy import Attempt, Order, Policy, Units
+from ganger.domain.scheduling.victims import units_below
+from ganger.domain.state.group_forest import Tree
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+
+
+def policy_of(state: State) -> Policy:
+    return KubeSchedulerRules(state) if state.policy is None else GpuRules(state)
+
+
+class KubeSchedulerRules(Policy):
+    evicts_equal_priority = False
+
+    def __init__(self, state: State) -> None:
+        self.state = state
+
+    def order(self, now: int) -> Order:
+        return Entity.order
+
+    def next_decision(self, now: int, attempt: Attempt) -> Decision | None:
+        entity = self.state.queue.first_due(now)
+        return None if entity is None else attempt(entity)
+
+    def next_due(self, now: int, attempt: Attempt) -> int | None:
+        return self.state.queue.next_due()
+
+    def to_try(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
+        return branch_of(self.state, tree, members, lambda _, leaf: leaf)
+
+    def reservations(self, now: int) -> Sequence[Reservation]:
+        return ()
+
+    def room_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
+        return usage_with_nominated(self.state, entity.priority, own)
+
+    def evictable(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
+        return units_below(self.state, entity.priority) if may_preempt else ()
+
+    def regrouped(self, units: Units, victims: Units) -> Units | None:
+        return None
+
+    def is_released(self, victim: Pod, now: int) -> bool:
+        return False

@@ -1,0 +1,55 @@
+"""A policy: all that the cycle and preemption leave open. `policies.policy_of` gives that of a State."""
+
+from collections.abc import Callable, Sequence
+from typing import Any, Protocol, TypeAlias
+
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.scheduling.decision import Decision
+from ganger.domain.scheduling.gang import Member
+from ganger.domain.scheduling.gpu.reservation import Reservation
+from ganger.domain.scheduling.group_to_try import GroupToTry
+from ganger.domain.scheduling.victims import DisruptionUnit
+from ganger.domain.state.group_forest import Tree
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+
+Attempt: TypeAlias = Callable[[Entity], Decision]
+"""Tries an entity, and leaves the State as it is."""
+Order: TypeAlias = Callable[[Entity], tuple[Any, ...]]
+Units: TypeAlias = Sequence[DisruptionUnit]
+
+
+class Policy(Protocol):
+    """The rules for one `state`. No method changes it."""
+
+    state: State
+    evicts_equal_priority: bool
+    """Whether a victim can have the priority of its preemptor."""
+
+    def order(self, now: int) -> Order:
+        """The sort key by which entities are tried."""
+
+    def next_decision(self, now: int, attempt: Attempt) -> Decision | None:
+        """The attempt to log next; None if there is none at `now`."""
+
+    def next_due(self, now: int, attempt: Attempt) -> int | None:
+        """The earliest moment at which there may be a decision without a new event. It can be in the past."""
+
+    def to_try(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
+        """`tree`, prepared for an attempt. `members` are the pending Pods of all its PodGroups."""
+
+    def reservations(self, now: int) -> Sequence[Reservation]:
+        """All room that is reserved for gangs, apart from nominated nodes."""
+
+    def room_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
+        """The node usage in which `entity` is tried with its `own` Pods. Room for others counts as used."""
+
+    def evictable(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
+        """The units that `entity` may evict, in any order."""
+
+    def regrouped(self, units: Units, victims: Units) -> Units | None:
+        """None if `victims` may go without the other `units`; else larger units, to choose among again."""
+
+    def is_released(self, victim: Pod, now: int) -> bool:
+        """Whether `victim` goes because its gang is below its minimum, and not for its priority alone."""
