@@ -54,7 +54,9 @@ def gpu_policies() -> st.SearchStrategy[GpuPolicy]:
     lengths = st.sampled_from([0, 2 * SECOND, 30 * SECOND, None])
     return st.builds(
         GpuPolicy,
+        gpu_resources=st.sampled_from([(), ("example.com/fpga",)]),
         hold_after_us=lengths,
+        hold_factor_millionths=st.sampled_from([0, 100_000, 1_500_000, 4_000_000]),
         hold_for_lost_member_us=lengths,
         order=st.sampled_from(ORDERS),
         release_short_gang_after_us=lengths,

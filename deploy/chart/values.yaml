@@ -16,8 +16,10 @@ retain: 30d # older events are deleted; "" keeps all
 # How the scheduler decides. docs/schedule.md has the rules.
 policy:
   name: gpu # or kube-scheduler
-  # order: smallest
+  # order: fair
+  # gpuResources: []
   # holdAfter: 12h
+  # holdFactor: 4
   # holdForLostMember: 2m
   # releaseShortGangAfter: never
 

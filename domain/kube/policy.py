@@ -1,5 +1,6 @@
 """The policies by which ganger decides, and the settings of `gpu`. Its rules are in `scheduling/gpu`."""
 
+from fractions import Fraction
 from typing import Final
 
 from ganger.domain.kube.profile import Setting
@@ -9,14 +10,26 @@ KUBE_SCHEDULER: Final = "kube-scheduler"
 GPU: Final = "gpu"
 POLICIES: Final = (GPU, KUBE_SCHEDULER)
 
+FAIR: Final = "fair"
 SMALLEST: Final = "smallest"
-ORDERS: Final = (SMALLEST, "oldest")
+OLDEST: Final = "oldest"
+ORDERS: Final = (FAIR, SMALLEST, OLDEST)
+
+MILLION: Final = 1_000_000
 
 
 class GpuPolicy(Setting, frozen=True, kw_only=True):
     """Durations are in microseconds. None is `never`, which turns the rule off."""
 
+    gpu_resources: tuple[str, ...] = ()
+    """What also counts as GPUs: a name with a slash is a resource, any other name is a DeviceClass."""
     hold_after_us: int | None = 12 * 3600 * SECOND
+    hold_factor_millionths: int = 4 * MILLION
     hold_for_lost_member_us: int | None = 120 * SECOND
-    order: str = SMALLEST
+    order: str = FAIR
     release_short_gang_after_us: int | None = None
+
+    @property
+    def hold_factor(self) -> Fraction:
+        """A gang must have waited so many times as long as its hold is expected to take; 0 sets no limit."""
+        return Fraction(self.hold_factor_millionths, MILLION)

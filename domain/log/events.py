@@ -899,7 +899,7 @@ PAYLOADS: dict[str, type[Payload]] = {payload.__name__: payload for payload in g
 VERSIONS: dict[str, int] = dict.fromkeys(PAYLOADS, 1) | {
     "ClusterObserved": 4,
     "GroupAttempted": 2,
-    "SchedulerConfigured": 4,
+    "SchedulerConfigured": 5,
 }
 """The schema version that this program writes, by type."""
 

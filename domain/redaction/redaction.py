@@ -296,8 +296,15 @@ class Redactor:
 
     def _configured(self, payload: ev.SchedulerConfigured) -> ev.SchedulerConfigured:
         replace = msgspec.structs.replace
+        if (gpu := payload.gpu) is not None:
+            # Names of resources remain everywhere. DeviceClasses have pseudonyms.
+            named = (
+                each if "/" in each else self._key(DEVICE_CLASS.name, each) for each in gpu.gpu_resources
+            )
+            gpu = replace(gpu, gpu_resources=tuple(named))
         return replace(
             payload,
+            gpu=gpu,
             scheduler_names=tuple(map(self._scheduler, payload.scheduler_names)),
             profiles=tuple(
                 replace(

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.kube.policy import SMALLEST
+from ganger.domain.kube.policy import OLDEST
 from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.log import events as ev
 from ganger.domain.log.findings_digest import findings_digest
@@ -109,7 +109,7 @@ def _set_turn(state: State, entity: Entity, hold: Hold | None, gpus: int, at: in
     if policy is not None and entity.hold is not None and hold is None:
         entity.timestamp = at
     entity.hold = hold
-    entity.gpus = gpus if policy is not None and policy.order == SMALLEST else 0
+    entity.gpus = gpus if policy is not None and policy.order != OLDEST else 0
 
 
 def update_group_entity(state: State, name: str, waiting: Waiting, position: int, at: int) -> None:

@@ -26,7 +26,9 @@ CHART = REPO / "deploy" / "chart"
 URL = "postgresql://ganger:a%40b@db.example.com/ganger?sslmode=require"
 SETTINGS = {
     "order": "oldest",
+    "gpuResources": ["nvidia.com/h100"],
     "holdAfter": "1h30m",
+    "holdFactor": 1.5,
     "holdForLostMember": "never",
     "releaseShortGangAfter": "1m",
 }

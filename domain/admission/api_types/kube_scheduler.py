@@ -57,7 +57,9 @@ class Ganger(Struct):
 
     policy: str | None = None
     order: str | None = None
+    gpu_resources: list[str] | None = None
     hold_after: str | None = None
+    hold_factor: Opaque | None = None
     hold_for_lost_member: str | None = None
     release_short_gang_after: str | None = None
     retry: str | None = None

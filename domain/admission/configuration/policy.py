@@ -1,15 +1,18 @@
 """The policy and its settings, as they are written under the key `ganger` of a configuration."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from fractions import Fraction
+from math import ceil
 from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import astuple
 
-from ganger.domain.admission import faults
+from ganger.domain.admission import faults, names
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.durations import go_duration, nanoseconds_in
-from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, ORDERS, POLICIES, GpuPolicy
+from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, MILLION, ORDERS, POLICIES, GpuPolicy
 from ganger.domain.kube.profile import Profile
+from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
 from ganger.domain.nodes.plugins.gpu_packing import MOST_WEIGHT
 
 if TYPE_CHECKING:  # slow to load, and `why` only writes configurations
@@ -33,6 +36,16 @@ def read_policy(
             found.append(faults.not_supported(f"ganger.{key}", str(value), known))
     if own.order is not None:
         given["order"] = own.order
+    if (factor := own.hold_factor) is not None:
+        if type(factor) in (int, float) and 0 <= factor <= MILLION:
+            # Read from its digits, so that 0.1 is exactly one tenth. Only 0 becomes 0.
+            given["hold_factor_millionths"] = ceil(Fraction(str(factor)) * MILLION)
+        else:
+            rule = f"must be a number from 0 to {MILLION}, such as 4 or 1.5"
+            found.append(faults.invalid("ganger.holdFactor", factor, rule))
+    if own.gpu_resources:
+        found += _gpu_name_faults(own.gpu_resources)
+        given["gpu_resources"] = tuple(sorted(set(own.gpu_resources)))
     for key, name in _DURATIONS.items():
         if (text := getattr(own, name)) is None:
             continue
@@ -57,9 +70,24 @@ def read_policy(
     return GpuPolicy(**{name: value for name, value in given.items() if value != getattr(default, name)})
 
 
-def written_policy(policy: GpuPolicy | None) -> dict[str, str]:
+def _gpu_name_faults(given: Sequence[str]) -> Iterator[FieldError]:
+    rule = "must name an extended resource, such as nvidia.com/h100, or a DeviceClass"
+    for index, name in enumerate(given):
+        wrong = names.qualified(name) if "/" in name else names.subdomain(name)
+        if wrong or name in (CPU, MEMORY, EPHEMERAL_STORAGE, PODS):
+            yield faults.invalid(f"ganger.gpuResources[{index}]", name, rule)
+
+
+def written_policy(policy: GpuPolicy | None) -> dict[str, Any]:
     if policy is None:
         return {"policy": KUBE_SCHEDULER}
     lengths = {key: getattr(policy, f"{name}_us") for key, name in _DURATIONS.items()}
     texts = {key: _NEVER if us is None else go_duration(us) for key, us in lengths.items()}
-    return {"policy": GPU, "order": policy.order, **texts}
+    factor = policy.hold_factor
+    return {
+        "policy": GPU,
+        "order": policy.order,
+        "gpuResources": list(policy.gpu_resources),
+        "holdFactor": int(factor) if factor.denominator == 1 else float(factor),
+        **texts,
+    }

@@ -64,7 +64,7 @@
     ganger: {policy: fifo, order: largest}
   faults:
     - 'ganger.policy: Unsupported value: "fifo": supported values: "gpu", "kube-scheduler"'
-    - 'ganger.order: Unsupported value: "largest": supported values: "smallest", "oldest"'
+    - 'ganger.order: Unsupported value: "largest": supported values: "fair", "smallest", "oldest"'
 
 - name: unknown setting of a policy
   configuration:
@@ -79,6 +79,20 @@
     - 'ganger.holdAfter: Invalid value: "-1h": must not be negative'
     - 'ganger.holdForLostMember: Invalid value: "2d": must be a duration such as 90s or 12h, or never'
     - 'ganger.releaseShortGangAfter: Invalid value: "": must be a duration such as 90s or 12h, or never'
+
+- name: a negative factor, and names that cannot be those of GPUs
+  configuration:
+    ganger: {policy: gpu, holdFactor: -0.5, gpuResources: [nvidia.com/h100, big.example.com, nvidia.com/a b, cpu]}
+  faults:
+    - 'ganger.holdFactor: Invalid value: -0.5: must be a number from 0 to 1000000, such as 4 or 1.5'
+    - 'ganger.gpuResources[2]: Invalid value: "nvidia.com/a b": must name an extended resource, such as nvidia.com/h100, or a DeviceClass'
+    - 'ganger.gpuResources[3]: Invalid value: "cpu": must name an extended resource, such as nvidia.com/h100, or a DeviceClass'
+
+- name: a factor that is no number
+  configuration:
+    ganger: {policy: gpu, holdFactor: true}
+  faults:
+    - 'ganger.holdFactor: Invalid value: true: must be a number from 0 to 1000000, such as 4 or 1.5'
 
 - name: a duration without a unit
   configuration:

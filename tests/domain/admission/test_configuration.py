@@ -1,5 +1,6 @@
 """A KubeSchedulerConfiguration is followed, or refused by name; what is shown is read as the same."""
 
+from fractions import Fraction
 from pathlib import Path
 from typing import Any
 
@@ -352,6 +353,14 @@ def test_what_is_shown_is_read_as_the_same(config: SchedulerConfigured) -> None:
     assert configuration_of(read.config) == shown
     line = encode_line(draft(read.config, actor="user"), position=1, batch=1, at=0)
     assert CURRENT.event("SchedulerConfigured", line).payload == read.config
+
+
+@pytest.mark.parametrize("factor", ["0", "0.1", "4.0", "999999.000001"])
+def test_a_hold_factor_is_exact(factor: str) -> None:
+    config = configured(f"ganger: {{policy: gpu, holdFactor: {factor}, gpuResources: [a.io/b, c]}}")
+    assert config.gpu is not None
+    assert (config.gpu.hold_factor, config.gpu.gpu_resources) == (Fraction(factor), ("a.io/b", "c"))
+    assert read_configuration(configuration_of(config)).config == config
 
 
 def test_the_default_spelt_out_takes_no_bytes() -> None:

@@ -5,6 +5,7 @@ import pytest
 from hypothesis import given
 
 from ganger.domain.errors import CorruptLog
+from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE
 from ganger.domain.log.envelope import Draft, canonical, encode_line
 from ganger.domain.log.events import PAYLOADS, VERSIONS, Event, Fact, GroupAttempted, SchedulerConfigured
@@ -138,6 +139,11 @@ def test_a_configuration_from_before_profiles_means_the_same(
     assert read == expected
     assert isinstance(read, SchedulerConfigured)
     assert read.profile("mine") == DEFAULT_PROFILE
+
+
+def test_a_policy_that_named_no_order_has_the_fair_one() -> None:
+    read = CURRENT.event("SchedulerConfigured", line(4, {"gpu": {}}, kind="SchedulerConfigured")).payload
+    assert read == SchedulerConfigured(gpu=GpuPolicy(order="fair", hold_factor_millionths=4_000_000))
 
 
 @given(logs(min_size=10))

@@ -17,6 +17,7 @@ OURS: dict[str, object] = {
     "agreement": "",
     "answer": "",
     "fault": "",
+    "gpu_resources": ("nvidia.com/h100", "secret"),  # a resource remains, a DeviceClass does not
     "order": "",
     **dict.fromkeys(
         ("filter", "name", "outcome", "policy", "resource", "retry", "scheduler", "siblings"), ""
