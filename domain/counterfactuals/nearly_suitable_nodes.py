@@ -30,7 +30,7 @@ def _nodes(context: SearchContext) -> list[NearNode]:
     first_of_shape = {pod.spec.shape: pod for pod in reversed(context.waiting)}
     try:
         for pod in first_of_shape.values():
-            for near in Suitability(context.state, pod).near:
+            for near in Suitability(context.state, pod, context.state.at).near:
                 if _can_clear(context, near):
                     found.setdefault(near.node, near)
     except PluginError:

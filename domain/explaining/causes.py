@@ -76,7 +76,7 @@ def _lacking(state: State, tree: Tree) -> list[Group]:
     return [tree.group, *(below[0] if below else ())]
 
 
-def cause_of_refusal(state: State, found: FindingsByGroup, group: Group) -> RootCause | None:
+def cause_of_refusal(state: State, found: FindingsByGroup, group: Group, now: int) -> RootCause | None:
     """Why the tree of `group`, or `group` alone, was refused; None if it was not."""
     root = state.forest.chain(group.kind, group.key).root
     if root is None:
@@ -85,7 +85,7 @@ def cause_of_refusal(state: State, found: FindingsByGroup, group: Group) -> Root
     if last is None or last.status != "Unschedulable":
         return None
     has_enough = last.scheduled >= last.minimum and root.kind != POD_GROUP
-    return _cause(state, found, _beyond(found, last) if has_enough else _way_down(found, [last]))
+    return _cause(state, found, _beyond(found, last) if has_enough else _way_down(found, [last]), now)
 
 
 def _way_down(found: FindingsByGroup, path: list[GroupFinding]) -> list[GroupFinding]:
@@ -129,14 +129,17 @@ def _decisive_child(found: FindingsByGroup, above: GroupFinding) -> GroupFinding
     return own[-1] if own else None
 
 
-def _cause(state: State, found: FindingsByGroup, path: list[GroupFinding]) -> RootCause:
+def _cause(state: State, found: FindingsByGroup, path: list[GroupFinding], now: int) -> RootCause:
     last = path[-1]
     shapes = found.shapes.get(last.group, ())
     held = next((each for each in reversed(path) if each.topology_key is not None), None)
     best = None if held is None else best_domain(held)
     late = last.untried if lacks_places_for_more(last) else ()
     pods = late if not shapes else shapes[0].pods
-    domain, misfit = None if held is None else held.domain, _misfit(state, last, shapes, alone=held is None)
+    domain, misfit = (
+        None if held is None else held.domain,
+        _misfit(state, last, shapes, now, alone=held is None),
+    )
     if last.placements and best is not None:
         domain = best.domain
         text = domains_line(last, where=_inside(path[:-1]))
@@ -180,16 +183,18 @@ def _where_others_run(state: State, last: GroupFinding) -> tuple[str, ...]:
     return (f"members already run in {last.placements[0].domain}, so the others must run there, too",)
 
 
-def _misfit(state: State, last: GroupFinding, shapes: Sequence[ShapeFinding], *, alone: bool) -> WhyNoneFits:
+def _misfit(
+    state: State, last: GroupFinding, shapes: Sequence[ShapeFinding], now: int, *, alone: bool
+) -> WhyNoneFits:
     """Why the members of a PodGroup do not fit. `alone`: no group above it, nor itself, must be in one
     domain."""
     if not shapes:
         unlabelled = last.topology_key is not None and last.domain is None and last.refused_with is None
         return WhyNoneFits(CauseKind.TOPOLOGY if unlabelled else CauseKind.MINIMUM, _untried(state, last))
     shape = shapes[0]
-    found = misfit_of(state, shape, max(last.minimum - last.scheduled, 1))
+    found = misfit_of(state, shape, now, max(last.minimum - last.scheduled, 1))
     is_about_room = alone and found.kind in (CauseKind.RESOURCES, *_OF_CLAIMS)
-    if is_about_room and (needed := _nodes_needed(state, last, shape)) is not None:
+    if is_about_room and (needed := _nodes_needed(state, last, shape, now)) is not None:
         return needed
     if last.created == 1:
         return found
@@ -197,12 +202,12 @@ def _misfit(state: State, last: GroupFinding, shapes: Sequence[ShapeFinding], *,
     return found._replace(reasons=((f"{_had(last, names(shape.pods)[0])}: ", *first), *more), on_nodes=())
 
 
-def _nodes_needed(state: State, last: GroupFinding, shape: ShapeFinding) -> WhyNoneFits | None:
+def _nodes_needed(state: State, last: GroupFinding, shape: ShapeFinding, now: int) -> WhyNoneFits | None:
     """How much room a group needs and how much there is, if one of its equal members fits on each node.
 
     These are nodes if none of them could ever have two of its members."""
     members = state.members_of(last.group.partition("/")[2])
-    nodes = suitability(state, shape)
+    nodes = suitability(state, shape, now)
     shapes = {state.pods[key].spec.shape for key in members.pending}
     if nodes is None or nodes.scarce is None or len(shapes) > 1 or members.bound:
         return None
@@ -228,9 +233,9 @@ def _nodes_needed(state: State, last: GroupFinding, shape: ShapeFinding) -> WhyN
     )
 
 
-def cause_of_misfit(state: State, shape: ShapeFinding) -> RootCause | None:
+def cause_of_misfit(state: State, shape: ShapeFinding, now: int) -> RootCause | None:
     """Why a single Pod does not fit on any node; None if only Kubernetes' text says why."""
-    misfit = misfit_of(state, shape)
+    misfit = misfit_of(state, shape, now)
     if not shape.nodes and misfit.kind is CauseKind.PLUGIN:
         return None
     return RootCause(
@@ -244,9 +249,9 @@ def cause_of_misfit(state: State, shape: ShapeFinding) -> RootCause | None:
     )
 
 
-def cause_of_failed_filter(state: State, shape: ShapeFinding) -> RootCause | None:
+def cause_of_failed_filter(state: State, shape: ShapeFinding, now: int) -> RootCause | None:
     """Why a filter has failed for the member in `shape`; None if only Kubernetes' text says why."""
-    cause, pod = cause_of_misfit(state, shape), state.pods.get(shape.pods[0])
+    cause, pod = cause_of_misfit(state, shape, now), state.pods.get(shape.pods[0])
     if cause is None or pod is None or pod.group is None:
         return None
     groups = state.forest.chain(POD_GROUP, pod.group).groups

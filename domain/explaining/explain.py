@@ -52,7 +52,7 @@ def explain(
     without it the Pod counts as created on its node. `next_step` says what comes next if another scheduler
     decides that. `unread_nodes` are missing from the State, but not from the cluster.
     """
-    question = Question(state.seen_at(now), now, attempt, binding, eviction, next_step, unread_nodes)
+    question = Question(state, now, attempt, binding, eviction, next_step, unread_nodes)
     match kind:
         case "Pod":
             return explain_pod(question, state.pods[key])

@@ -100,7 +100,7 @@ def _waiting(question: Question, analysis: Analysis, group: Group, entity: Entit
     fitted, untried = given_up(found)
     analysis = replace(
         analysis,
-        refused=refused_shapes(state, question.attempt.findings.shapes),
+        refused=refused_shapes(state, question.attempt.findings.shapes, question.now),
         fitted=names(fitted),
         untried=names(untried),
     )

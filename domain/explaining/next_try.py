@@ -118,13 +118,13 @@ def next_step_of(state: State, entity: Entity, now: int) -> str:
             assert line is not None, "what is due has a place in line"
             return f"it is number {line.place} of {line.length} in the active queue"
         case Lane.BACKOFF if waits_without_backoff(state, entity):
-            return f"retried {what_helps(state, entity)}"
+            return f"retried {what_helps(state, entity, now)}"
         case Lane.BACKOFF if state.queue.awake(entity):
             return f"it is in backoff and will be retried at {rfc3339(entity.due_us)}"
         case Lane.BACKOFF:
             return f"it is in backoff until {rfc3339(entity.due_us)}, then retried when something changes"
         case _:
-            return f"retried {what_helps(state.seen_at(now), entity)}"
+            return f"retried {what_helps(state, entity, now)}"
 
 
 def awaited_victims(state: State, victims: Iterable[str]) -> Phrase:

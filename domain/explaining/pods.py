@@ -123,9 +123,9 @@ def _waiting(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
     if attempt is None or verdict not in (*_REJECTED, VerdictKind.SCHEDULER_ERROR):
         return analysis
     own = [shape for shape in attempt.findings.shapes if pod.key in shape.pods]
-    analysis = replace(analysis, refused=refused_shapes(state, own or attempt.findings.shapes))
+    analysis = replace(analysis, refused=refused_shapes(state, own or attempt.findings.shapes, question.now))
     if entity.is_pod and own:
-        analysis = replace(analysis, cause=cause_of_misfit(state, own[0]))
+        analysis = replace(analysis, cause=cause_of_misfit(state, own[0], question.now))
     return refused(question, analysis, entity)
 
 

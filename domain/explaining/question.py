@@ -196,7 +196,7 @@ def refused(question: Question, analysis: Analysis, entity: Entity) -> Analysis:
     attempt = question.attempt
     if attempt is None or not entity.rejected:
         return analysis
-    shown = feasibility(question.state, entity)
+    shown = feasibility(question.state, entity, question.now)
     return replace(
         analysis,
         awaited=awaited_victims(question.state, attempt.findings.victims),

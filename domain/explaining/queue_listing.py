@@ -71,7 +71,7 @@ def list_queue(state: State, now: int) -> QueueListing:
                 attempts=entity.attempts,
                 since=rfc3339_micro(entity_waits_since(state, entity)),
                 due=rfc3339_micro(entity.due_us) if lane is Lane.BACKOFF else None,
-                waits_for=waits_for(state.seen_at(now), entity, lane),
+                waits_for=waits_for(state, entity, lane, now),
             )
         )
     return QueueListing(
@@ -114,7 +114,7 @@ def no_attempt_needed(pod: Pod, awaited: str) -> str:
     return f"none needed: {pod.name} has room on {pod.node} and waits for {awaited}"
 
 
-def waits_for(state: State, entity: Entity, lane: Lane) -> str:
+def waits_for(state: State, entity: Entity, lane: Lane, now: int) -> str:
     """When `entity` is tried; for a gated one, Kubernetes' text."""
     if entity.hold is not None:
         return entity.hold.text
@@ -124,7 +124,7 @@ def waits_for(state: State, entity: Entity, lane: Lane) -> str:
         case Lane.BACKOFF if not waits_without_backoff(state, entity):
             return "when its backoff ends"
         case _:
-            return what_helps(state, entity)
+            return what_helps(state, entity, now)
 
 
 def waits_without_backoff(state: State, entity: Entity) -> bool:
@@ -132,10 +132,10 @@ def waits_without_backoff(state: State, entity: Entity) -> bool:
     return state.policy is not None and entity.verdict is LastOutcome.WAITING
 
 
-def what_helps(state: State, entity: Entity) -> str:
+def what_helps(state: State, entity: Entity, now: int) -> str:
     """When a refused `entity` is retried, as precisely as the queueing hints allow."""
     if state.policy is not None:
-        return f"as soon as it can start{_own_room(state, entity)}"
+        return f"as soon as it can start{_own_room(state, entity, now)}"
     when = "when its nominated node changes, " if entity.verdict is LastOutcome.WAITING else "when "
     match entity.wakes_on:
         case ChangeKind.OWN:
@@ -157,10 +157,10 @@ def what_helps(state: State, entity: Entity) -> str:
             )
 
 
-def _own_room(state: State, entity: Entity) -> str:
+def _own_room(state: State, entity: Entity, now: int) -> str:
     from ganger.domain.scheduling.gpu.reservations import reservations
 
-    own = (each.nodes for each in reservations(state, state.at) if each.entity == entity.name)
+    own = (each.nodes for each in reservations(state, now) if each.entity == entity.name)
     return next((f"; it holds {so_many(len(nodes), 'node')}" for nodes in own), "")
 
 

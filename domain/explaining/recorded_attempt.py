@@ -52,19 +52,19 @@ def finding_of(recorded: RecordedAttempt | None, group: str | None) -> GroupFind
     return next((found for found in recorded.findings.groups if found.group == group), None)
 
 
-def refused_shapes(state: State, shapes: Iterable[ShapeFinding]) -> tuple[RefusedShape, ...]:
+def refused_shapes(state: State, shapes: Iterable[ShapeFinding], now: int) -> tuple[RefusedShape, ...]:
     """The Pods that did not fit, by shape, and which properties of the nodes in `state` rule them out."""
-    return tuple(RefusedShape(_shape(state, shape), obstacles(state, shape)) for shape in shapes)
+    return tuple(RefusedShape(_shape(state, shape, now), obstacles(state, shape, now)) for shape in shapes)
 
 
-def _shape(state: State, shape: ShapeFinding) -> Shape:
+def _shape(state: State, shape: ShapeFinding, now: int) -> Shape:
     return Shape(
         pods=names(shape.pods),
         requests={name: quantity_of(name, amount) for name, amount in shape.requests},
         message=shape.message,
         total_nodes=shape.total,
         nodes=tuple(map(_reason, shape.nodes)),
-        resources=_figures(state, shape),
+        resources=_figures(state, shape, now),
         where=domain_of(state, shape),
     )
 
@@ -94,9 +94,9 @@ def _reason(found: NodeReason) -> Reason:
     )
 
 
-def _figures(state: State, shape: ShapeFinding) -> tuple[Figures, ...]:
+def _figures(state: State, shape: ShapeFinding, now: int) -> tuple[Figures, ...]:
     """The requested resources, GPUs and the like first."""
-    nodes = suitability(state, shape)
+    nodes = suitability(state, shape, now)
     return tuple(_figures_of(found, nodes) for found in sorted(shape.resources, key=_scarce_first))
 
 

@@ -34,7 +34,9 @@ def in_tree(question: Question, analysis: Analysis, group: Group) -> Analysis:
     found = found_in(question.state, question.attempt) if rejected else None
     if found is None:
         return replace(analysis, cause=_cause_of_error(question, analysis))
-    cause = cause_of_refusal(question.state, found, group) or _cause_of_error(question, analysis)
+    cause = cause_of_refusal(question.state, found, group, question.now) or _cause_of_error(
+        question, analysis
+    )
     return replace(analysis, cause=cause, placements=_placements(found, group))
 
 
@@ -45,7 +47,7 @@ def _cause_of_error(question: Question, analysis: Analysis) -> RootCause | None:
         return None
     fault = question.attempt.findings.fault
     if fault == Rule.FILTER.value:
-        return cause_of_failed_filter(question.state, question.attempt.findings.shapes[-1])
+        return cause_of_failed_filter(question.state, question.attempt.findings.shapes[-1], question.now)
     return None if fault is None else cause_of_error(question.state, entity, Rule(fault))
 
 

@@ -62,7 +62,9 @@ def _as_observed(state: State, waiter: QueuedEntity) -> QueuedEntity:
         if (found := not_ready(state, pod)) is not None and found.waits_for is not None:
             return replace(waiter, lane=BINDING, due=None, waits_for=no_attempt_needed(pod, found.waits_for))
     if entity.rejected and is_list(state):  # the objects after it in a list are no changes
-        return replace(waiter, lane=Lane.UNSCHEDULABLE, due=None, waits_for=what_helps(state, entity))
+        return replace(
+            waiter, lane=Lane.UNSCHEDULABLE, due=None, waits_for=what_helps(state, entity, state.at)
+        )
     return waiter
 
 

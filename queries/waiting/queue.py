@@ -19,4 +19,4 @@ def queue_of(cluster: Cluster, state: State, now: int, *, wide: bool = False) ->
         return listing
     from ganger.domain.explaining.waiting.queue_contention import with_contention
 
-    return with_contention(state.seen_at(now), listing)
+    return with_contention(state, listing)

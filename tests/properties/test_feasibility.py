@@ -118,7 +118,7 @@ def check(objects: list[Manifest]) -> None:
     if entity.hold is not None:
         return
     tree, pods = state.tree_of(entity), list(state.pending_of(entity))
-    shown = feasibility(state, entity)
+    shown = feasibility(state, entity, state.at)
     event(shown.proof)
     if shown.missed:
         event("missed")

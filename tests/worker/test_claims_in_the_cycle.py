@@ -126,7 +126,7 @@ def test_a_gang_which_other_devices_would_start_is_not_called_infeasible() -> No
     models = [device(f"d{number}", model) for number, model in enumerate("xyzz")]
     claims = claim("a", request("x"), request()), claim("b", request("y"), request())
     state = settled(pool(models), *claims, group("g", 2), *members).state
-    assert feasibility(state, state.queue.entities["PodGroup/default/g"]).proof == NOT_FOUND
+    assert feasibility(state, state.queue.entities["PodGroup/default/g"], state.at).proof == NOT_FOUND
 
 
 def test_a_plugin_that_is_switched_off_holds_no_pod() -> None:

@@ -57,15 +57,15 @@ def as_logged(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
 
 def _with_misfits(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
     """`analysis` of a tree that has its minimum, with the reasons why further members do not fit."""
-    state, misfits = again.state, again.misfits()
+    state, now, misfits = again.state, again.attempt.at, again.misfits()
     root = state.group_of(again.attempt.entity)
     recorded = again.recorded._replace(findings=replace(again.recorded.findings, shapes=misfits))
     found = found_in(state, recorded)
     if root is None or found is None:
         return analysis
     own = [shape for shape in misfits if f"{analysis.object.namespace}/{analysis.object.name}" in shape.pods]
-    shapes = refused_shapes(state, own if analysis.object.kind == "Pod" and own else misfits)
-    return replace(analysis, cause=cause_of_refusal(state, found, root), refused=shapes)
+    shapes = refused_shapes(state, own if analysis.object.kind == "Pod" and own else misfits, now)
+    return replace(analysis, cause=cause_of_refusal(state, found, root, now), refused=shapes)
 
 
 def eviction_in_detail(analysis: Analysis, again: RepeatedAttempt) -> Analysis:

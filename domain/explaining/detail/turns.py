@@ -37,7 +37,7 @@ class TriedPod(NamedTuple):
     node: str | None
 
 
-def refused_turn(state: State, entity: Entity, among: Collection[str] = ()) -> TriedPod | None:
+def refused_turn(state: State, entity: Entity, now: int, among: Collection[str] = ()) -> TriedPod | None:
     """The first Pod, of those `among` if any are given, which would not fit if `entity` were tried now.
 
     None if there is none, or if `entity` cannot be tried.
@@ -45,17 +45,17 @@ def refused_turn(state: State, entity: Entity, among: Collection[str] = ()) -> T
     if entity.hold is not None:
         return None
     try:
-        refused = (turn for turn in _turns_now(state, entity) if turn.node is None)
+        refused = (turn for turn in _turns_now(state, entity, now) if turn.node is None)
         return next((turn for turn in refused if not among or turn.pod.key in among), None)
     except PluginError:
         return None
 
 
-def _turns_now(state: State, entity: Entity) -> Iterator[TriedPod]:
+def _turns_now(state: State, entity: Entity, now: int) -> Iterator[TriedPod]:
     pods = members_of(state, entity)
-    usage = room_for(state, entity, pods, state.at)
+    usage = room_for(state, entity, pods, now)
     if not entity.is_pod:
-        trial = room_for(state, entity, pods, state.at)
+        trial = room_for(state, entity, pods, now)
         outcome = try_tree(branch_for(state, entity), trial, lean=state.config.siblings == "lean")
         # An outcome with an error does not say where the members before the error were placed.
         if outcome.status is not GroupStatus.ERROR:

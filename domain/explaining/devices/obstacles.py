@@ -37,7 +37,7 @@ _COMPARED = 128
 _MOST_REASONS = 2
 
 
-def device_obstacles(state: State, found: ShapeFinding) -> list[ClaimObstacle]:
+def device_obstacles(state: State, found: ShapeFinding, now: int) -> list[ClaimObstacle]:
     """What is in the way for the first Pod of `found` that still waits; empty if devices are not."""
     pods = (state.pods[key] for key in found.pods if key in state.pods)
     pod = next((pod for pod in pods if state.entity_of(pod) is not None), None)
@@ -48,7 +48,7 @@ def device_obstacles(state: State, found: ShapeFinding) -> list[ClaimObstacle]:
         return []
     if unusable := list(unusable_device_claims(state, pod)):
         return unusable
-    turn = refused_turn(state, entity, found.pods)
+    turn = refused_turn(state, entity, now, found.pods)
     if turn is None or turn.usage.claims is None:
         return []
     cycle = turn.usage.claims.cycle_of(DynamicResources.name)

@@ -85,11 +85,11 @@ class Suitability:
     Raises PluginError if a plugin of another package is enabled and cannot be used.
     """
 
-    def __init__(self, state: State, pod: Pod) -> None:
+    def __init__(self, state: State, pod: Pod, now: int) -> None:
         self._state, self._pod = state, pod
         self._usage = state.nodes.for_cycle(state.profile_for([pod]))
         entity = state.entity_of(pod)
-        others = () if entity is None else for_others(state, entity, state.at)
+        others = () if entity is None else for_others(state, entity, now)
         reserve(self._usage, held := [share for each in others for share in each.shares])
         self._held = {share.node for share in held}
         ((_, self._shape),) = shaped(state, [pod])
@@ -254,7 +254,7 @@ class Suitability:
         return found
 
 
-def suitability(state: State, shape: ShapeFinding) -> Suitability | None:
+def suitability(state: State, shape: ShapeFinding, now: int) -> Suitability | None:
     """How suitable the nodes of `state` are for the Pods of `shape`.
 
     None if none of these waits any more, or if they were tried on other nodes: in one topology domain, or
@@ -265,7 +265,7 @@ def suitability(state: State, shape: ShapeFinding) -> Suitability | None:
     waiting = (state.pods[key] for key in shape.pods if key in state.pods)
     pod = next((pod for pod in waiting if pod.node is None and not pod.terminal), None)
     try:
-        return None if pod is None else Suitability(state, pod)
+        return None if pod is None else Suitability(state, pod, now)
     except PluginError:
         return None
 

@@ -15,12 +15,12 @@ from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.state.state import State
 
 
-def obstacles(state: State, found: ShapeFinding) -> tuple[Phrase, ...]:
+def obstacles(state: State, found: ShapeFinding, now: int) -> tuple[Phrase, ...]:
     """A sentence for each rule that ruled out nodes for Pods of one shape, with the current rules and
     nodes."""
     filters = dict.fromkeys(reason.filter for reason in found.nodes)
     of_filters = (sentence for name in filters for sentence in of_filter(state, found, name))
-    of_claims = (*volume_obstacles(state, found), *device_obstacles(state, found))
+    of_claims = (*volume_obstacles(state, found, now), *device_obstacles(state, found, now))
     return (*of_filters, *(phrase(each.text) for each in of_claims))
 
 

@@ -58,16 +58,16 @@ class WhyNoneFits(NamedTuple):
         return (*map(phrase, self.reasons), *self.on_nodes)
 
 
-def misfit_of(state: State, shape: ShapeFinding, missing: int = 1) -> WhyNoneFits:
+def misfit_of(state: State, shape: ShapeFinding, now: int, missing: int = 1) -> WhyNoneFits:
     """Why the Pods of `shape` do not fit, with the current nodes. `missing` more of them have to."""
-    devices, volumes = device_obstacles(state, shape), volume_obstacles(state, shape)[:_SAID]
+    devices, volumes = device_obstacles(state, shape, now), volume_obstacles(state, shape, now)[:_SAID]
     by_devices = not shape.nodes or any(_kind(each) is CauseKind.RESOURCE_CLAIMS for each in shape.nodes)
     if devices and by_devices:
         found, claims = WhyNoneFits(CauseKind.RESOURCE_CLAIMS, ()), devices + volumes
     elif volumes:
         found, claims = WhyNoneFits(CauseKind.VOLUMES, (), resource=volumes[0].resource), volumes + devices
     else:
-        found, claims = _without_claims(state, shape, missing), devices
+        found, claims = _without_claims(state, shape, missing, now), devices
     objects = (*found.objects, *(subject for each in claims for subject in each.objects))
     return found._replace(
         reasons=(*found.reasons, *(each.text for each in claims)),
@@ -76,10 +76,10 @@ def misfit_of(state: State, shape: ShapeFinding, missing: int = 1) -> WhyNoneFit
     )
 
 
-def _without_claims(state: State, shape: ShapeFinding, missing: int) -> WhyNoneFits:
+def _without_claims(state: State, shape: ShapeFinding, missing: int, now: int) -> WhyNoneFits:
     if not shape.nodes:
         return WhyNoneFits(CauseKind.PLUGIN, (shape.message,))
-    nodes = suitability(state, shape)
+    nodes = suitability(state, shape, now)
     first, *others = sorted(shape.nodes, key=lambda reason: _rank(shape, nodes, reason, missing))
     kind, resource = _kind(first), resource_of(shape, first)
     near = [each for each in (nodes.near if nodes else ()) if _is_worth_naming(each, kind)]

@@ -29,20 +29,20 @@ def node_map(state: State, explanation: Explained) -> NodeMap:
 
     Raises PluginError if a plugin of another package is enabled and cannot be used.
     """
-    state = state.seen_at(parse_rfc3339(explanation.at.time))
+    now = parse_rfc3339(explanation.at.time)
     own = _own_pods(state, explanation.object.subject)
     if not own:
         return NodeMap(object=explanation.object, at=explanation.at)
     waiting = [pod for pod in own if pod.node is None]
     if not waiting:
-        return _where_it_runs(state, explanation, own)
+        return _where_it_runs(state, explanation, own, now)
     needed = needed_pods(state, explanation, waiting)
-    room = room_on_nodes(state, needed)
+    room = room_on_nodes(state, needed, now)
     resource = _deciding_resource([needed.pod], room.values())
     key = None if needed.group is None else needed.group.topology_key
     label = key or _usual_label(state)
     fit = {name: each.placed if key else each.takes for name, each in room.items()}
-    domains = _domains(state, label, _nodes(state, own, room, resource), fit, len(needed.pods))
+    domains = _domains(state, label, _nodes(state, own, room, resource, now), fit, len(needed.pods))
     best = max((each.fit for each in domains), default=0)
     return NodeMap(
         object=explanation.object,
@@ -70,12 +70,12 @@ def _own_pods(state: State, subject: str) -> list[Pod]:
     return []
 
 
-def _where_it_runs(state: State, explanation: Explained, own: Sequence[Pod]) -> NodeMap:
+def _where_it_runs(state: State, explanation: Explained, own: Sequence[Pod], now: int) -> NodeMap:
     resource = _deciding_resource(own, ())
     chain = () if own[0].group is None else state.root_of(own[0].group).groups
     label = next((each.topology_key for each in chain if each.topology_key), None) or _usual_label(state)
     room = dict.fromkeys(state.nodes.names(), RoomOnNode(NodeFit.UNUSED))
-    domains = _domains(state, label, _nodes(state, own, room, resource), dict.fromkeys(room, 0), 0)
+    domains = _domains(state, label, _nodes(state, own, room, resource, now), dict.fromkeys(room, 0), 0)
     return NodeMap(
         object=explanation.object, at=explanation.at, resource=resource, label=label, domains=domains
     )
@@ -104,13 +104,13 @@ def _usual_label(state: State) -> str | None:
 
 
 def _nodes(
-    state: State, own: Sequence[Pod], room: Mapping[str, RoomOnNode], resource: str
+    state: State, own: Sequence[Pod], room: Mapping[str, RoomOnNode], resource: str, now: int
 ) -> list[MappedNode]:
     running = Counter(pod.node for pod in own)
     nominated = Counter(pod.nominated for pod in own if pod.node is None)
     holders = _holders(state, state.entity_name(own[0]), room, resource)
     held_for: dict[str, tuple[str, ...]] = {}
-    for reservation in reservations(state, state.at):
+    for reservation in reservations(state, now):
         held_for |= {node: (*held_for.get(node, ()), reservation.entity) for node in reservation.nodes}
     return [
         MappedNode(

@@ -37,13 +37,13 @@ class RoomOnNode(NamedTuple):
     lacks: tuple[str, ...] = ()
 
 
-def room_on_nodes(state: State, needed: NeededPods) -> dict[str, RoomOnNode]:
+def room_on_nodes(state: State, needed: NeededPods, now: int) -> dict[str, RoomOnNode]:
     """The room on every node, by its name. Raises PluginError if an enabled plugin cannot be used."""
     entity = state.entity_of(needed.pod)
     assert entity is not None, "the Pod waits"
     own = list(state.pending_of(entity))
-    room = _room_in(state, needed, room_for(state, entity, own, state.at))
-    if held := {node for each in for_others(state, entity, state.at) for node in each.nodes}:
+    room = _room_in(state, needed, room_for(state, entity, own, now))
+    if held := {node for each in for_others(state, entity, now) for node in each.nodes}:
         otherwise = _room_in(state, needed, usage_with_nominated(state, entity.priority, own))
         for name, each in otherwise.items():
             if name in held and each.takes and not room[name].takes:

@@ -40,7 +40,7 @@ class Searched(NamedTuple):
     found: tuple[tuple[str, str], ...] = ()
 
 
-def search(state: State, entity: Entity) -> Searched | None:
+def search(state: State, entity: Entity, now: int) -> Searched | None:
     """Try all placements that could start `entity` now; None if there are too many.
 
     It tries every node, but not every volume and device. So once a Pod with claims was placed, to find
@@ -48,7 +48,7 @@ def search(state: State, entity: Entity) -> Searched | None:
     """
     own = members_of(state, entity)
     need = need_of(state, entity)
-    usage = room_for(state, entity, own, state.at)
+    usage = room_for(state, entity, own, now)
     rules = pod_rules_apply(state, own)
     if len(usage) > _MOST_NODES or (rules and any(part.key or not part.is_leaf for part in need.each())):
         return None
@@ -70,12 +70,12 @@ def search(state: State, entity: Entity) -> Searched | None:
     return None if steps and usage.claims is not None else Searched(steps)
 
 
-def missed(state: State, entity: Entity, searched: Searched) -> bool:
+def missed(state: State, entity: Entity, searched: Searched, now: int) -> bool:
     """Whether the scheduler would not find what `searched` has found, if it tried `entity` now."""
     if entity.is_pod or not searched.found:
         return False
     lean = state.config.siblings == "lean"
-    usage = room_for(state, entity, members_of(state, entity), state.at)
+    usage = room_for(state, entity, members_of(state, entity), now)
     return not run_tree(branch_for(state, entity), usage, lean=lean).succeeded
 
 

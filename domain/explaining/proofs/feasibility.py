@@ -25,29 +25,29 @@ class Feasibility(NamedTuple):
     missed: tuple[PodPlacement, ...] = ()
 
 
-def feasibility(state: State, entity: Entity) -> Feasibility:
+def feasibility(state: State, entity: Entity, now: int) -> Feasibility:
     """What can be shown for `entity` in the current cluster, without moving running Pods.
 
     That is nothing if a plugin of another package is enabled and cannot be used.
     """
     try:
-        return _feasibility(state, entity)
+        return _feasibility(state, entity, now)
     except PluginError:
         return Feasibility(NOT_FOUND)
 
 
-def _feasibility(state: State, entity: Entity) -> Feasibility:
+def _feasibility(state: State, entity: Entity, now: int) -> Feasibility:
     if (root := state.group_of(entity.name)) is not None and leaders_are_enough(state, root):
         return Feasibility(NOT_FOUND)  # the proofs know only Pods that exist
-    argument = infeasible(state, entity)
+    argument = infeasible(state, entity, now)
     if argument is not None:
         return Feasibility(INFEASIBLE, argument)
-    searched = search(state, entity)
+    searched = search(state, entity, now)
     if searched is None:
         return Feasibility(NOT_FOUND)
     if not searched.found:
         return Feasibility(INFEASIBLE, _exhausted(searched.steps))
-    if not missed(state, entity, searched):
+    if not missed(state, entity, searched, now):
         return Feasibility(NOT_FOUND)
     spots = (PodPlacement(pod=key.rpartition("/")[2], node=node) for key, node in searched.found)
     return Feasibility(NOT_FOUND, missed=tuple(spots))

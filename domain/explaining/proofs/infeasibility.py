@@ -26,7 +26,7 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 
-def infeasible(state: State, entity: Entity) -> str | None:
+def infeasible(state: State, entity: Entity, now: int) -> str | None:
     """Why no placement can start `entity` now; None if that cannot be shown."""
     need = need_of(state, entity).without_claims()
     if (lacking := _too_few(need)) is not None:
@@ -34,7 +34,7 @@ def infeasible(state: State, entity: Entity) -> str | None:
     usage = state.nodes.for_cycle(state.profile_for(state.pending_of(entity)))
     if not len(usage):
         return "there are no nodes"
-    reserve(usage, [share for each in for_others(state, entity, state.at) for share in each.shares])
+    reserve(usage, [share for each in for_others(state, entity, now) for share in each.shares])
     scarce = None
     if usage.profile.checks_resources:
         scarce = _resource_sums(usage, need, _who_asks(need, alone=entity.is_pod))

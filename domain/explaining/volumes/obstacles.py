@@ -18,7 +18,7 @@ from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import judged_claimant
 
 
-def volume_obstacles(state: State, found: ShapeFinding) -> list[ClaimObstacle]:
+def volume_obstacles(state: State, found: ShapeFinding, now: int) -> list[ClaimObstacle]:
     """What is in the way for the first Pod of `found` that still waits, the most important first.
 
     Empty if no volume plugin has refused it. These plugins see only nodes that have room for the Pod.
@@ -27,7 +27,7 @@ def volume_obstacles(state: State, found: ShapeFinding) -> list[ClaimObstacle]:
     pod = next((pod for pod in pods if pod.node is None and not pod.terminal), None)
     if pod is None or (needs := judged_claimant(state, pod).volumes) is None:
         return []
-    waiting = PodWithVolumes(state, pod, needs)
+    waiting = PodWithVolumes(state, pod, needs, now)
     if not found.nodes:
         return list(unusable_claims(waiting))
     said = [each for reason in found.nodes for each in _on_example_node(waiting, reason)]

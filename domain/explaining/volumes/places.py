@@ -98,7 +98,7 @@ def _obstacle_there(waiting: PodWithVolumes, columns: NodeColumns, nodes: Mask) 
     if not nodes.any():
         return ClaimObstacle(", and the cluster has no such node")
     try:
-        suitable = Suitability(waiting.state, waiting.pod)
+        suitable = Suitability(waiting.state, waiting.pod, waiting.now)
     except PluginError:  # a log can be read without the plugins that decided
         return ClaimObstacle("")
     shape, allowed = waiting.pod.spec.shape, nodes & suitable.allowed

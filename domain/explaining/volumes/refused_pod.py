@@ -15,6 +15,7 @@ class PodWithVolumes(NamedTuple):
     state: State
     pod: Pod
     needs: VolumeNeeds
+    now: int
 
     @property
     def claims(self) -> list[VolumeClaimFacts]:

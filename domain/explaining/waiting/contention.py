@@ -117,7 +117,7 @@ def _nodes_for_claims(state: State, entity: Entity) -> Iterable[str]:
         return state.nodes.names()
     from ganger.domain.explaining.detail.turns import refused_turn  # `queue` starts without the cycle
 
-    turn = refused_turn(state, entity)
+    turn = refused_turn(state, entity, state.at)
     if turn is None or turn.usage.claims is None:
         return state.nodes.names()
     served = [name for row, name in enumerate(turn.usage.names) if turn.usage.claims.fits(turn.pod.key, row)]

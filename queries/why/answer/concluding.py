@@ -35,7 +35,7 @@ def conclusions_of(case: Case, found: Remedied) -> Conclusions:
     status, admission, wait = status_of(case, analysis, findings), _admission(case), Wait()
     if case.level and case.record is not None and not needs_no_room(case):
         has_nodes = status.verdict is VerdictKind.WAITING_ON_BINDING
-        wait = wait_of(case.cluster, case.state.seen_at(case.now), case.record, has_nodes=has_nodes)
+        wait = wait_of(case.cluster, case.state, case.record, has_nodes=has_nodes)
     return Conclusions(
         analysis=analysis,
         status=status,

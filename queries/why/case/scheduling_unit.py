@@ -101,8 +101,8 @@ class SchedulingUnit(PendingPods):
         told = past.analysis(kind_named(kind), self.record, findings=fresh)
         try:
             if fresh is not None and told.attempt is not None and self.level:
-                position, state = self.state.position, self.state.seen_at(self.now)
-                again = RepeatedAttempt(RecordedAttempt(position, fresh, position, fresh), state)
+                position = self.state.position
+                again = RepeatedAttempt(RecordedAttempt(position, fresh, position, fresh), self.state)
                 return decided_again(told, again, self.level)
             return with_details(self.cluster, told, self.level)
         except PluginError as error:
