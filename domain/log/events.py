@@ -606,6 +606,27 @@ class PodEvicted(Fact, frozen=True, kw_only=True):
     uid: str
 
 
+class HeldRoom(Fact, frozen=True, kw_only=True):
+    """Room on `node` for so many `pods` like the pending `pod`, or like the `followers` that it leads."""
+
+    followers: bool = False
+    node: str
+    pod: str
+    pods: int
+
+
+class NodesHeld(Fact, frozen=True, kw_only=True):
+    """The refused `entity` holds `room`, in place of what it held before. Without any, its hold has ended.
+
+    `expected_end` is when the room was then expected to be free (microseconds). Comes after the
+    GroupAttempted of its batch.
+    """
+
+    entity: str
+    expected_end: int | None = None
+    room: tuple[HeldRoom, ...] = ()
+
+
 Keep: TypeAlias = Literal["scheduling", "all"]
 """What a log keeps of observed objects: the fields that scheduling reads, or all that their authors wrote."""
 
@@ -890,6 +911,7 @@ Payload: TypeAlias = (
     | ClaimChange
     | PodNominated
     | PodEvicted
+    | NodesHeld
     | ObservedPayload
 )
 
@@ -935,6 +957,8 @@ def subjects(payload: Payload) -> tuple[str, ...]:
             return _pod_subjects(payload.pod, payload.group, payload.node)
         case GroupAttempted():
             return tuple(sorted({payload.entity, *(finding.group for finding in payload.groups)}))
+        case NodesHeld():
+            return (payload.entity,)
         case Advised():
             lists = (ALL_ADVICE, DIFFERING_ADVICE) if payload.agreement == DIFFERS else (ALL_ADVICE,)
             return tuple(sorted({*lists, payload.entity, *(finding.group for finding in payload.groups)}))
