@@ -43,7 +43,7 @@ class Refused:
         return other
 
     def demand_of(self, name: str) -> Demand | None:
-        return self._places[name][0]
+        return self._places[name][0] if name in self._places else None
 
     def add(self, name: str, order: SortKey, demand: Demand | None) -> None:
         self._places[name] = demand, order
