@@ -15,6 +15,7 @@ from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.domain.state.wanted_pods import pods_wanted
 
 
 def assert_policy_holds(events: Sequence[ev.Event]) -> None:
@@ -28,11 +29,11 @@ def assert_policy_holds(events: Sequence[ev.Event]) -> None:
                 found = reservations(state, attempt.at) if attempt.snapshot == state.position else ()
                 for each in found:
                     _assert_can_use(state, each, attempt.at)
-                own = {each.purpose for each in found if each.entity == attempt.entity}
+                own = {each.purpose for each in found if attempt.entity in each.entities}
                 against = [
                     each
                     for each in found
-                    if each.entity != attempt.entity
+                    if attempt.entity not in each.entities
                     and each.priority >= priority
                     and not (each.purpose is Purpose.LONG_WAIT and own - {Purpose.LONG_WAIT})
                 ]
@@ -70,8 +71,16 @@ def _assert_may_go(state: State, evicted: ev.PodEvicted, priority: int) -> None:
 
 
 def _assert_can_use(state: State, held: Reservation, now: int) -> None:
-    """Kept room is for a gang that runs. One that holds nodes starts once the others have ended."""
+    """Kept room is for a gang that runs, or a service that lacks Pods.
+
+    One that holds nodes starts once the others have ended.
+    """
     kind, _, key = held.entity.partition("/")
+    if held.entity in state.lost_replicas:
+        bound = [pod for pod in state.pods.values() if pod.service == held.entity and pod.node]
+        count = sum(not (pod.deletion or pod.terminal) for pod in bound)
+        assert count < (pods_wanted(state.read_objects, held.entity) or 0), f"{key} lacks no Pod"
+        return
     if held.purpose is not Purpose.LONG_WAIT:
         assert any(pod.deletion is None for pod in state.bound_below(kind, key)), f"{key} does not run"
         return

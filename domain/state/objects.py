@@ -115,6 +115,7 @@ class Exceptions(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like
     refusals: int = 0
     rack: Rack | None = None
     wait: Wait | None = None
+    service: str | None = None
 
 
 _NO_EXCEPTIONS = Exceptions()
@@ -226,6 +227,8 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
     refusals = _InExceptions[int]("refusals")
     """How often its binding has failed in a real cluster."""
     rack = _InExceptions[Rack | None]("rack")
+    service = _InExceptions[str | None]("service")
+    """The subject of the Deployment, else of the ReplicaSet or StatefulSet, that controls it."""
 
     @property
     def wait(self) -> Wait | None:
@@ -290,6 +293,7 @@ class Vacancy(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """A member of `shape` that the PodGroup `group` expects: the successor of `pod`, which was on `node`.
 
     Without a node, it is a follower of `pod`. `since_us` is None while `pod` is still being deleted.
+    `controller` is the subject of the Job or service that makes the successor; a service needs no `group`.
     """
 
     group: str
@@ -297,6 +301,8 @@ class Vacancy(msgspec.Struct, frozen=True, gc=False, array_like=True):
     node: str | None
     shape: PodShape
     since_us: int | None
+    controller: str | None = None
+    priority: int = 0
 
 
 class Vacancies(msgspec.Struct, frozen=True, gc=False, array_like=True):

@@ -1,6 +1,6 @@
 """Objects that ganger only reads, such as Jobs, quotas and Events.
 
-No decision depends on them, but for `job_is_being_deleted` under the policy `gpu`.
+No decision depends on them, but for `wanted_pods` under the policy `gpu`.
 """
 
 from typing import Any, Final, TypeAlias
@@ -35,13 +35,6 @@ class ReadObject(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 ReadObjects: TypeAlias = dict[str, dict[str, ReadObject]]
 """By kind, such as `Job.batch`, and by key. A kind stays when its last object goes: it was read."""
-
-
-def job_is_being_deleted(objects: ReadObjects, key: str) -> bool:
-    """Whether this Job of `batch` only waits for its finalizers. Its Pods run on, and none is replaced."""
-    job = objects.get("Job.batch", {}).get(key)
-    metadata = None if job is None else job.manifest.get("metadata")
-    return isinstance(metadata, dict) and bool(metadata.get("deletionTimestamp"))
 
 
 def put_object(objects: ReadObjects, seen: ObjectObserved, position: int) -> None:

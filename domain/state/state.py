@@ -47,6 +47,7 @@ from ganger.domain.state.objects import (
     SchedulingSpec,
     StoredObject,
     Vacancies,
+    Vacancy,
     Waiting,
     copies,
     with_one,
@@ -116,6 +117,10 @@ class State:
         """The Pods whose records no fork shares; None if that is all of them."""
         self.vacancies: dict[str, Vacancies] = {}
         """What running gangs lack under the policy `gpu`, by the subject of their root."""
+        self.lost_replicas: dict[str, tuple[Vacancy, ...]] = {}
+        """The same for services, by their subject."""
+        self.replicas: dict[str, tuple[set[str], set[str]]] | None = None
+        """The index behind `services.replicas_of`, which makes it when it is first needed."""
         self._residents: Residents | None = None
         self._remembered: dict[Hashable, tuple[object, Any]] = {}
 
@@ -641,6 +646,7 @@ class State:
         other.deleting_groups, other.assumed = self.deleting_groups.copy(), self.assumed.copy()
         other.nominated, other.evicted = self.nominated.copy(), self.evicted.copy()
         other.vacancies, other._residents, other._remembered = self.vacancies.copy(), None, {}
+        other.lost_replicas, other.replicas = self.lost_replicas.copy(), None
         return other
 
     def copy(self) -> "State":

@@ -85,6 +85,7 @@ class Metadata(msgspec.Struct, gc=False, rename="camel"):
     generation: int = 0
     annotations: dict[str, str] | None = None
     labels: msgspec.Raw = _NO_LABELS
+    owner_references: msgspec.Raw = _NO_LABELS
 
     @property
     def key(self) -> str:
@@ -224,6 +225,31 @@ def rack_in(metadata: Metadata) -> Rack | None:
     if key := annotations.get(REQUIRED_TOPOLOGY):
         return Rack(key, is_required=True)
     return Rack(key, is_required=False) if (key := annotations.get(PREFERRED_TOPOLOGY)) else None
+
+
+class _OwnerReference(msgspec.Struct, gc=False, rename="camel"):
+    api_version: str = ""
+    kind: str = ""
+    name: str = ""
+    controller: bool | None = None
+
+
+def service_in(metadata: Metadata) -> str | None:
+    """`Pod.service`. A Deployment names its ReplicaSets by its own name and the hash of their template."""
+    references = bytes(metadata.owner_references)
+    if b'"apps/v1"' not in references:
+        return None
+    try:
+        owners = msgspec.json.decode(references, type=list[_OwnerReference])
+    except msgspec.ValidationError:
+        return None  # releases have stored these without reading them
+    owner = next((each for each in owners if each.controller and each.api_version == "apps/v1"), None)
+    if owner is None or owner.kind not in ("ReplicaSet", "StatefulSet"):
+        return None
+    suffix = f"-{read_labels(metadata).get('pod-template-hash')}"
+    if owner.kind == "ReplicaSet" and owner.name.endswith(suffix):
+        return intern(f"Deployment/{metadata.namespace}/{owner.name.removesuffix(suffix)}")
+    return intern(f"{owner.kind}/{metadata.namespace}/{owner.name}")
 
 
 def can_run_for(seconds: str) -> bool:

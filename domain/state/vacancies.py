@@ -13,8 +13,10 @@ from msgspec.structs import replace
 from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log import events as ev
+from ganger.domain.state import services
 from ganger.domain.state.objects import Pod, Vacancies, Vacancy
 from ganger.domain.state.state import State
+from ganger.domain.state.wanted_pods import final_controller_of
 
 
 class _Was(NamedTuple):
@@ -28,7 +30,28 @@ class _Was(NamedTuple):
 def reduce_noting_vacancies(
     reduce: Callable[[State, Any, int, int], None], state: State, payload: ev.Payload, position: int, at: int
 ) -> None:
-    """`reduce` for `payload`, and what that means for the gang that it is about."""
+    """`reduce` for `payload`, and what that means for the gang or the service that it is about."""
+    key = getattr(payload, _KEY_OF_POD[type(payload)]) if type(payload) in _KEY_OF_POD else ""
+    before = state.pods.get(key)
+    service, was = (before.service, _on_node(before)) if before and before.service else (None, None)
+    _reduce_for_gangs(reduce, state, payload, position, at)
+    pod = state.pods.get(key)
+    if service is not None or (pod is not None and pod.service is not None):
+        services.index_replica(state, key, service)
+        now = _on_node(pod)
+        if service and was and not now:
+            is_ours = was.pod.spec.scheduler in (state.schedules or state.config.scheduler_names)
+            if is_ours and not _is_victim(pod or was.pod) and not isinstance(payload, ev.BindingFailed):
+                services.replica_lost(state, service, vacancy_of(was.pod, was.node, at), at)
+        elif now and not was:
+            services.replica_bound(state, str(now.pod.service), now.pod, at)
+    elif isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
+        services.object_changed(state, payload, at)
+
+
+def _reduce_for_gangs(
+    reduce: Callable[[State, Any, int, int], None], state: State, payload: ev.Payload, position: int, at: int
+) -> None:
     match payload:
         case ev.PodAdded(group=str(group), key=key) | ev.PodUpdated(group=str(group), key=key):
             pass
@@ -71,8 +94,10 @@ def reduce_noting_vacancies(
 
 def note_all_vacancies(state: State, at: int) -> None:
     """After a change of the policy."""
+    state.replicas = None
     if state.policy is None:
         state.vacancies.clear()
+        state.lost_replicas.clear()
         return
     succeeded = Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
     for name in sorted({state.forest.entity_name(group) for group in state.members} - state.vacancies.keys()):
@@ -83,6 +108,10 @@ def note_all_vacancies(state: State, at: int) -> None:
 
 
 _NONE = Vacancies()
+_KEY_OF_POD: dict[type, str] = {
+    **dict.fromkeys((ev.PodAdded, ev.PodUpdated, ev.PodDeleted), "key"),
+    **dict.fromkeys((ev.PodBound, ev.PodAssumed, ev.PodPlaced, ev.PodEvicted, ev.BindingFailed), "pod"),
+}
 _OF_GROUPS = (
     ev.PodGroupAdded,
     ev.PodGroupUpdated,
@@ -114,7 +143,8 @@ def _is_victim(pod: Pod) -> bool:
 
 
 def vacancy_of(member: Pod, node: str, since: int | None) -> Vacancy:
-    return Vacancy(str(member.group), member.key, node, _plain(member.spec.shape), since)
+    shape, controller = _plain(member.spec.shape), final_controller_of(member)
+    return Vacancy(member.group or "", member.key, node, shape, since, controller, member.spec.priority)
 
 
 def _plain(shape: PodShape) -> PodShape:

@@ -11,6 +11,7 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.objects import Pod
+from ganger.domain.state.services import replicas_of
 from ganger.domain.state.state import State
 
 _HELD, _KEPT = What("NodesHeld", "Normal", "Scheduling"), What("RoomKept", "Normal", "Scheduling")
@@ -35,11 +36,11 @@ class NewReservations:
             name = each.entity, each.purpose
             self._since_us[name] = each.since_us
             if name not in lasting and before.get(name) != each.since_us:
-                what, note = _told(each)
+                what, note = _told(state, each)
                 yield from ((pod, what, note) for pod in _pods_of(state, each.entity))
 
 
-def _told(reservation: Reservation) -> tuple[What, str]:
+def _told(state: State, reservation: Reservation) -> tuple[What, str]:
     count = len(reservation.nodes)
     nodes = "1 node" if count == 1 else f"{count} nodes"
     if reservation.purpose is Purpose.LONG_WAIT:
@@ -49,11 +50,17 @@ def _told(reservation: Reservation) -> tuple[What, str]:
         )
     is_lost = reservation.purpose is Purpose.LOST_MEMBER
     whom = "the gang to replace what it has lost" if is_lost else "the Pods that follow their leader"
+    if reservation.entity in state.lost_replicas:
+        kind, _, name = reservation.entity.split("/")
+        whom = f"the next Pod of {kind} {name}"
     until = "" if reservation.until_us is None else f", until {rfc3339(reservation.until_us)}"
     return _KEPT, f"Keeping room on {nodes} for {whom}{until}."
 
 
 def _pods_of(state: State, name: str) -> list[Pod]:
+    if name in state.lost_replicas:  # one Pod is enough: a rollout would repeat the Event for each replica
+        bound, pending = replicas_of(state, name)
+        return [state.pods[key] for key in sorted(pending or bound)[:1]]
     kind, _, key = name.partition("/")
     entity = state.queue.entities.get(name)
     pods = [

@@ -1,12 +1,13 @@
-"""Keep room for the members that a running gang expects: successors of lost ones, and followers.
+"""Keep room for the Pods that a running gang or a service expects: successors of lost ones, and followers.
 
 The room of a lost member is where it was. If that node is gone or takes no such Pod now, another is held.
-That hold outlasts `holdForLostMember` while a member is pending, since the others have their nodes in vain.
+That hold outlasts `holdForLostMember` while a gang's member waits: the others use their nodes in vain.
+No room is kept for Pods that their Job or service no longer wants (`wanted_pods`).
 """
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import NamedTuple
 
 import numpy as np
 
@@ -19,28 +20,34 @@ from ganger.domain.scheduling.gpu.draining import Share, Wanted, soonest_for_sha
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation, reserve
 from ganger.domain.scheduling.nominated_nodes import reserving
 from ganger.domain.state.objects import Group, Pod, Vacancy
-from ganger.domain.state.read_objects import job_is_being_deleted
+from ganger.domain.state.services import replicas_of
 from ganger.domain.state.state import State
 from ganger.domain.state.vacancies import followers_beside, vacancy_of
+from ganger.domain.state.wanted_pods import controller_of, pods_wanted, still_wanted
 
-_JOB_NAME: Final = "batch.kubernetes.io/job-name"
+
+class _Expecting(NamedTuple):
+    """A gang with its `root`, or a service. The entities of its pending Pods are its `successors`."""
+
+    subject: str
+    priority: int
+    vacancies: Sequence[Vacancy]
+    root: Group | None = None
+    successors: tuple[str, ...] = ()
 
 
 def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
-    """For the more important gangs first."""
+    """For the more important gangs and services first."""
     if policy.hold_for_lost_member_us is None:
         return []
     found: list[Reservation] = []
-    for root, vacancies in _expecting(state):
-        running = _running(state, root)
-        if root.deletion is not None or not running or _is_given_up(state, root, running):
-            continue
-        entity = state.queue.entities.get(root.subject)
+    for job in _expecting(state):
+        entity = state.queue.entities.get(job.subject)
         waits = entity is not None and entity.hold is None
         shares: list[Share] = []
         elsewhere: Counter[PodShape] = Counter()
         kept: list[tuple[int, int | None, Purpose]] = []
-        for each in vacancies:
+        for each in job.vacancies:
             assert each.since_us is not None
             node = each.node or ""
             is_there = node in state.nodes and could_have(state.nodes.facts(node), each.shape)
@@ -53,12 +60,13 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
                     elsewhere[each.shape] += 1
         if elsewhere:
             taken = [share for each in found for share in each.shares]
-            shares += _elsewhere(state, root, running, elsewhere, [*taken, *shares])
+            shares += _elsewhere(state, job, elsewhere, [*taken, *shares])
         if shares:
             since, _, purpose = min(kept, key=lambda each: each[0])
             ends = [until for _, until, _ in kept if until is not None]
             until = max(ends) if len(ends) == len(kept) else None
-            found.append(Reservation(root.subject, root.priority, purpose, tuple(shares), since, until))
+            room = Reservation(job.subject, job.priority, purpose, tuple(shares), since, until)
+            found.append(room._replace(successors=job.successors))
     return found
 
 
@@ -74,12 +82,30 @@ def room_of_followers(state: State, usage: NodeUsage, nominated: Pod) -> list[Sh
 def ends_of_kept_room(state: State, policy: GpuPolicy) -> Iterator[int]:
     """The moments at which time alone can end it."""
     if policy.hold_for_lost_member_us is not None:
-        for _, vacancies in _expecting(state):
-            yield from ((each.since_us or 0) + policy.hold_for_lost_member_us for each in vacancies)
+        for job in _expecting(state):
+            yield from ((each.since_us or 0) + policy.hold_for_lost_member_us for each in job.vacancies)
 
 
-def _expecting(state: State) -> list[tuple[Group, list[Vacancy]]]:
-    """Roots with their vacancies. A member on a node that was deleted is lost before anything removes it."""
+def _expecting(state: State) -> list[_Expecting]:
+    def find() -> list[_Expecting]:
+        gangs = list(_gangs(state))
+        of_gangs = {each.pod for gang in gangs for each in gang.vacancies}
+        return sorted([*gangs, *_services(state, of_gangs)], key=lambda each: -each.priority)
+
+    return state.remembered(_expecting, state.position, find)
+
+
+def _services(state: State, of_gangs: set[str]) -> Iterator[_Expecting]:
+    """The Pods of a service can also be a gang. Their room is kept only once."""
+    for service, lost in sorted(state.lost_replicas.items()):
+        if vacancies := [each for each in lost if each.pod not in of_gangs]:
+            names = {state.entity_name(state.pods[key]) for key in replicas_of(state, service)[1]}
+            priority = max(each.priority for each in vacancies)
+            yield _Expecting(service, priority, vacancies, successors=tuple(sorted(names)))
+
+
+def _gangs(state: State) -> Iterator[_Expecting]:
+    """The oldest first. A member on a node that was deleted is lost before anything removes it."""
     by_name: dict[str, list[Vacancy]] = {}
     for name, lacks in state.vacancies.items():
         if lacks.expected:
@@ -90,7 +116,12 @@ def _expecting(state: State) -> list[tuple[Group, list[Vacancy]]]:
                 by_name.setdefault(state.entity_name(pod), []).append(vacancy_of(pod, node, absence.at))
     roots = ((state.group_of(name), vacancies) for name, vacancies in by_name.items() if vacancies)
     gangs = [(root, some) for root, some in roots if root and root.parent is None and root.policy == "gang"]
-    return sorted(gangs, key=lambda each: (-each[0].priority, each[0].arrival))
+    for root, vacancies in sorted(gangs, key=lambda each: each[0].arrival):
+        bound = Counter(map(controller_of, _running(state, root)))
+        goes_on = any(pods_wanted(state.read_objects, controller) != 0 for controller in bound)
+        if root.deletion is None and goes_on:
+            wanted = still_wanted(state.read_objects, vacancies, bound, if_unknown=True)
+            yield _Expecting(root.subject, root.priority, wanted, root)
 
 
 def _running(state: State, root: Group) -> list[Pod]:
@@ -99,21 +130,18 @@ def _running(state: State, root: Group) -> list[Pod]:
     return [pod for pod in bound if pod.deletion is None and pod.node in state.node_records]
 
 
-def _is_given_up(state: State, root: Group, running: Sequence[Pod]) -> bool:
-    jobs = sorted({dict(pod.labels).get(_JOB_NAME, "") for pod in running})
-    return all(job_is_being_deleted(state.read_objects, f"{root.namespace}/{name}") for name in jobs)
-
-
 def _elsewhere(
-    state: State, root: Group, running: Sequence[Pod], wanted: Counter[PodShape], taken: Sequence[Share]
+    state: State, job: _Expecting, wanted: Counter[PodShape], taken: Sequence[Share]
 ) -> list[Share]:
+    running = [] if job.root is None else _running(state, job.root)
     usage = state.nodes.for_cycle(state.profile_for(running))
-    nominated = (pod for pod in reserving(state, root.priority, ()) if state.entity_name(pod) != root.subject)
+    own = {job.subject, *job.successors}
+    nominated = (pod for pod in reserving(state, job.priority, ()) if state.entity_name(pod) not in own)
     reserve(usage, [*taken, *(Share(str(pod.nominated), pod.spec.shape, 1) for pod in nominated)])
-    domains = _own_domain(state, usage, root, running[0])
+    domains = None if job.root is None else _own_domain(state, usage, job.root, running[0])
     shares: list[Share] = []
     for shape, count in wanted.items():
-        found = soonest_for_shape(state, usage, Wanted(root.subject, shape, count, 0), domains)
+        found = soonest_for_shape(state, usage, Wanted(job.subject, shape, count, 0), domains)
         reserve(usage, found)
         shares += found
     return shares

@@ -21,7 +21,8 @@ _EXPECTED, _HOLDS, WITHOUT_ROOM = range(3)
 def turn_at(state: State, now: int) -> Callable[[Entity], Turn]:
     """The sort key by which entities are tried, under either policy."""
     ranks = {
-        each.entity: _HOLDS if each.purpose is Purpose.LONG_WAIT else _EXPECTED
+        name: _HOLDS if each.purpose is Purpose.LONG_WAIT else _EXPECTED
         for each in reservations(state, now)
+        for name in each.entities
     }
     return lambda entity: (-entity.priority, ranks.get(entity.name, WITHOUT_ROOM), entity.order())

@@ -19,7 +19,7 @@ class Reservation(NamedTuple):
     """Nothing of `priority` or less may take the `shares` of the gang `entity`, which is a subject.
 
     The gang has waited, or has expected its members, since `since_us`. It ends at `until_us`; with None, only
-    when the gang starts or is gone.
+    when the gang starts or is gone. If `entity` is a service, its pending Pods are the entities `successors`.
     """
 
     entity: str
@@ -28,6 +28,12 @@ class Reservation(NamedTuple):
     shares: tuple[Share, ...]
     since_us: int
     until_us: int | None = None
+    successors: tuple[str, ...] = ()
+
+    @property
+    def entities(self) -> tuple[str, ...]:
+        """All that may use the room."""
+        return self.entity, *self.successors
 
     @property
     def nodes(self) -> tuple[str, ...]:

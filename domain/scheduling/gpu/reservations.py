@@ -47,12 +47,14 @@ def next_timer(state: State, now: int, *, of_holds: bool = True) -> int | None:
 
 def against(state: State, name: str, priority: int, now: int) -> list[Reservation]:
     """The reservations that the entity `name` of `priority` must respect."""
-    return [each for each in reservations(state, now) if each.entity != name and each.priority >= priority]
+    return [
+        each for each in reservations(state, now) if name not in each.entities and each.priority >= priority
+    ]
 
 
 def for_others(state: State, entity: Entity, now: int) -> list[Reservation]:
     """The room that `entity` may not take. No hold keeps an expected member off its own room."""
-    own = (each for each in reservations(state, now) if each.entity == entity.name)
+    own = (each for each in reservations(state, now) if entity.name in each.entities)
     kept = {node for each in own if each.purpose is not Purpose.LONG_WAIT for node in each.nodes}
     return [
         other._replace(shares=tuple(share for share in other.shares if share.node not in kept))

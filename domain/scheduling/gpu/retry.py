@@ -80,7 +80,7 @@ def _candidates(state: State, now: int, due: Entity | None) -> Iterator[Entity]:
     # Some entities cannot share the answer for their line, because they have room of their own.
     holders = {each.entity for each in reserved if each.purpose is Purpose.LONG_WAIT}
     changed = (queue.entities[name] for _, name in queue.refused.lines.get(None, ()))
-    alone = {each.entity for each in reserved} - holders
+    alone = {name for each in reserved for name in each.entities} - holders
     alone.update(state.entity_name(state.pods[key]) for key in state.nominated)
     alone.update(each.name for each in changed if each.verdict is LastOutcome.WAITING)
     alone.update(name for name in holders if may_fit(queue.refused.demand_of(name), name))
@@ -103,7 +103,7 @@ def _attempt_key(state: State, entity: Entity, now: int) -> Hashable:
     """A value that is equal for entities whose attempts have the same result."""
     if entity.is_pod:
         pod = state.pods[entity.key]
-        has_room = pod.nominated or any(each.entity == entity.name for each in reservations(state, now))
+        has_room = pod.nominated or any(entity.name in each.entities for each in reservations(state, now))
         if not has_room and not state.has_claims([pod]):
             return pod.spec
     return entity.name, entity.changed

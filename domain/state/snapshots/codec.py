@@ -15,6 +15,7 @@ from ganger.domain.state.objects import (
     SchedulingSpec,
     StoredObject,
     Vacancies,
+    Vacancy,
 )
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.read_objects import ReadObject
@@ -26,7 +27,8 @@ FORMAT = 16
 """The version of the encoded form. Snapshots with another version are not used."""
 
 READABLE = (7, 8, 9, 10, 11, 12, 13, 14, 15, FORMAT)
-"""The versions in which a window of a log may begin. Version 15 has no waits by the cluster's times.
+"""The versions in which a window of a log may begin. Version 15 knows no services of Pods.
+It also has no waits by the cluster's times.
 Version 14 also has nothing of the policy `gpu`, which takes its Pods for ones that never end.
 Version 13 also has no refused topologies.
 Version 12 also has no refused bindings and no short gangs.
@@ -59,6 +61,7 @@ class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
     listed: list[tuple[str, str]] = []
     read_objects: dict[str, list[ReadObject]] = {}
     vacancies: dict[str, Vacancies] = {}
+    lost_replicas: dict[str, tuple[Vacancy, ...]] = {}
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -109,6 +112,7 @@ def _image_of(state: State) -> _EncodedState:
         observed=state.observed,
         listed=sorted(state.listed),
         vacancies=dict(sorted(state.vacancies.items())),
+        lost_replicas=dict(sorted(state.lost_replicas.items())),
     )
 
 
@@ -145,6 +149,7 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimI
         state.node_records[record.key] = record
         state.nodes.put(facts)
     state.absent, state.vacancies = image.absent, image.vacancies
+    state.lost_replicas = image.lost_replicas
     state.read_objects = {
         kind: {each.key: each for each in some} for kind, some in image.read_objects.items()
     }

@@ -129,6 +129,8 @@ def _clause(case: Case, held: Reservation, nodes: list[str]) -> Phrase:
         (job,) = jobs_of(case, [next(state.pending_of(state.queue.entities[held.entity]))])
         verb, waited = number_of(len(nodes), "is", "are"), duration(case.now - held.since_us)
         return (f"{where} {verb} held for ", job, f", which has waited {waited}")
+    if held.entity in state.lost_replicas:
+        return (f"room on {where} is kept for the next Pod of ", Ref.of(held.entity), f", {until(held)}")
     (job,) = jobs_of(case, state.bound_below(*held.entity.split("/", 1))[:1])
     return (f"room on {where} is kept for {expected(held)} of ", job, f", {until(held)}")
 

@@ -34,7 +34,7 @@ class OwnRoom(Check):
             if isinstance(record, Pod)
             else state.forest.entity_name(record.key, record.kind)
         )
-        own = next((each for each in reservations(state, case.now) if each.entity == name), None)
+        own = next((each for each in reservations(state, case.now) if name in each.entities), None)
         if own is None:
             yield from _holds_later(case)
         elif own.purpose is Purpose.LONG_WAIT:

@@ -44,6 +44,13 @@ def test_none_is_kept_for_a_job_that_is_being_deleted():
     assert cluster.run(0).node_of("other") == "n1"
 
 
+def test_none_is_kept_for_a_gang_that_is_being_deleted():
+    cluster = running().end("g-1")
+    cluster.delete("PodGroup", "default/g")
+    assert cluster.state.groups["default/g"].deletion is not None
+    assert (cluster.run(0).nodes_of("g"), cluster.node_of("other")) == (["n0"], "n1")
+
+
 @pytest.mark.parametrize(
     ("metadata", "taken"), [({}, None), ({"deletionTimestamp": "2026-01-01T00:00:00Z"}, "n1")]
 )

@@ -1,0 +1,118 @@
+"""Rule 5 of the policy gpu: room for the new Pods of a service, and none for Pods that are not wanted."""
+
+import msgspec
+import pytest
+
+from ganger.domain.log import events as ev
+from ganger.testing.manifests import pod
+from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
+
+KINDS = ["Deployment", "StatefulSet"]
+JOB = {"batch.kubernetes.io/job-name": "web"}
+DELETING = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
+
+
+def replica(name, kind="Deployment", template="v1", gpu=8, **spec):
+    made = pod(name, gpu=gpu, labels={"pod-template-hash": template}, **spec)
+    kind, owner = ("ReplicaSet", f"web-{template}") if kind == "Deployment" else (kind, "web")
+    reference = {"apiVersion": "apps/v1", "kind": kind, "name": owner, "uid": "u", "controller": True}
+    made["metadata"]["ownerReferences"] = [reference]
+    return [made]
+
+
+def observe(cluster, kind, spec, **metadata):
+    """The watch reports the controller `web`; without a `spec`, that it is gone."""
+    about = {"key": "default/web", "kind": "Job.batch" if kind == "Job" else f"{kind}.apps", "uid": "u"}
+    body = msgspec.Raw(msgspec.json.encode({"metadata": {"name": "web", **metadata}, "spec": spec}))
+    cluster.append(ev.ObjectGone(**about) if spec is None else ev.ObjectObserved(object=body, **about))
+    return cluster.run(0)
+
+
+def serving(kind="Deployment", count=2):
+    """Two Pods on n0 and n1."""
+    cluster = observe(GpuCluster(*nodes(count), holdAfter="1s"), kind, {size_of(kind): 2})
+    if kind == "Job":
+        return cluster.submit(job("web", 8, 2, labels=JOB))
+    return cluster.submit(replica("web-0", kind), replica("web-1", kind))
+
+
+def size_of(kind):
+    return "parallelism" if kind == "Job" else "replicas"
+
+
+def remove(cluster, name, grace=10):
+    cluster.delete("Pod", f"default/{name}", grace=grace)
+    return cluster.run(grace)
+
+
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("is_early", [True, False], ids=["made before the old Pod ends", "made after"])
+def test_a_new_pod_gets_the_room_against_a_hold(kind, is_early):
+    cluster, new = serving(kind).submit(job("other", 8)), replica("new", kind, "v2")
+    cluster.delete("Pod", "default/web-1", grace=10)
+    if is_early:
+        assert cluster.submit(new).run(5).held() == {"other": ("n1",)}
+    cluster.run(60).submit(*([] if is_early else [new]))
+    assert (cluster.node_of("new"), cluster.node_of("other"), cluster.state.lost_replicas) == ("n1", None, {})
+
+
+def test_any_of_its_pods_may_use_all_its_room():
+    cluster = observe(GpuCluster(*nodes(1)), "Deployment", {"replicas": 2})
+    cluster.submit(replica("a", gpu=4), replica("b", gpu=4)).submit(job("other", 1))
+    remove(remove(cluster, "a"), "b")
+    cluster.submit(
+        replica("stuck", template="v2", nodeSelector={"no": "node"}), replica("new", template="v3")
+    )
+    assert cluster.node_of("new") == "n0"
+
+
+def test_it_is_given_up_after_its_time_and_to_a_higher_priority():
+    cluster = remove(serving().submit(job("other", 8)), "web-1")
+    assert (cluster.run(119).node_of("other"), cluster.run(1).node_of("other")) == (None, "n1")
+    assert remove(serving(), "web-1").submit(job("vip", 8, **HIGH)).node_of("vip") == "n1"
+
+
+def test_none_is_kept_after_a_surge():
+    cluster = serving(count=3).submit(replica("new", template="v2"), job("other", 8))
+    assert remove(cluster, "web-1").node_of("other") == "n1"
+
+
+def test_none_is_kept_for_a_victim():
+    cluster = serving().submit(job("vip", 4, **HIGH), job("other", 4)).run(60)
+    assert (len(cluster.evicted()), cluster.state.lost_replicas) == (1, {})
+    assert cluster.node_of("other") == cluster.node_of("vip") is not None
+
+
+@pytest.mark.parametrize("pod_first", [True, False], ids=["the Pod is reported first", "its controller is"])
+@pytest.mark.parametrize(
+    ("kind", "change"),
+    [
+        *((kind, each) for kind in (*KINDS, "Job") for each in ("scaled", "deleting", "gone")),
+        ("Job", "suspended"),
+    ],
+)
+def test_none_is_kept_for_a_pod_that_is_not_wanted(kind, change, pod_first):
+    cluster, size = serving(kind).submit(job("other", 8)), size_of(kind)
+    spec = {"scaled": {size: 1}, "deleting": {size: 2}, "suspended": {size: 2, "suspend": True}}.get(change)
+    if pod_first:
+        assert remove(cluster, "web-1").node_of("other") is None
+    observe(cluster, kind, spec, **(DELETING if change == "deleting" else {}))
+    if not pod_first:
+        remove(cluster, "web-1")
+    assert (cluster.node_of("other"), cluster.state.lost_replicas) == ("n1", {})
+
+
+def test_a_job_that_is_scaled_down_keeps_the_room_of_a_member_that_fails():
+    cluster = observe(GpuCluster(*nodes(3)), "Job", {"parallelism": 3})
+    cluster.submit(job("web", 8, 3, minimum=1, labels=JOB))
+    remove(observe(cluster, "Job", {"parallelism": 2}), "web-2")
+    assert cluster.end("web-1").held() == {"web": ("n1",)}
+
+
+def test_nothing_is_left_of_pods_that_have_ended():
+    cluster = serving()
+    for number in range(1, 6):
+        remove(cluster, f"web-{number}").submit(replica(f"web-{number + 1}"))
+    assert cluster.state.lost_replicas == {}
+    observe(remove(remove(cluster, "web-0"), "web-6"), "Deployment", None)
+    assert (cluster.state.lost_replicas, cluster.state.replicas) == ({}, {})
