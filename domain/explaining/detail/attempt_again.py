@@ -18,10 +18,10 @@ from ganger.domain.scheduling.branches import members_of
 from ganger.domain.scheduling.cycle import as_made_by, decide
 from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose
 from ganger.domain.scheduling.findings import shape_findings
-from ganger.domain.scheduling.gpu.reservations import room_for
 from ganger.domain.scheduling.group_tree import GroupOutcome, run_tree, try_tree
 from ganger.domain.scheduling.nominated_nodes import nominated_row
 from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -100,7 +100,9 @@ class RepeatedAttempt(NamedTuple):
         return try_tree(branch_for(self.state, self.entity), self._usage(), lean=lean)
 
     def _usage(self) -> NodeUsage:
-        return room_for(self.state, self.entity, members_of(self.state, self.entity), self.attempt.at)
+        return policy_of(self.state).room_for(
+            self.entity, members_of(self.state, self.entity), self.attempt.at
+        )
 
 
 def tells_more(analysis: Analysis) -> bool:

@@ -9,7 +9,6 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
 from ganger.domain.scheduling.branches import members_of
-from ganger.domain.scheduling.gpu.reservations import room_for
 from ganger.domain.scheduling.group_tree import (
     GroupOutcome,
     GroupStatus,
@@ -19,6 +18,7 @@ from ganger.domain.scheduling.group_tree import (
     try_tree,
 )
 from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -53,9 +53,9 @@ def refused_turn(state: State, entity: Entity, now: int, among: Collection[str] 
 
 def _turns_now(state: State, entity: Entity, now: int) -> Iterator[TriedPod]:
     pods = members_of(state, entity)
-    usage = room_for(state, entity, pods, now)
+    usage = policy_of(state).room_for(entity, pods, now)
     if not entity.is_pod:
-        trial = room_for(state, entity, pods, now)
+        trial = policy_of(state).room_for(entity, pods, now)
         outcome = try_tree(branch_for(state, entity), trial, lean=state.config.siblings == "lean")
         # An outcome with an error does not say where the members before the error were placed.
         if outcome.status is not GroupStatus.ERROR:

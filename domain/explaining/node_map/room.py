@@ -21,9 +21,10 @@ from ganger.domain.nodes.place import place
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.nodes.topology_counts import topology_counts
-from ganger.domain.scheduling.gpu.reservations import for_others, room_for
+from ganger.domain.scheduling.gpu.reservations import for_others
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.state import State
 
 
@@ -42,7 +43,7 @@ def room_on_nodes(state: State, needed: NeededPods, now: int) -> dict[str, RoomO
     entity = state.entity_of(needed.pod)
     assert entity is not None, "the Pod waits"
     own = list(state.pending_of(entity))
-    room = _room_in(state, needed, room_for(state, entity, own, now))
+    room = _room_in(state, needed, policy_of(state).room_for(entity, own, now))
     if held := {node for each in for_others(state, entity, now) for node in each.nodes}:
         otherwise = _room_in(state, needed, usage_with_nominated(state, entity.priority, own))
         for name, each in otherwise.items():

@@ -17,10 +17,10 @@ from ganger.domain.nodes.filter import feasible
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.branches import members_of
-from ganger.domain.scheduling.gpu.reservations import room_for
 from ganger.domain.scheduling.group_tree import run_tree
 from ganger.domain.scheduling.placements import UndeterminedDomain
 from ganger.domain.scheduling.pod_rules import pod_rules_apply
+from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
@@ -48,7 +48,7 @@ def search(state: State, entity: Entity, now: int) -> Searched | None:
     """
     own = members_of(state, entity)
     need = need_of(state, entity)
-    usage = room_for(state, entity, own, now)
+    usage = policy_of(state).room_for(entity, own, now)
     rules = pod_rules_apply(state, own)
     if len(usage) > _MOST_NODES or (rules and any(part.key or not part.is_leaf for part in need.each())):
         return None
@@ -75,7 +75,7 @@ def missed(state: State, entity: Entity, searched: Searched, now: int) -> bool:
     if entity.is_pod or not searched.found:
         return False
     lean = state.config.siblings == "lean"
-    usage = room_for(state, entity, members_of(state, entity), now)
+    usage = policy_of(state).room_for(entity, members_of(state, entity), now)
     return not run_tree(branch_for(state, entity), usage, lean=lean).succeeded
 
 

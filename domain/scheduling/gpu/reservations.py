@@ -69,7 +69,6 @@ def room_for(state: State, entity: Entity, own: Sequence[Pod], now: int) -> Node
     usage = usage_with_nominated(state, entity.priority, own)
     for other in for_others(state, entity, now):
         reserve(usage, other.shares)
-    if state.policy is not None:
-        for leader in reserving(state, entity.priority, own):
-            reserve(usage, room_of_followers(state, usage, leader))
+    for leader in reserving(state, entity.priority, own):
+        reserve(usage, room_of_followers(state, usage, leader))
     return usage

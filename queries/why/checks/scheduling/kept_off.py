@@ -15,10 +15,11 @@ from ganger.domain.nodes.place import place
 from ganger.domain.scheduling.branches import members_of
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
-from ganger.domain.scheduling.gpu.reservations import for_others, room_for
+from ganger.domain.scheduling.gpu.reservations import for_others
 from ganger.domain.scheduling.group_tree import run_tree
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -93,7 +94,7 @@ def is_kept_off(case: Case) -> bool:
         return False
     pods = members_of(state, entity)
     return _fits(state, entity, usage_with_nominated(state, entity.priority, pods)) and not _fits(
-        state, entity, room_for(state, entity, pods, case.now)
+        state, entity, policy_of(state).room_for(entity, pods, case.now)
     )
 
 
@@ -112,7 +113,7 @@ def _taken(case: Case) -> list[tuple[Reservation, list[str]]]:
     pods = members_of(state, entity)
     without, beside = (
         usage_with_nominated(state, entity.priority, pods),
-        room_for(state, entity, pods, case.now),
+        policy_of(state).room_for(entity, pods, case.now),
     )
     fewer: set[str] = set()
     for shape in {pod.spec.shape for pod in with_stand_ins(state, state.group_of(entity.name), pods)}:
