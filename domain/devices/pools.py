@@ -179,6 +179,19 @@ class Pools:
             pool = self._made[pool_id] = DevicePool(pool_id, self._by_pool[pool_id].values())
         return pool
 
+    def nodes(self) -> list[str | None]:
+        """The nodes that slices name, in no certain order. None stands for slices that select nodes."""
+        return list(self._by_node)
+
+    def nodes_of_pool(self, slice_name: str) -> set[str | None]:
+        """The same for the pool of one slice, which need not exist."""
+        facts = self.slices.get(slice_name)
+        return (
+            set()
+            if facts is None
+            else {n for one in self._by_pool[facts.pool].values() for n in one.node_names}
+        )
+
     def near(self, node: str) -> list[DevicePool]:
         """The pools that may reach `node`, by driver and name."""
         ids = {*self._by_node.get(node, {}).values(), *self._by_node.get(None, {}).values()}

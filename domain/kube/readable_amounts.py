@@ -51,15 +51,15 @@ def is_accelerator(resource: str) -> bool:
     return any(word in resource.lower() for word in _ACCELERATORS)
 
 
-def gpus_in(requests: Iterable[tuple[str, Amount]]) -> int:
+def gpus_in(requests: Iterable[tuple[str, Amount]], named: tuple[str, ...] = ()) -> int:
     """How many GPUs and the like these amounts are."""
-    return sum(int(amount) for name, amount in requests if is_gpu(name))
+    return sum(int(amount) for name, amount in requests if is_gpu(name, named))
 
 
 @lru_cache(maxsize=1024)
-def is_gpu(resource: str) -> bool:
-    """Whether `resource` counts whole GPUs or the like."""
-    return is_accelerator(resource) and not _is_share(resource)
+def is_gpu(resource: str, named: tuple[str, ...] = ()) -> bool:
+    """Whether `resource` counts whole GPUs or the like, or is `named` as such by `gpuResources`."""
+    return resource in named or (is_accelerator(resource) and not _is_share(resource))
 
 
 def _is_share(resource: str) -> bool:

@@ -9,6 +9,8 @@ from typing import Any, TypeAlias
 from ganger.domain.kube.quantities import Number, canonical_quantity, milli
 
 PODS = "pods"
+GPU_DEVICES = "GPU devices"
+"""No resource of Kubernetes: the policy `gpu` counts the GPUs of DRA drivers under this name."""
 CPU = "cpu"
 MEMORY = "memory"
 EPHEMERAL_STORAGE = "ephemeral-storage"

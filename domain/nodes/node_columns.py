@@ -134,7 +134,9 @@ class NodeColumns:
         images: Images | None = None,
         *,
         empty_is_domain: bool = True,
+        gpu_resources: tuple[str, ...] = (),
     ) -> None:
+        self.gpu_resources = gpu_resources
         self._empty_is_domain = empty_is_domain
         self.facts = sorted(nodes, key=lambda facts: facts.name)
         self.names = [facts.name for facts in self.facts]
@@ -173,7 +175,7 @@ class NodeColumns:
 
     @cached_property
     def has_gpus(self) -> Mask:
-        gpus = self.allocatable[[is_gpu(each) for each in self.resources]]
+        gpus = self.allocatable[[is_gpu(each, self.gpu_resources) for each in self.resources]]
         return np.asarray((gpus > 0).any(axis=0), dtype=np.bool_)
 
     def labels(self, key: str) -> Labels:
@@ -207,7 +209,11 @@ class NodeColumns:
         if part is None:
             facts = [self.facts[row] for row in self.domains(key).rows_of(domain).tolist()]
             part = self._parts[key, domain] = NodeColumns(
-                facts, self.resources, self.images, empty_is_domain=self._empty_is_domain
+                facts,
+                self.resources,
+                self.images,
+                empty_is_domain=self._empty_is_domain,
+                gpu_resources=self.gpu_resources,
             )
         return part
 

@@ -8,6 +8,7 @@ counted for each node is how many Pods of each shape it has: on a large cluster,
 from collections.abc import Mapping
 
 import numpy as np
+from msgspec.structs import replace
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.host_ports import HostPorts
@@ -15,7 +16,7 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
-from ganger.domain.kube.resources import CPU, MEMORY, PODS
+from ganger.domain.kube.resources import CPU, GPU_DEVICES, MEMORY, PODS
 from ganger.domain.nodes.node_columns import NodeColumns, Whole, whole_numbers
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.pods_on_nodes import PodsOnNodes
@@ -37,6 +38,9 @@ class NodeTable:
         self.pods_on_nodes = PodsOnNodes()
         self._columns = NodeColumns(())
         self._empty_is_domain = True
+        self._gpu_resources: tuple[str, ...] = ()
+        self.gpu_devices: dict[str, int] = {}
+        """How many GPU_DEVICES each node has. Only the columns have this resource, not the facts."""
         self._outdated = False
         """Whether `_facts` have changed since `_columns` was made of them."""
         self._used: Whole = _nothing_used(self._columns)
@@ -63,6 +67,15 @@ class NodeTable:
         """Say whether the nodes with an empty label are a topology domain of groups."""
         self._outdated |= as_domain != self._empty_is_domain
         self._empty_is_domain = as_domain
+
+    def count_as_gpus(self, resources: tuple[str, ...]) -> None:
+        self._outdated |= resources != self._gpu_resources
+        self._gpu_resources = resources
+
+    def put_gpu_devices(self, node: str, count: int) -> None:
+        self._outdated |= count != self.gpu_devices.pop(node, 0)
+        if count:
+            self.gpu_devices[node] = count
 
     def put(self, facts: NodeFacts) -> None:
         if self._facts.get(facts.name) != facts:
@@ -113,6 +126,20 @@ class NodeTable:
 
     def used(self, node: str) -> dict[str, int]:
         """What the Pods on `node` use, by resource in base units, `pods` first."""
+        used = self._with_gpu_devices(node)
+        used.pop(GPU_DEVICES, None)
+        return used
+
+    def free(self, node: str) -> dict[str, int]:
+        """What is left of each resource that `node` has, GPU_DEVICES included. It can be negative."""
+        used, has = self._with_gpu_devices(node), self._for_columns(self._facts[node]).allocatable
+        return {name: int(amount) - used.get(name, 0) for name, amount in has.items()}
+
+    def _for_columns(self, facts: NodeFacts) -> NodeFacts:
+        count = self.gpu_devices.get(facts.name)
+        return replace(facts, allocatable={**facts.allocatable, GPU_DEVICES: count}) if count else facts
+
+    def _with_gpu_devices(self, node: str) -> dict[str, int]:
         used = {PODS: 0, CPU: 0, MEMORY: 0}
         for shape, count in self.pods(node).items():
             used[PODS] += count
@@ -125,7 +152,9 @@ class NodeTable:
         self.arrange()
         columns = self._columns
         pairs = zip(columns.resources, columns.allocatable, self._used, strict=False)  # that has two more
-        return {name: (sum(has.tolist()), sum(used.tolist())) for name, has, used in pairs}
+        return {
+            name: (sum(has.tolist()), sum(used.tolist())) for name, has, used in pairs if name != GPU_DEVICES
+        }
 
     def for_cycle(self, profile: Profile = DEFAULT_PROFILE) -> NodeUsage:
         """The usage of all nodes now, for one cycle by `profile` to change as it likes."""
@@ -151,6 +180,7 @@ class NodeTable:
         copy.pods_on_nodes = self.pods_on_nodes.copy()
         copy._columns = self._columns
         copy._empty_is_domain = self._empty_is_domain
+        copy._gpu_resources, copy.gpu_devices = self._gpu_resources, self.gpu_devices.copy()
         copy._outdated = self._outdated
         copy._used = self._used.copy()
         copy._stale = self._stale.copy()
@@ -158,9 +188,9 @@ class NodeTable:
 
     def _rearrange(self) -> None:
         """Make new columns for the nodes as they are now, with the known usage of those that stay."""
-        old, self._columns = (
-            self._columns,
-            NodeColumns(self._facts.values(), empty_is_domain=self._empty_is_domain),
+        old, facts = self._columns, map(self._for_columns, self._facts.values())
+        self._columns = NodeColumns(
+            facts, empty_is_domain=self._empty_is_domain, gpu_resources=self._gpu_resources
         )
         kept = np.array([old.row.get(name, -1) for name in self._columns.names], dtype=np.intp)
         if old.resources != self._columns.resources:
@@ -198,7 +228,7 @@ class NodeTable:
 
     def _amounts(self, node: str) -> list[int]:
         """The column of `node` in `NodeUsage.used`. Running Pods can have more shapes than a cache holds."""
-        used = self.used(node)
+        used = self._with_gpu_devices(node)
         cpu = memory = 0
         for shape, count in self.pods(node).items():
             cpu += count * int(shape.scored_cpu)

@@ -30,7 +30,7 @@ from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
 from ganger.domain.kube.readable_amounts import is_gpu
-from ganger.domain.kube.resources import EPHEMERAL_STORAGE, PODS
+from ganger.domain.kube.resources import EPHEMERAL_STORAGE, GPU_DEVICES, PODS
 from ganger.domain.nodes.node_columns import CPU_AND_MEMORY, Mask, NodeColumns, Rows, Whole, whole_numbers
 from ganger.domain.nodes.pods_on_nodes import PodsOnNodes
 
@@ -44,8 +44,8 @@ class Ask(NamedTuple):
     `columns` are pairs of column and amount; `unknown` are requested resources that no node has. `amounts`
     and `taken`, both of R + 2, are what it adds to `NodeUsage.used`. `requested` and `scored` are its cpu and
     memory, as requested and as scores count them: shape (2, 1). `if_offered` are like `columns`, but count
-    only on nodes that have the resource: devices serve it on the others. `gpus` are those of `columns` that
-    count GPUs.
+    only on some nodes (`NodeUsage.limited`): devices serve the resource on the others. `gpus` are those of
+    both that count GPUs.
     """
 
     columns: list[tuple[int, int]]
@@ -65,17 +65,18 @@ def ask_of(columns: NodeColumns, shape: PodShape) -> Ask:
     taken = whole_numbers(amounts)
     served = {name: requests.pop(name) for name in shape.from_devices if name in requests}
     known = [(columns.column[name], amount) for name, amount in requests.items() if name in columns.column]
+    if_offered = [(columns.column[name], amount) for name, amount in served.items() if name in columns.column]
     return Ask(
         columns=known,
-        gpus=[(column, amount) for column, amount in known if is_gpu(columns.resources[column])],
+        gpus=[
+            each for each in known + if_offered if is_gpu(columns.resources[each[0]], columns.gpu_resources)
+        ],
         unknown=[name for name in requests if name not in columns.column],
         amounts=amounts,
         taken=taken,
         requested=taken[CPU_AND_MEMORY, np.newaxis],
         scored=taken[SCORED, np.newaxis],
-        if_offered=[
-            (columns.column[name], amount) for name, amount in served.items() if name in columns.column
-        ],
+        if_offered=if_offered,
     )
 
 
@@ -307,6 +308,13 @@ class NodeUsage:
         free: Whole = self.allocatable[column][rows] - self.used[column][rows]
         return free if self._reserved is None else free - self._reserved[column][rows]
 
+    def limited(self, column: int, rows: Rows | slice = slice(None)) -> Mask:
+        """Those of `rows` on which a resource that devices can serve refuses a Pod if too little is free."""
+        offered: Mask = self.allocatable[column][rows] > 0
+        if self.columns.resources[column] == GPU_DEVICES:
+            offered &= self._reserved is not None and self._reserved[column][rows] > 0
+        return offered
+
     def taken_ports(self, shape: PodShape) -> Mask:
         """The nodes on which a host port of `shape` is taken."""
         return self.columns.mask(self.ports.conflicts(shape.host_ports))
@@ -324,7 +332,7 @@ class NodeUsage:
             for column, amount in ask.columns:
                 fits = np.minimum(fits, self.free(column, rows) // amount)
             for column, amount in ask.if_offered:
-                offered = self.allocatable[column][rows] > 0
+                offered = self.limited(column, rows)
                 fits = np.where(offered, np.minimum(fits, self.free(column, rows) // amount), fits)
         if shape.host_ports and self.profile.checks_ports:
             fits = np.minimum(fits, np.where(self.taken_ports(shape)[rows], 0, 1))

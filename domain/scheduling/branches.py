@@ -12,8 +12,19 @@ from ganger.domain.state.state import State
 
 
 def pending_in(state: State, leaf: Tree) -> list[Pod]:
-    """The pending Pods of a PodGroup, in the order in which they are tried."""
-    return sorted((state.pods[key] for key in state.members_of(leaf.group.key).pending), key=_turn)
+    """The pending Pods of a PodGroup, in the order in which they are tried.
+
+    Under the policy `gpu`, those with the most GPUs are first, unless a Pod has a required affinity:
+    it may need an earlier member beside it.
+    """
+    pods = sorted((state.pods[key] for key in state.members_of(leaf.group.key).pending), key=_turn)
+    if state.policy is not None and not any(_needs_peer(pod) for pod in pods):
+        pods.sort(key=state.gpus_of, reverse=True)
+    return pods
+
+
+def _needs_peer(pod: Pod) -> bool:
+    return (terms := pod.spec.peer.terms) is not None and bool(terms.affinity)
 
 
 def _turn(pod: Pod) -> tuple[int, int, int, str]:

@@ -20,7 +20,8 @@ def pod_rules_apply(state: State, pods: Iterable[Pod]) -> bool:
 
 def shape_now(state: State, pod: Pod, *, rules: bool) -> PodShape:
     """The shape of `pod`. If rules about other Pods apply, it has a `peer`, as these see the Pod now."""
-    return replace(pod.spec.shape, peer=state.peer(pod)) if rules else pod.spec.shape
+    shape = state.shape_of(pod)
+    return replace(shape, peer=state.peer(pod)) if rules else shape
 
 
 def shaped(state: State, pods: Sequence[Pod]) -> list[tuple[Pod, PodShape]]:
@@ -39,7 +40,9 @@ def _with_claims(state: State, pod: Pod, shape: PodShape) -> PodShape:
     if not state.has_claims([pod]):
         return shape
     served = {request.resource for request in state.served_by_devices(pod.spec)}
-    return replace(shape, claimant=pod.key, from_devices=tuple(sorted(served)))
+    counted = state.shape_of(pod)
+    from_devices = tuple(sorted(served.union(counted.from_devices)))
+    return replace(shape, claimant=pod.key, requests=counted.requests, from_devices=from_devices)
 
 
 def _with_peers(state: State, pods: Sequence[Pod]) -> list[tuple[Pod, PodShape]]:

@@ -856,6 +856,11 @@ def _claim_object_changed(state: State, kind: str, key: str, position: int, at: 
     if facts is None:
         return
     used = hints.use_of_claim(state, kind, key)
+    nodes = (
+        state.devices.pools.nodes_of_pool(key)
+        if kind == "ResourceSlice" and state.gpu_claims.classes
+        else None
+    )
     if (kept := state.other_objects[kind].get(key)) is None:
         facts.remove(kind, key)
     else:
@@ -865,7 +870,13 @@ def _claim_object_changed(state: State, kind: str, key: str, position: int, at: 
     users = [state.pods[pod] for pod in state.claims.pending_for(f"{kind}/{key}")]
     for pod in users:
         state.recheck_claims(pod)
-    for pod in {state.entity_name(pod): pod for pod in users}.values():
+    if nodes is not None:
+        users += state.recount_gpus(nodes=nodes | state.devices.pools.nodes_of_pool(key))
+    elif kind in ("ResourceClaim", "DeviceClass"):
+        users += state.recount_gpus(key if kind == "ResourceClaim" else None)
+    for pod in {
+        state.entity_name(pod): pod for pod in users if state.stage_of(pod) is PodStage.PENDING
+    }.values():
         update_entity(state, pod, position, at)
 
 

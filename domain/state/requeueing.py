@@ -4,7 +4,6 @@ from collections.abc import Sequence
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.policy import OLDEST
-from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.log import events as ev
 from ganger.domain.log.findings_digest import findings_digest
 from ganger.domain.state import queueing_hints as hints
@@ -98,7 +97,7 @@ def _update_pod_entity(state: State, name: str, pod: Pod, position: int, at: int
     entity.priority = pod.spec.priority
     entity.arrival = pod.arrival
     entity.changed = position
-    _set_turn(state, entity, hold_of_pod(state, pod), gpus_in(pod.spec.shape.requests), at)
+    _set_turn(state, entity, hold_of_pod(state, pod), state.gpus_of(pod), at)
     date_back(state, entity, None, pod)
     state.queue.put(entity)
 

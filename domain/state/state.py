@@ -20,6 +20,7 @@ import numpy as np
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.pod_affinity import Peer
+from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
 from ganger.domain.kube.readable_amounts import gpus_in
@@ -30,6 +31,7 @@ from ganger.domain.nodes.plugins.claims.claimant import Claimant, ContainerReque
 from ganger.domain.nodes.plugins.gpu_packing import packing
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
+from ganger.domain.state.claims.gpu_claims import GpuClaims
 from ganger.domain.state.group_forest import Chain, Forest, Tree
 from ganger.domain.state.objects import (
     COMPOSITE,
@@ -111,6 +113,7 @@ class State:
         self.budgets: dict[str, DisruptionBudget] = {}
         self.specs = Specs()
         self.claims = ClaimIndex(VolumeObjects(), DeviceObjects())
+        self.gpu_claims = GpuClaims()
         self.assumed: dict[str, None] = {}
         """Pods that have their node, and wait for their volumes or devices before they are bound."""
         self.own_pods: set[str] | None = None
@@ -162,6 +165,9 @@ class State:
         """If the policy changes, each entity must be put into the queue again afterwards."""
         self.config, self.policy = config, None if self.others_decide else config.gpu
         self.queue.configure(by_clock=config.retry == "byClock", by_demand=self.policy is not None)
+        self.gpu_claims.named = () if self.policy is None else self.policy.gpu_resources
+        self.nodes.count_as_gpus(self.gpu_claims.named)
+        self._count_gpu_devices()
 
     @property
     def schedules(self) -> tuple[str, ...]:
@@ -221,6 +227,49 @@ class State:
         """Count the claims of the pending `pod` again, after a change of one of them or of its group."""
         self._remove_claims(pod, PodStage.PENDING)
         self._add_claims(pod, PodStage.PENDING)
+
+    def gpus_of(self, pod: Pod) -> int:
+        """The GPUs that `pod` requests. Under the policy `gpu`, `gpuResources` and claimed GPUs count too.
+
+        It does not change between `add_pod` and `remove_pod`.
+        """
+        requested = gpus_in(pod.spec.shape.requests, self.gpu_claims.named) if pod.spec.extended else 0
+        counted = self.gpu_claims.pods.get(pod.key)
+        return requested if counted is None else requested + counted.gpus
+
+    def shape_of(self, pod: Pod) -> PodShape:
+        """What `pod` takes of a node. Under the policy `gpu`, its claimed GPUs are among the requests."""
+        counted = self.gpu_claims.pods.get(pod.key)
+        return pod.spec.shape if counted is None else counted.shape
+
+    def recount_gpus(self, claim: str | None = None, nodes: Iterable[str | None] | None = None) -> list[Pod]:
+        """Follow a change of one `claim`, of the slices of `nodes`, or else of any object about devices.
+
+        Returns the Pods that now count differently.
+        """
+        index = self.gpu_claims
+        if claim is not None:
+            pods = [self.pods[key] for key in sorted(index.users.get(claim, ()))]
+        else:
+            pods = list(self.pods.values()) if self._count_gpu_devices(nodes) else []
+        claiming = (pod for pod in pods if (pod.spec.entries or pod.spec.extended) and not pod.terminal)
+        changed = [pod for pod in claiming if index.count(self.devices, pod) != index.pods.get(pod.key)]
+        for pod in changed:
+            self.remove_pod(pod)
+            self.add_pod(pod)
+        return changed
+
+    def _count_gpu_devices(self, nodes: Iterable[str | None] | None = None) -> bool:
+        """Count the GPUs in the slices of `nodes`, or of all; whether that can change what a Pod counts."""
+        index, devices = self.gpu_claims, self.devices
+        had_classes, most = bool(index.classes), index.most_on_a_node
+        index.find_classes(() if self.policy is None else devices.classes.values())
+        if not (had_classes or index.classes):
+            return False
+        for node in filter(None, devices.pools.nodes() if nodes is None else nodes):
+            self.nodes.put_gpu_devices(node, index.on_node(devices, node))
+        index.most_on_a_node = max(self.nodes.gpu_devices.values(), default=0)
+        return nodes is None or most != index.most_on_a_node
 
     def _add_claims(self, pod: Pod, stage: PodStage) -> None:
         if stage is PodStage.PENDING:
@@ -288,6 +337,8 @@ class State:
             return
         if pod.spec.volumes is not None or pod.spec.entries:
             self._add_claims(pod, stage)
+        if self.gpu_claims.classes:
+            self.gpu_claims.add(self.devices, pod)
         if stage is PodStage.BOUND:
             assert pod.node is not None
             self._take(pod.node, pod, 1)
@@ -349,6 +400,7 @@ class State:
         for group in self.groups.values():
             if group.parent is not None:
                 self.forest.count(group.key)
+        self.recount_gpus()
 
     def _load_on_nodes(self, pods: Sequence[Pod], table: PodColumns, rows: Rows) -> None:
         leaving = table.exceptions.those(_is_leaving)
@@ -372,15 +424,14 @@ class State:
     def _take(self, node: str, pod: Pod, count: int) -> None:
         """Count `count` Pods like `pod` on `node`."""
         spec = pod.spec
-        self.nodes.take(node, spec.shape, self.peer(pod), count)
+        self.nodes.take(node, self.shape_of(pod), self.peer(pod), count)
         self.bound_priorities[spec.priority] = self.bound_priorities.get(spec.priority, 0) + count
         if self._residents is not None:
             self._residents.add(node, pod.key)
 
     def _add_pending(self, waiting: Waiting, pod: Pod) -> None:
         waiting.pending = self._inserted(waiting.pending, pod)
-        if pod.spec.extended:
-            waiting.gpus += gpus_in(pod.spec.shape.requests)
+        waiting.gpus += self.gpus_of(pod)
         if pod.spec.gates:
             waiting.gated = self._inserted(waiting.gated, pod)
         if pod.deletion is not None:
@@ -411,7 +462,7 @@ class State:
             assert pod.node is not None
             self.assumed.pop(pod.key, None)
             spec = pod.spec
-            self.nodes.give_back(pod.node, spec.shape, self.peer(pod))
+            self.nodes.give_back(pod.node, self.shape_of(pod), self.peer(pod))
             if self._residents is not None:
                 self._residents.remove(pod.node, pod.key)
             left = self.bound_priorities[spec.priority] - 1
@@ -433,12 +484,13 @@ class State:
                 if stage is PodStage.PENDING:
                     self._remove_from_entity(pod)
                 self.forest.count(pod.group)
+        if pod.key in self.gpu_claims.pods:
+            self.gpu_claims.remove(pod.key)
 
     def _remove_pending(self, waiting: Waiting, pod: Pod) -> None:
         waiting.pending = without(waiting.pending, pod.key)
         waiting.gated = without(waiting.gated, pod.key)
-        if pod.spec.extended:
-            waiting.gpus -= gpus_in(pod.spec.shape.requests)
+        waiting.gpus -= self.gpus_of(pod)
         if pod.deletion is not None:
             waiting.terminating -= 1
 
@@ -640,6 +692,7 @@ class State:
             self.absent.copy(),
             self.budgets.copy(),
         )
+        other.gpu_claims = self.gpu_claims.copy()
         other.priority_classes = self.priority_classes.copy()
         other.bound_priorities = self.bound_priorities.copy()
         other.group_priorities = self.group_priorities.copy()

@@ -51,8 +51,9 @@ def points(usage: NodeUsage, shape: PodShape, rows: Rows | slice, placed: Points
     asked = usage.ask(shape).gpus
     if not asked:
         return (~usage.columns.has_gpus[rows]).astype(np.int64)
-    free = sum(usage.allocatable[each][rows] - usage.used[each][rows] - placed * n for each, n in asked)
-    found: Points = _MOST_POINTS - np.minimum(np.maximum(free, 0), _MOST_POINTS).astype(np.int64)
+    has, used = usage.allocatable, usage.used
+    free = sum(np.maximum(has[each][rows] - used[each][rows] - placed * n, 0) for each, n in asked)
+    found: Points = _MOST_POINTS - np.minimum(free, _MOST_POINTS).astype(np.int64)
     return found
 
 
@@ -61,5 +62,7 @@ def points_at(usage: NodeUsage, shape: PodShape, row: int) -> int:
     asked = usage.ask(shape).gpus
     if not asked:
         return int(not usage.columns.has_gpus[row])
-    free: int = sum(usage.allocatable.item(each, row) - usage.used.item(each, row) for each, _ in asked)
-    return _MOST_POINTS - min(max(free, 0), _MOST_POINTS)
+    free: int = sum(
+        max(usage.allocatable.item(each, row) - usage.used.item(each, row), 0) for each, _ in asked
+    )
+    return _MOST_POINTS - min(free, _MOST_POINTS)

@@ -111,7 +111,7 @@ class NodeResourcesFit(UsageFilter, UsageScore):
 
 
 def _short_where_offered(usage: NodeUsage, column: int, amount: int) -> Mask:
-    short: Mask = (usage.allocatable[column] > 0) & (usage.free(column) < amount)
+    short: Mask = usage.limited(column) & (usage.free(column) < amount)
     return short
 
 

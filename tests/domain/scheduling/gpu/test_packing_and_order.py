@@ -3,7 +3,7 @@
 import pytest
 
 from ganger.domain.log import events as ev
-from ganger.testing.manifests import configuration, node
+from ganger.testing.manifests import configuration, group, node, pod
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 
 
@@ -94,3 +94,16 @@ def test_a_refused_gang_is_not_forgotten_when_the_policy_changes(policies):
     cluster = GpuCluster(*nodes(2), policy=policies[0]).submit(job("a", 8, runs=60), job("g", 8, 2))
     cluster.run(20).configure(configuration(ganger={"policy": policies[1]}))
     assert cluster.run(60).nodes_of("g") == ["n0", "n1"]
+
+
+@pytest.mark.parametrize("sizes", [(2, 2, 6, 6), (6, 2, 2, 6), (1, 3, 5, 7)])
+def test_the_pods_with_the_most_gpus_are_placed_first(sizes):
+    gang = [group("g", 4), *(pod(f"g-{n}", gpu=gpus, cpu=8000, group="g") for n, gpus in enumerate(sizes))]
+    assert GpuCluster(*nodes(2)).submit(gang).nodes_of("g") == ["n0", "n0", "n1", "n1"]
+
+
+def test_workers_that_require_their_launcher_stay_behind_it():
+    term = {"labelSelector": {"matchLabels": {"role": "launcher"}}, "topologyKey": "rack"}
+    near = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    members = [pod("a", group="g", labels={"role": "launcher"}), pod("b", group="g", gpu=8, affinity=near)]
+    assert GpuCluster(*nodes(1, per_rack=1)).submit([group("g", 2), *members]).nodes_of("g") == ["n0", "n0"]

@@ -1,0 +1,117 @@
+"""What counts as a GPU under the policy `gpu`, and how many GPUs of a DRA driver each Pod claims.
+
+The devices of a DeviceClass for GPUs appear as one more resource, `GPU_DEVICES`: a node has as many as its
+ResourceSlices name, and the shape of a Pod requests as many as its claims do. So the rules that pack, order
+and reserve need not know about claims. The number cannot tell whether a claim can be allocated: that is left
+to DynamicResources. It refuses a Pod only on a node where such devices are reserved (`NodeUsage.limited`).
+
+A Pod is counted when it is added to the State, and again when one of its claims or a DeviceClass changes.
+A claim that several Pods name counts for each of them.
+"""
+
+from collections.abc import Iterable
+from copy import copy
+from functools import lru_cache
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.devices.device_objects import DeviceObjects
+from ganger.domain.devices.resource_claims import DeviceClassFacts
+from ganger.domain.devices.selection import selector_answer
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.readable_amounts import is_gpu
+from ganger.domain.kube.resources import GPU_DEVICES
+from ganger.domain.state.objects import Pod
+
+
+class Counted(NamedTuple):
+    """A Pod has `gpus` beside those in its requests, by the ResourceClaims with the keys `claims`."""
+
+    gpus: int
+    shape: PodShape
+    claims: frozenset[str]
+
+
+class GpuClaims:
+    """Mutable, owned by one State, and derived from it. It is empty without a DeviceClass for GPUs."""
+
+    def __init__(self) -> None:
+        self.named: tuple[str, ...] = ()
+        """The setting `gpuResources`."""
+        self.classes: dict[str, DeviceClassFacts] = {}
+        self.most_on_a_node = 0
+        """What a claim for all devices counts."""
+        self.pods: dict[str, Counted] = {}
+        self.users: dict[str, set[str]] = {}
+        """The keys of the Pods that name each claim."""
+
+    def copy(self) -> "GpuClaims":
+        other = copy(self)
+        other.pods, other.users = self.pods.copy(), {key: pods.copy() for key, pods in self.users.items()}
+        return other
+
+    def find_classes(self, classes: Iterable[DeviceClassFacts]) -> None:
+        """A DeviceClass is for GPUs by its name, or by the extended resource that it serves."""
+        self.classes = {
+            each.name: each
+            for each in classes
+            if each.name.startswith("mig.")
+            or any(is_gpu(name, self.named) for name in (each.name, each.extended_resource or ""))
+        }
+
+    def on_node(self, devices: DeviceObjects, node: str) -> int:
+        """How many GPUs the ResourceSlices give to `node` alone."""
+        return sum(
+            any(
+                all(selector_answer(selector, device)[0] is True for selector in each.selectors)
+                for each in self.classes.values()
+            )
+            for pool in devices.pools.near(node)
+            for device in pool.devices
+            if device.reach.node_name == node
+        )
+
+    def count(self, devices: DeviceObjects, pod: Pod) -> Counted | None:
+        """Of alternatives, the first counts. None if no change of a claim can give `pod` a GPU."""
+        if not self.classes:
+            return None
+        generated = dict(pod.generated)
+        names = (entry.claim or generated.get(entry.name) for entry in pod.spec.entries)
+        claims = frozenset(f"{pod.namespace}/{name}" for name in names if name)
+        claimed = sum(
+            self.most_on_a_node if request.count is None else request.count
+            for key in claims
+            if key in devices.claims
+            for request, *_ in devices.claims[key].spec.requests
+            if request.device_class in self.classes and not request.admin_access
+        )
+        served = {
+            name: int(amount)
+            for name, amount in (pod.spec.shape.requests if pod.spec.extended else ())
+            if (serving := devices.class_for(name)) is not None and serving.name in self.classes
+        }
+        if not claims and not served:
+            return None
+        gpus = claimed + sum(amount for name, amount in served.items() if not is_gpu(name, self.named))
+        return Counted(gpus, _with_devices(pod.spec.shape, claimed + sum(served.values())), claims)
+
+    def add(self, devices: DeviceObjects, pod: Pod) -> None:
+        if (counted := self.count(devices, pod)) is not None:
+            self.pods[pod.key] = counted
+            for claim in counted.claims:
+                self.users.setdefault(claim, set()).add(pod.key)
+
+    def remove(self, pod: str) -> None:
+        for claim in self.pods.pop(pod).claims:
+            self.users[claim].remove(pod)
+            if not self.users[claim]:
+                del self.users[claim]
+
+
+@lru_cache(maxsize=1024)
+def _with_devices(shape: PodShape, count: int) -> PodShape:
+    if not count:
+        return shape
+    requests = tuple(sorted((*shape.requests, (GPU_DEVICES, count))))
+    return replace(shape, requests=requests, from_devices=(GPU_DEVICES,))

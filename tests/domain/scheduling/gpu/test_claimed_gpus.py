@@ -1,0 +1,99 @@
+"""Under the policy gpu, devices of a DeviceClass for GPUs, and what gpuResources names, count as GPUs."""
+
+import pytest
+
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
+from ganger.testing.manifests import GPU, node, pod
+from support.objects.claiming import using
+from support.objects.devices import claim, device, gpus, pool, request, resource
+from support.objects.gpu_cluster import GpuCluster, job
+
+CLASS = resource("DeviceClass", "gpu")
+
+
+def with_devices(count, prefix="n"):
+    names = [f"{prefix}{number}" for number in range(count)]
+    return [each for name in names for each in (node(name, cpu="64"), pool(gpus(8), name))]
+
+
+def claiming(name, count, pods=1, *, asks=None, **spec):
+    """A job with a claim for each Pod. A `count` of None is all devices of a node."""
+    amount = {"allocationMode": "All"} if count is None else {"count": count}
+    manifests = job(name, 0, pods, cpu=1000, **spec)
+    members = [each for each in manifests if each["kind"] == "Pod"]
+    for each in members:
+        each["spec"]["resourceClaims"] = using(each["metadata"]["name"])
+    return [
+        *(claim(each["metadata"]["name"], request(**amount, **asks or {})) for each in members),
+        *manifests,
+    ]
+
+
+@pytest.mark.parametrize("whole", [8, None])
+@pytest.mark.parametrize(("policy", "starts"), [("gpu", True), ("kube-scheduler", False)])
+def test_small_claims_leave_whole_nodes(policy, starts, whole):
+    cluster = GpuCluster(CLASS, *with_devices(4), policy=policy)
+    cluster.submit(*(claiming(f"small-{n}", 1) for n in range(4))).submit(claiming("gang", whole, 3))
+    assert cluster.nodes_of("gang") == (["n1", "n2", "n3"] if starts else [])
+
+
+def test_an_extended_resource_is_packed_where_devices_serve_it():
+    cluster = GpuCluster(resource("DeviceClass", "fast", extendedResourceName=GPU), *with_devices(3))
+    assert cluster.submit(job("g", 2, 5, cpu=4000)).nodes_of("g") == ["n0"] * 4 + ["n1"]
+    assert cluster.state.gpus_of(cluster.state.pods["default/g-0"]) == 2
+
+
+@pytest.mark.parametrize(("named", "used"), [([], 2), (["example.com/h100", "h100"], 1)])
+def test_what_gpu_resources_names_is_packed(named, used):
+    plugins = [node(f"p{n}", cpu="64") for n in range(2)]
+    for each in plugins:
+        each["status"]["allocatable"]["example.com/h100"] = "8"
+    cluster = GpuCluster(resource("DeviceClass", "h100"), *with_devices(2), *plugins, gpuResources=named)
+    requesting = job("requests", 0, 2, cpu=1000)
+    for each in requesting[1:]:
+        resources = each["spec"]["containers"][0]["resources"]
+        resources["requests"]["example.com/h100"] = "1"
+        resources["limits"] = {"example.com/h100": "1"}
+    cluster.submit(requesting, claiming("claims", 1, 2, asks={"deviceClassName": "h100"}))
+    assert [len(set(cluster.nodes_of(name))) for name in ("requests", "claims")] == [used, used]
+
+
+def test_a_pod_without_gpus_keeps_off_nodes_with_devices():
+    cluster = GpuCluster(CLASS, *with_devices(1), node("plain", cpu="2"))
+    assert cluster.submit(job("a", 0, cpu=1500)).node_of("a") == "plain"
+
+
+def test_the_smaller_claim_goes_first():
+    cluster = GpuCluster(CLASS, *with_devices(1)).submit(claiming("running", 8, runs=60))
+    cluster.submit(claiming("large", 8)).run(5).submit(claiming("small", 2, 2)).run(70)
+    assert (cluster.node_of("large"), cluster.nodes_of("small")) == (None, ["n0", "n0"])
+
+
+def test_the_number_of_devices_refuses_no_pod_that_shares_a_claim():
+    sharing = [pod(name, resourceClaims=using("all")) for name in "ab"]
+    cluster = GpuCluster(CLASS, *with_devices(1), claim("all", request(count=8))).submit(sharing)
+    assert (cluster.node_of("a"), cluster.node_of("b")) == ("n0", "n0")
+
+
+def test_the_counts_follow_objects_that_come_and_go_in_any_order():
+    a_claim, a_pod = claiming("a", None, nodeName="n0")
+    cluster = GpuCluster(node("n0"), a_pod)
+
+    def counts():
+        states = (cluster.state, decode_state(encode_state(cluster.state)), cluster.state.fork())
+        (found,) = {
+            (each.gpus_of(each.pods["default/a"]), each.nodes.free("n0").get("GPU devices"))
+            for each in states
+        }
+        return found
+
+    for manifest, expected in [
+        (pool(gpus(4), "n0"), (0, None)),
+        (CLASS, (0, 4)),
+        (a_claim, (4, 0)),
+        (pool([*gpus(4), device("more")], "n0"), (5, 0)),
+    ]:
+        cluster.apply([manifest])
+        assert counts() == expected
+    cluster.delete("DeviceClass", "gpu")
+    assert counts() == (0, None)
