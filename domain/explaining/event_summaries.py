@@ -56,6 +56,11 @@ def summary_of(
             return _named("Pod", payload.pod, subject, _pod_placed(payload))
         case ev.PodAssumed(node=node):
             return _named("Pod", payload.pod, subject, f"has room on {node}, and is not bound yet")
+        case ev.NodesHeld(room=room):
+            nodes = sorted({each.node for each in room})
+            return (
+                f"holds {so_many(len(nodes), 'node')}: {named(nodes)}" if room else "holds no nodes any more"
+            )
         case ev.VolumeChosen(node=node, volume=volume):
             gets = f"a new volume for {node}" if volume is None else f"the volume {volume}"
             return _named("PersistentVolumeClaim", payload.claim, subject, f"gets {gets}")

@@ -27,6 +27,7 @@ from ganger.domain.log.events import (
     Deleted,
     Event,
     GroupAttempted,
+    NodesHeld,
     ObservedPayload,
     PodAdded,
     PodAssumed,
@@ -159,7 +160,7 @@ def occurrences(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
                 yield Occurrence(position, at, pod, PREEMPTED, note, by if by.node is None else None)
         case PodAdded() | PodUpdated() | PodDeleted() | PodNominated() | PodAssumed():
             return
-        case Added() | Updated() | Deleted() | SchedulerConfigured():
+        case Added() | Updated() | Deleted() | SchedulerConfigured() | NodesHeld():
             return
         case VerdictObserved(subject=subject, message=message, status="False"):
             if (pod := world.pod(subject.removeprefix("Pod/"))) is not None:
@@ -308,7 +309,7 @@ class OnePod:
                 if key == self._key:
                     self._changed(position)
                     self._refused = None
-            case Added() | Updated() | Deleted() | SchedulerConfigured():
+            case Added() | Updated() | Deleted() | SchedulerConfigured() | NodesHeld():
                 return
             case other if isinstance(other, ClaimChange | ObservedPayload):
                 return

@@ -206,6 +206,12 @@ class Redactor:
                 | ev.PodAssumed()
             ):
                 changed = {"pod": self.name(payload.pod), **self._place(payload)}
+            case ev.NodesHeld():
+                room = (
+                    msgspec.structs.replace(each, node=self.name(each.node), pod=self.name(each.pod))
+                    for each in payload.room
+                )
+                changed = {"entity": self.subject(payload.entity), "room": tuple(room)}
             case ev.VolumeChosen() | ev.DevicesAllocated() | ev.ClaimReserved() | ev.DevicesDeallocated():
                 changed = {"claim": self.name(payload.claim), **self._taken(payload)}
             case ev.ClusterObserved():
@@ -556,7 +562,7 @@ def without_texts(payload: ev.Payload) -> ev.Payload:
             )
         case ev.PodAdded() | ev.PodUpdated() | ev.PodDeleted() | ev.PodBound() | ev.PodNominated():
             return payload
-        case ev.Added() | ev.Updated() | ev.Deleted() | ev.SchedulerConfigured():
+        case ev.Added() | ev.Updated() | ev.Deleted() | ev.SchedulerConfigured() | ev.NodesHeld():
             return payload
         case ev.PodPlaced() | ev.PodAssumed() | ev.ObjectObserved() | ev.ObjectGone():
             return payload

@@ -70,6 +70,8 @@ def still_holds(decision: "Decision", event: ev.Event, state: State) -> bool:
         ) as changed:
             subject = f"{ev.kind_of(changed)}/{changed.key}"
             return subject not in decision.groups and not decision.victims
+        case ev.NodesHeld() as held:
+            return decision.nodes.isdisjoint(room.node for room in held.room)
         case ev.SchedulerConfigured() | ev.GroupAttempted():
             return _other_attempt(decision, event.payload)
         case (
@@ -139,6 +141,7 @@ def _brings_rules(payload: ev.Payload, state: State) -> bool:
             | ev.PodDeleted()
             | ev.PodNominated()
             | ev.PodEvicted()
+            | ev.NodesHeld()
             | ev.BindingFailed()
             | ev.SchedulerConfigured()
             | ev.GroupAttempted()
@@ -170,6 +173,7 @@ def _matters_to_rules(payload: ev.Payload) -> bool:
             return True
         case (
             ev.PodNominated()
+            | ev.NodesHeld()
             | ev.Added()
             | ev.Updated()
             | ev.Deleted()

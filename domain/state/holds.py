@@ -1,25 +1,37 @@
 """The holds of the policy `gpu`, as the log has them. `scheduling/gpu/holds` decides them."""
 
+from typing import TypeAlias
+
+import msgspec
+
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.events import NodesHeld
-from ganger.domain.state.objects import HeldNodes
-from ganger.domain.state.queue import LastOutcome
-from ganger.domain.state.state import State
+from ganger.domain.log.events import HeldRoom, NodesHeld
+from ganger.domain.state.queue import LastOutcome, Queue
 
 
-def record_hold(state: State, held: NodesHeld, position: int, at: int) -> None:
-    entity = state.queue.entities.get(held.entity)
-    if entity is None:
+class HeldNodes(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """A gang has held nodes without a break since `since_us`. This is its `room` now."""
+
+    room: tuple[HeldRoom, ...]
+    since_us: int
+
+
+Holds: TypeAlias = dict[str, HeldNodes]
+"""By the name of the entity."""
+
+
+def record_hold(holds: Holds, queue: Queue, held: NodesHeld, at: int) -> None:
+    if held.entity not in queue.entities:
         raise CorruptLog(f"{held.entity} cannot hold nodes: it is not in the queue")
-    before = state.holds.pop(held.entity, None)
+    before = holds.pop(held.entity, None)
     if held.room:
-        state.holds[held.entity] = HeldNodes(held.room, at if before is None else before.since_us, position)
+        holds[held.entity] = HeldNodes(held.room, at if before is None else before.since_us)
 
 
-def drop_ended_holds(state: State) -> None:
+def drop_ended_holds(holds: Holds, queue: Queue) -> None:
     """A hold ends without an event of its own when its gang starts, preempts, is gated or is gone."""
-    for name in list(state.holds):
-        entity = state.queue.entities.get(name)
+    for name in list(holds):
+        entity = queue.entities.get(name)
         is_refused = entity is not None and entity.hold is None and entity.verdict is LastOutcome.REJECTED
-        if state.policy is None or not is_refused:
-            del state.holds[name]
+        if not (queue.by_demand and is_refused):
+            del holds[name]

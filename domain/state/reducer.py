@@ -42,6 +42,7 @@ from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.asks import asks_of
 from ganger.domain.state.claims.claim_changes import changed_by
 from ganger.domain.state.conditions import SCHEDULER_ERROR
+from ganger.domain.state.holds import drop_ended_holds, record_hold
 from ganger.domain.state.incomplete_tree import reported, reports_incomplete
 from ganger.domain.state.member_priority import is_ranked_by_new_member, ranked_by_members
 from ganger.domain.state.objects import (
@@ -117,6 +118,8 @@ def fold(state: State, events: Iterable[ev.Event]) -> State:
             if error.position is None:
                 raise CorruptLog(str(error), position=event.position) from error
             raise
+        if state.holds:
+            drop_ended_holds(state.holds, state.queue)
         state.position = event.position
         state.at = at
     return state
@@ -927,6 +930,7 @@ REDUCERS: Mapping[type[ev.Fact], _Reducer] = {
     ev.DevicesDeallocated: _claim_decided,
     ev.PodNominated: _pod_nominated,
     ev.PodEvicted: _pod_evicted,
+    ev.NodesHeld: lambda state, held, _, at: record_hold(state.holds, state.queue, held, at),
     ev.ClusterObserved: _cluster_observed,
     ev.PodPlaced: _pod_placed,
     ev.Advised: _advised,

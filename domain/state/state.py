@@ -33,6 +33,7 @@ from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
 from ganger.domain.state.claims.gpu_claims import GpuClaims
 from ganger.domain.state.group_forest import Chain, Forest, Tree
+from ganger.domain.state.holds import Holds
 from ganger.domain.state.objects import (
     COMPOSITE,
     POD_GROUP,
@@ -124,6 +125,8 @@ class State:
         """The same for services, by their subject."""
         self.replicas: dict[str, tuple[set[str], set[str]]] | None = None
         """The index behind `services.replicas_of`, which makes it when it is first needed."""
+        self.holds: Holds = {}
+        """What refused entities hold under the policy `gpu`."""
         self._residents: Residents | None = None
         self._remembered: dict[Hashable, tuple[object, Any]] = {}
 
@@ -698,6 +701,7 @@ class State:
         other.group_priorities = self.group_priorities.copy()
         other.deleting_groups, other.assumed = self.deleting_groups.copy(), self.assumed.copy()
         other.nominated, other.evicted = self.nominated.copy(), self.evicted.copy()
+        other.holds = self.holds.copy()
         other.vacancies, other._residents, other._remembered = self.vacancies.copy(), None, {}
         other.lost_replicas, other.replicas = self.lost_replicas.copy(), None
         return other

@@ -26,6 +26,7 @@ from ganger.domain.log.events import (
     Deleted,
     Event,
     GroupAttempted,
+    NodesHeld,
     ObjectObserved,
     ObservedPayload,
     PodAdded,
@@ -170,6 +171,9 @@ class _Validation:
                     )
                 if not all(shape.pods for shape in attempt.shapes):
                     raise CorruptLog("shapes: each must have Pods")
+            case NodesHeld(room=room):
+                if (least := min((each.pods for each in room), default=1)) < 1:
+                    raise CorruptLog(f"room.pods: Invalid value: {least}: must be at least 1")
             case Deleted() | PodDeleted() | SchedulerConfigured():
                 pass
             case PodBound() | PodAssumed() | PodNominated() | PodEvicted() | BindingFailed():
@@ -223,7 +227,7 @@ def _attempt_before(event: Event, envelope: Envelope) -> int | None:
             return envelope.batch
         case GroupAttempted(same_as=earlier):
             return earlier
-        case Added() | Updated() | Deleted() | PodAdded() | PodUpdated() | PodDeleted():
+        case Added() | Updated() | Deleted() | PodAdded() | PodUpdated() | PodDeleted() | NodesHeld():
             return None
         case other if isinstance(other, ClaimChange | ObservedPayload):
             return None

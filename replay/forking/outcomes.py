@@ -19,6 +19,7 @@ from ganger.domain.log.events import (
     GroupAttempted,
     NodeAdded,
     NodeDeleted,
+    NodesHeld,
     ObservedPayload,
     PodAdded,
     PodAssumed,
@@ -184,7 +185,7 @@ class OutcomeTracker:
                     )
                 case Added() | Updated() | Deleted() | SchedulerConfigured():
                     pass
-                case GroupAttempted() | PodAssumed() | PodNominated():
+                case GroupAttempted() | PodAssumed() | PodNominated() | NodesHeld():
                     pass
                 case other if isinstance(other, ClaimChange | ObservedPayload):
                     pass

@@ -24,6 +24,7 @@ from ganger.domain.kube.profile import (
 from ganger.domain.log.events import (
     PAYLOADS,
     GroupFinding,
+    HeldRoom,
     NodeReason,
     PlacementFinding,
     PreemptionFinding,
@@ -56,6 +57,7 @@ _PARTS: dict[str, type[msgspec.Struct]] = {
     for part in (
         GroupFinding,
         PlacementFinding,
+        HeldRoom,
         PreemptionFinding,
         ShapeFinding,
         NodeReason,

@@ -28,6 +28,10 @@ class Reservation(NamedTuple):
     shares: tuple[Share, ...]
     since_us: int
     until_us: int | None = None
+    held_since_us: int | None = None
+    """When a hold (`LONG_WAIT`) began."""
+    expected_end_us: int | None = None
+    """When the room of a hold is expected to be free, as of the last event."""
     successors: tuple[str, ...] = ()
 
     @property

@@ -8,6 +8,7 @@ from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.state.asks import asks_of
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
+from ganger.domain.state.holds import Holds
 from ganger.domain.state.objects import (
     Absence,
     NodeRecord,
@@ -29,6 +30,7 @@ FORMAT = 16
 READABLE = (7, 8, 9, 10, 11, 12, 13, 14, 15, FORMAT)
 """The versions in which a window of a log may begin. Version 15 knows no services of Pods.
 It also has no waits by the cluster's times.
+It also has no holds.
 Version 14 also has nothing of the policy `gpu`, which takes its Pods for ones that never end.
 Version 13 also has no refused topologies.
 Version 12 also has no refused bindings and no short gangs.
@@ -62,6 +64,7 @@ class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
     read_objects: dict[str, list[ReadObject]] = {}
     vacancies: dict[str, Vacancies] = {}
     lost_replicas: dict[str, tuple[Vacancy, ...]] = {}
+    holds: Holds = {}
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -112,6 +115,7 @@ def _image_of(state: State) -> _EncodedState:
         observed=state.observed,
         listed=sorted(state.listed),
         vacancies=dict(sorted(state.vacancies.items())),
+        holds=dict(sorted(state.holds.items())),
         lost_replicas=dict(sorted(state.lost_replicas.items())),
     )
 
@@ -150,6 +154,7 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimI
         state.nodes.put(facts)
     state.absent, state.vacancies = image.absent, image.vacancies
     state.lost_replicas = image.lost_replicas
+    state.holds = image.holds
     state.read_objects = {
         kind: {each.key: each for each in some} for kind, some in image.read_objects.items()
     }
