@@ -1,8 +1,8 @@
 """The simulated kubelet: starts and ends the Pods on nodes.
 
-A bound Pod runs at once and ends after its run time. A deleted Pod ends after its grace period, even if its
-node no longer exists. If it has finalizers, it is then reported as Failed and stays. A phase that a manifest
-has set is not changed. Decision 11 has all the rules.
+A bound Pod runs at once and ends after its run time, or fails at its activeDeadlineSeconds. A deleted Pod
+ends after its grace period, even if its node no longer exists. If it has finalizers, it is then reported as
+Failed and stays. A phase that a manifest has set is not changed. Decision 11 has all the rules.
 """
 
 import heapq
@@ -106,7 +106,7 @@ def _moment(state: State, key: str) -> int | None:
         return _in_time(_end_of_grace(state, pod, pod.deletion))
     if pod.terminal or pod.assumed is not None or pod.node not in state.node_records:
         return None
-    return 0 if pod.phase == "Pending" else _in_time(_end_of_work(pod))
+    return 0 if pod.phase == "Pending" else _in_time(_end_by_itself(pod))
 
 
 def _end_of_grace(state: State, pod: Pod, deletion: Deletion) -> int | None:
@@ -118,8 +118,20 @@ def _end_of_grace(state: State, pod: Pod, deletion: Deletion) -> int | None:
         return None
     if pod.terminal or (deletion.grace == DEFAULT_GRACE_SECONDS and pod.disruption is None):
         return deletion.at
-    done = _end_of_work(pod)
+    done = _end_by_itself(pod)
     return full if done is None else min(full, done)
+
+
+def _end_by_itself(pod: Pod) -> int | None:
+    """When the run time or the deadline of a Pod is over; None: never.
+
+    No annotation gives the run time LATEST. A Trial sets it for a Pod that must not end at all.
+    """
+    done = _end_of_work(pod)
+    if pod.spec.deadline_s is None or pod.started_us is None or pod.run_us == LATEST:
+        return done
+    deadline = pod.started_us + pod.spec.deadline_s * SECOND
+    return deadline if done is None else min(done, deadline)
 
 
 def _end_of_work(pod: Pod) -> int | None:
@@ -132,16 +144,13 @@ def _in_time(at: int | None) -> int | None:
 
 
 def _act_on(pod: Pod, batch: Batch, moment: int) -> None:
-    if pod.deletion is not None:
-        if pod.held_back:
-            phase = "Succeeded" if moment == _end_of_work(pod) else "Failed"
-            batch.observe_pod(pod.key, status_of(pod, phase, moment))
-        else:
-            batch.end_pod(pod.key)
-    elif pod.phase == "Pending":
+    if pod.deletion is not None and not pod.held_back:
+        batch.end_pod(pod.key)
+    elif pod.deletion is None and pod.phase == "Pending":
         batch.observe_pod(pod.key, status_of(pod, "Running", batch.now))
     else:
-        batch.observe_pod(pod.key, status_of(pod, "Succeeded", moment))
+        phase = "Succeeded" if moment == _end_of_work(pod) else "Failed"
+        batch.observe_pod(pod.key, status_of(pod, phase, moment))
 
 
 def status_of(pod: Pod, phase: str, now: int) -> dict[str, str]:

@@ -94,6 +94,8 @@ def _copy_numbers(saved: State, state: State) -> None:
     for old, new in _pairs(saved.pods, state.pods):
         new.phase, new.started_us, new.revision = old.phase, old.started_us, old.revision
         new.wait = old.wait
+        if new.spec.deadline_s != old.spec.deadline_s:  # a snapshot before version 16 has none
+            new.spec = msgspec.structs.replace(new.spec, deadline_s=old.spec.deadline_s, ends=old.spec.ends)
     for entity, again in _pairs(saved.queue.entities, state.queue.entities):
         for field in _OF_ENTITIES:
             setattr(again, field, getattr(entity, field))

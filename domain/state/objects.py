@@ -78,6 +78,8 @@ class SchedulingSpec(msgspec.Struct, frozen=True, gc=False, array_like=True, cac
     entries: tuple[ClaimEntry, ...] = ()
     extended: tuple[ContainerRequest, ...] = ()
     ends: bool = False
+    deadline_s: int | None = None
+    """Its activeDeadlineSeconds. With them, it always `ends`."""
 
 
 class PodStage(enum.IntEnum):

@@ -345,6 +345,8 @@ def read_namespace(raw: msgspec.Raw) -> dict[str, str]:
 
 
 def _pod_spec(spec: dict[str, Any], namespace: str, labels: dict[str, str]) -> SchedulingSpec:
+    seconds = spec.get("activeDeadlineSeconds")
+    deadline_s = seconds if type(seconds) is int and 0 < seconds < 2**31 else None
     return SchedulingSpec(
         shape=shape_of(spec, namespace, labels),
         peer=peer_of(spec, namespace, labels),
@@ -356,7 +358,8 @@ def _pod_spec(spec: dict[str, Any], namespace: str, labels: dict[str, str]) -> S
         volumes=volume_needs(spec),
         entries=claim_entries(spec),
         extended=tuple(_extended_requests(spec)),
-        ends=spec.get("restartPolicy") in ("Never", "OnFailure"),
+        ends=spec.get("restartPolicy") in ("Never", "OnFailure") or deadline_s is not None,
+        deadline_s=deadline_s,
     )
 
 

@@ -31,7 +31,7 @@ KUEUE_WORKLOAD: Final = _declared(
     "workloads",
     fields(
         spec=fields(
-            "active priority priorityClassSource",
+            "active maximumExecutionTimeSeconds priority priorityClassSource",
             "queueName priorityClassName",
             priorityClassRef=fields("group kind", "name"),
             podSets=fields(
@@ -46,7 +46,7 @@ KUEUE_WORKLOAD: Final = _declared(
             ),
         ),
         status=fields(
-            "",
+            "accumulatedPastExecutionTimeSeconds accumulatedPastExexcutionTimeSeconds",
             "clusterName",
             admission=fields(
                 "",

@@ -42,6 +42,15 @@ def test_a_pod_ends_when_its_time_is_over() -> None:
     assert book.kubelet.next_due(book.state) is None
 
 
+@pytest.mark.parametrize(
+    ("run", "ended"), [({}, "Failed"), ({RUN: "61"}, "Failed"), ({RUN: "60"}, "Succeeded")]
+)
+def test_a_pod_ends_at_its_deadline(run: dict[str, str], ended: str) -> None:
+    book = after(MemoryCluster(node("n"), pod("a", annotations=run, activeDeadlineSeconds=60)), 500)
+    assert phase(after(book.decide().let_nodes_act(), 59)) == "Running"
+    assert phase(after(book, 1)) == ended
+
+
 def test_a_pod_without_a_run_time_runs_on() -> None:
     book = MemoryCluster(node("n"), pod("a")).decide().let_nodes_act()
     assert phase(after(book, 10**7)) == "Running"

@@ -216,7 +216,7 @@ class Trial:
 
 def _run_on(state: State, key: str) -> None:
     """Let a Pod outlast the Trial. For a hold it is still one that ends by itself."""
-    if state.pods[key].run_us is not None:
+    if (pod := state.pods[key]).run_us is not None or pod.spec.deadline_s is not None:
         state.pod_to_change(key).run_us = LATEST
 
 
