@@ -38,7 +38,7 @@ def command(
     from ganger.cli.open_cluster import open_for_writing
     from ganger.cli.text.simulation import summary_lines
     from ganger.replay.simulating.simulate import simulate
-    from ganger.replay.simulating.traces import read_trace
+    from ganger.replay.simulating.traces import NAMESPACE, read_trace
     from ganger.worker.clocks import VirtualClock
 
     read = read_trace(trace)
@@ -48,6 +48,7 @@ def command(
     print("\n".join(summary_lines(summary)))
     if summary.longest is not None:
         kind, _, key = summary.longest.partition("/")
-        name = key.rpartition("/")[2]
+        namespace, _, name = key.partition("/")
+        name += "" if namespace == NAMESPACE else f" -n {namespace}"
         at = "" if summary.first_rejection is None else f" --at {summary.first_rejection}"
         note(f"Try: ganger why {kind}/{name}{at}, ganger history {kind} {name}, ganger replay")

@@ -122,9 +122,19 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
 class Templates(dict[Template, int]):
     """Numbers equal templates alike."""
 
+    def __init__(self) -> None:
+        self._in_order: list[Template] = []
+
     def __missing__(self, template: Template) -> int:
         self[template] = len(self)
+        self._in_order.append(template)
         return self[template]
+
+    def with_deadline(self, number: int, seconds: int) -> int:
+        """The number of a template like that of `number`, with these activeDeadlineSeconds."""
+        template = self._in_order[number]
+        spec = {**msgspec.json.decode(template.spec), "activeDeadlineSeconds": seconds}
+        return self[replace(template, spec=canonical(spec))]
 
     def of(
         self, manifest: Mapping[str, Any], *, without: tuple[str, ...] = (), notes: tuple[str, ...] = ()
@@ -149,13 +159,15 @@ def load_of_trace(trace: Trace) -> Load:
     for job in trace.jobs:
         if job.duration_s is None:
             continue
-        like = (job.is_gang and job.min_count, job.queue, job.gpu_models, *job.requests.items())
+        place = job.namespace, job.queue, job.gpu_models
+        like = (job.is_gang and job.min_count, job.limit_s, place, *job.requests.items())
         if like not in known:
             *group, pod = job.manifests()[: 1 + job.is_gang]
             groups = tuple(Group(templates.of(each)) for each in group)
             known[like] = templates.of(pod, without=("schedulingGroup",)), groups
         template, groups = known[like]
-        pods = Pods(template, job.pods, job.duration_s * SECOND, 0 if groups else None)
+        run_s = min(job.duration_s, job.limit_s or job.duration_s)
+        pods = Pods(template, job.pods, run_s * SECOND, 0 if groups else None)
         jobs.append(Job(job.name, START + job.submit_s * SECOND, (pods,), groups))
     nodes = tuple(Node(each["metadata"]["name"], canonical(each)) for each in trace.nodes)
     left_out = Counter({"never started in the trace": len(trace.jobs) - len(jobs)})

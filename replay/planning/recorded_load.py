@@ -19,6 +19,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state import objects
+from ganger.domain.state.deadlines import longest_run
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import FOLLOWERS, PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY, SYSTEM
@@ -61,6 +62,8 @@ class _Life:
     job: "_Seen | None" = None
     group: str | None = None
     leads_in: str | None = None
+    limit_s: int | None = None
+    """The shortest of its deadlines, also of its Job and its Workload, which a run does not have."""
 
 
 @dataclass
@@ -178,6 +181,7 @@ class _Reading:
         life, pod = self._lives.get(key), self._state.pods.get(key)
         if life is None:
             return
+        self._note_limit(life)
         if pod is None or pod.terminal:
             life.ended_us = at
             del self._lives[key]
@@ -195,6 +199,9 @@ class _Reading:
         life.group = pod.group
         if not life.is_of_node and (life.job is None or life.job.started_us is None):
             self._follow_job(life)
+
+    def _note_limit(self, life: _Life) -> None:
+        life.limit_s = longest_run(self._state, life.pod) or life.limit_s
 
     def _keep_in_domain(self, life: _Life, node: str) -> None:
         """The followers of a leader select the domain of its node. So in a run, it has to go there too."""
@@ -245,6 +252,8 @@ class _Reading:
 
     def load(self, begin: int) -> Load:
         self._keep_nodes()
+        for life in self._lives.values():  # a list can have a Job after its Pods
+            self._note_limit(life)
         seen = [job for job in self._jobs.values() if job.members]
         usual = _UsualRunTimes(seen)
         left_out = Counter({"are Pods of a group that does not exist": len(self._orphans)})
@@ -292,7 +301,13 @@ class _Reading:
             run_us = usual.of(life, [life.ended_us, *ends], self._state.at)
             group = numbers.get(f"{objects.POD_GROUP}/{life.group}")
             node, since = (life.pod.node, life.bound_us) if is_there else (None, None)
-            pods[Pods(life.template, 1, run_us, group, node, since, life.pod.run_us is None)] += 1
+            template = life.template
+            if (limit_s := life.limit_s) is not None:
+                if life.pod.run_us is None and life.bound_us and life.ended_us and run_us:
+                    # What it was seen to run is not cut short: that includes its stop, and its successors.
+                    limit_s = max(limit_s, run_us // SECOND + 1)
+                template = self._templates.with_deadline(template, limit_s)
+            pods[Pods(template, 1, run_us, group, node, since, life.pod.run_us is None)] += 1
         waited = (
             None if job.started_us is None or is_in_place else max(job.started_us - max(submitted, begin), 0)
         )

@@ -118,7 +118,7 @@ class _Tally:
 
     def __init__(self, jobs: Sequence[Job]) -> None:
         self._jobs = len(jobs)
-        self._gpus = {job.name: int(job.requests.get(GPU, 0)) for job in jobs}
+        self._gpus = {f"{job.namespace}/{job.name}": int(job.requests.get(GPU, 0)) for job in jobs}
         self._gangs = sum(job.is_gang for job in jobs)
         self._arrived: dict[str, int] = {}
         self._started: dict[str, int] = {}
@@ -149,8 +149,7 @@ class _Tally:
                     pod = state.pods.get(updated.key)
                     if pod is not None and pod.terminal:
                         del self._running[updated.key]
-                        job = (updated.group or updated.key).partition("/")[2]
-                        self._gpu_us += self._gpus[job] * (event.at - began)
+                        self._gpu_us += self._gpus[updated.group or updated.key] * (event.at - began)
 
     def summary(self, *, nodes: int, skipped: int, gpus: int, started: int, ended: int) -> SimulationSummary:
         """The result at the end."""

@@ -14,6 +14,7 @@ from itertools import chain, islice
 from pathlib import Path
 from typing import Any
 
+from ganger.domain.admission.names import label
 from ganger.domain.errors import GangerError
 from ganger.domain.state.stored_manifests import RUN_SECONDS
 from ganger.store.errors import BadArchive
@@ -27,6 +28,7 @@ _OWN_NODE_COLUMNS = ("name", "cpu_milli", "memory_mib", "gpu", "gpu_model", "ori
 _MOST_PODS = "110"
 _MOST_OF_A_JOB = 100_000
 _MOST = 10**10
+_LONGEST_DEADLINE = 2**31 - 1
 _LONGEST_LINE = 1 << 20
 _SEPARATORS = ",;\t|"
 _MOST_TITLE_LINES = 20
@@ -51,6 +53,9 @@ class Job:
     gpu_models: tuple[str, ...]
     queue: str | None
     """The part of the cluster in which it must run, if the nodes have such parts."""
+    limit_s: int | None = None
+    """The activeDeadlineSeconds of its Pods."""
+    namespace: str = NAMESPACE
 
     @property
     def is_gang(self) -> bool:
@@ -63,7 +68,7 @@ class Job:
         group = {
             "apiVersion": "scheduling.k8s.io/v1beta1",
             "kind": "PodGroup",
-            "metadata": {"name": self.name, "namespace": NAMESPACE},
+            "metadata": {"name": self.name, "namespace": self.namespace},
             "spec": {"schedulingPolicy": {"gang": {"minCount": self.min_count}}},
         }
         return [group, *(self._pod(f"{self.name}-{index}") for index in range(self.pods))]
@@ -72,12 +77,14 @@ class Job:
         resources: dict[str, Any] = {"requests": dict(self.requests)}
         if GPU in self.requests:
             resources["limits"] = {GPU: self.requests[GPU]}
-        metadata: dict[str, Any] = {"name": name, "namespace": NAMESPACE}
+        metadata: dict[str, Any] = {"name": name, "namespace": self.namespace}
         if self.duration_s is not None:
             metadata["annotations"] = {RUN_SECONDS: str(self.duration_s)}
         spec: dict[str, Any] = {"containers": [{"name": "main", "image": "job", "resources": resources}]}
         if self.is_gang:
             spec["schedulingGroup"] = {"podGroupName": self.name}
+        if self.limit_s is not None:
+            spec["activeDeadlineSeconds"] = self.limit_s
         if self.queue is not None:
             spec["nodeSelector"] = {QUEUE: self.queue}
         if self.gpu_models:
@@ -139,6 +146,13 @@ class _Row:
             raise BadTrace(f"{self._place}: {column}: must not be empty")
         return value
 
+    def namespace(self) -> str:
+        value = self.fields.get("namespace") or NAMESPACE
+        if label(value):
+            rule = "must be at most 63 lower-case letters, digits and '-', and must not begin or end with '-'"
+            raise BadTrace(f"{self._place}: namespace: {value[:70]!r}: {rule}")
+        return value
+
     def labels(self) -> dict[str, str]:
         """The columns without a fixed meaning, as node labels."""
         return {
@@ -186,7 +200,8 @@ def _header(path: Path, lines: list[str], columns: tuple[str, ...]) -> tuple[int
             if missing:
                 fewest_missing = min(fewest_missing, missing, key=len)
                 continue
-            if set(columns) <= set(written):  # then the spelling of the others is meant: they become labels
+            # Other columns of nodes become labels, which keep their spelling if the needed ones are exact.
+            if "job" not in columns and set(columns) <= set(written):
                 known = (*_OWN_NODE_COLUMNS, "queue")
                 names = [name if name in known else own for name, own in zip(names, written, strict=True)]
             if twice := sorted({name for name in names if name and names.count(name) > 1}):
@@ -223,6 +238,8 @@ def _job(row: _Row, divided: bool) -> Job:
         requests=_resources(row),
         gpu_models=tuple(models.split("|")) if models else (),
         queue=(row.fields.get("queue") or None) if divided else None,
+        limit_s=row.whole("limit_s", least=1, most=_LONGEST_DEADLINE),
+        namespace=row.namespace(),
     )
 
 

@@ -7,7 +7,7 @@ import pytest
 from ganger.cli.policies import config_of_policy
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.domain.state.stored_manifests import RUN_SECONDS
+from ganger.domain.state.stored_manifests import RUN_SECONDS, read_template
 from ganger.queries.times.moments import Moment
 from ganger.replay.planning.goal import Goal, enough, next_to_try
 from ganger.replay.planning.load import CannotPlan, load_of_trace, without_misfits
@@ -17,6 +17,7 @@ from ganger.replay.planning.recorded_load import load_of_store
 from ganger.replay.planning.run import run_load
 from ganger.replay.planning.waits import wait_seconds
 from ganger.replay.simulating.simulate import simulate
+from ganger.replay.simulating.traces import read_trace
 from ganger.testing.manifests import node, pod, priority_class
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
@@ -55,6 +56,26 @@ def test_a_simulated_store_and_its_trace_have_exactly_the_recorded_waits(tmp_pat
     assert recorded.wait_seconds.p95 > 0
     assert run(load, policy).wait_seconds == recorded.wait_seconds
     assert run(load_of_trace(trace).sped_up(3), policy).wait_seconds == recorded.wait_seconds
+
+
+def test_simulate_and_both_plans_have_the_limits_and_namespaces_of_a_trace(tmp_path, sqlite_store):
+    (tmp_path / "nodes.csv").write_text("name,cpu_milli,memory_mib,gpu\nn,,,8\n")
+    (tmp_path / "jobs.csv").write_text(
+        "job,submit_s,duration_s,pods,min_count,cpu_milli,memory_mib,gpu,limit_s,namespace\n"
+        "a,0,900,2,2,,,4,100,red\na,10,50,2,2,,,4,,blue\nb,20,50,2,2,,,4,,\n"
+    )
+    trace, clock = read_trace(tmp_path), VirtualClock(0)
+    cluster = Cluster.open(sqlite_store, "default", clock=clock)
+    summary = simulate(cluster, clock, trace, config=POLICIES["gpu"])
+    assert (summary.span_us, summary.gpu_permille) == (200 * SECOND, 1000)
+    for load in load_of_trace(trace), load_of_store(cluster, None, None):
+        assert limits_of(load) == [("red", 100), ("blue", None), ("default", None)]
+        assert run(load).wait_seconds.max == 130
+
+
+def limits_of(load):
+    templates = [load.templates[each.pods[0].template] for each in load.jobs]
+    return [(each.namespace, read_template(each.spec).deadline_s) for each in templates]
 
 
 class Story:

@@ -140,6 +140,16 @@ def test_jobs_come_in_the_order_of_submission_then_name(tmp_path: Path) -> None:
         pytest.param(
             {"job": "a,0,1,1,1,lots,,,,"}, "cpu_milli: 'lots': must be a whole number", id="no number"
         ),
+        pytest.param(
+            {"jobs": f"{JOBS},Limit S", "job": "a,0,1,1,1,,,,,,0"},
+            "line 2: limit_s: '0': must be a whole number from 1 to 2147483647",
+            id="no time at all",
+        ),
+        pytest.param(
+            {"jobs": f"{JOBS},namespace", "job": "a,0,1,1,1,,,,,,Team_A"},
+            "line 2: namespace: 'Team_A': must be at most 63 lower-case letters",
+            id="no namespace",
+        ),
         pytest.param({"job": "a,0"}, "pods: must not be empty", id="a short line"),
         pytest.param(
             {"jobs": "job,submit_s"}, "jobs.csv: missing column duration_s, pods, min_count", id="columns"

@@ -1,0 +1,91 @@
+"""Each deadline is counted as its owner counts it: in a record, its snapshot and its redaction."""
+
+from io import BytesIO
+
+import pytest
+
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.state.deadlines import deadline_of, latest_end
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
+from ganger.replay.exporting.redact import redact_log
+from ganger.replay.planning.recorded_load import load_of_store
+from ganger.store.files.importing import import_log
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from support.objects.build import START
+from tests.live.scheduling.test_gangs_of_kueue import NO_GANG, TEMPLATE, below, job, pods_of, workload
+from tests.live.scheduling.test_rules import Scheduled, stored
+from tests.replay.planning.test_runs import limits_of
+
+JOB = job("Job", {})
+
+
+def ago(seconds):
+    return rfc3339(START - seconds * SECOND)
+
+
+def member(limit=None, started=None, annotations=()):
+    (made,) = pods_of(JOB, 1, annotations, labels={"batch.kubernetes.io/job-name": "x"})
+    made["metadata"]["creationTimestamp"] = ago(40)
+    made["spec"]["activeDeadlineSeconds"] = limit
+    if started is not None:
+        made["spec"]["nodeName"], made["status"] = "n", {"phase": "Running", "startTime": ago(started)}
+    return made
+
+
+def batch_job(limit, started=50, **spec):
+    made = job("Job", {"activeDeadlineSeconds": limit, **TEMPLATE, **spec})
+    return made | {"status": {"startTime": ago(started)} if started else {}}
+
+
+def admitted(limit, status="True", **more):
+    made = workload(1, **below(JOB))
+    made["spec"]["maximumExecutionTimeSeconds"] = limit
+    condition = {"type": "Admitted", "status": status, "lastTransitionTime": ago(60)}
+    made["status"] |= {"conditions": [condition], **more}
+    return made
+
+
+@pytest.mark.parametrize(
+    ("objects", "left"),
+    [
+        pytest.param([member()], None, id="none"),
+        pytest.param([member(100)], 100, id="a pending Pod has all its time"),
+        pytest.param([member(100, started=30)], 70, id="a running Pod"),
+        pytest.param([member(100, started=101)], None, id="outlived"),
+        pytest.param([batch_job(100), member()], 50, id="a Job counts while its Pod waits"),
+        pytest.param([batch_job(100, started=None), member()], 60, id="the status of the Job is late"),
+        pytest.param([batch_job(100, suspend=True), member()], None, id="suspended"),
+        pytest.param([batch_job("soon"), member(80)], 80, id="one cannot be read"),
+        pytest.param([admitted(100), member()], 40, id="Kueue counts from the admission"),
+        pytest.param([admitted(100), member(annotations=NO_GANG)], 40, id="also without a gang"),
+        pytest.param([admitted(100, accumulatedPastExecutionTimeSeconds=25), member()], 15, id="readmitted"),
+        pytest.param([admitted(100, accumulatedPastExexcutionTimeSeconds=25), member()], 15, id="v1beta1"),
+        pytest.param([admitted(100, "False"), member()], None, id="not admitted"),
+        pytest.param([admitted(100), batch_job(70), member(90, started=30)], 20, id="the first counts"),
+    ],
+)
+def test_the_deadline_of_a_pod(objects, left, sqlite_store):
+    world, redacted = Scheduled(), BytesIO()
+    world.see(*objects)
+    redact_log(stored(world, sqlite_store).log, redacted, codes={}, spool=BytesIO)
+    import_log(sqlite_store, "shared", BytesIO(redacted.getvalue()))
+    shared = Cluster.open(sqlite_store, "shared", clock=VirtualClock(0))
+    for state in world.state, decode_state(encode_state(world.state)), shared.state:
+        (pod,) = state.pods.values()
+        assert deadline_of(state, pod, START) == (left and START + left * SECOND)
+
+
+@pytest.mark.parametrize(("limits", "last"), [([10, 30, 20], START + 30 * SECOND), ([10, None], None)])
+def test_a_gang_has_the_deadline_of_its_last_pod(limits, last):
+    world, pods = Scheduled(), pods_of(JOB, len(limits))
+    for each, limit in zip(pods, limits, strict=True):
+        each["spec"]["activeDeadlineSeconds"] = limit
+    world.see(*pods)
+    assert latest_end(world.state, world.state.pods.values(), START) == last
+
+
+def test_a_plan_gives_a_pod_the_deadline_of_its_job(sqlite_store):
+    world = Scheduled()
+    world.see(admitted(900), member(500, started=30), batch_job(100))
+    assert limits_of(load_of_store(stored(world, sqlite_store), None, None)) == [("default", 100)]
