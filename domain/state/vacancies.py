@@ -25,6 +25,7 @@ class _Was(NamedTuple):
     pod: Pod
     node: str
     is_leaving: bool
+    shape: PodShape
 
 
 def reduce_noting_vacancies(
@@ -33,16 +34,16 @@ def reduce_noting_vacancies(
     """`reduce` for `payload`, and what that means for the gang or the service that it is about."""
     key = getattr(payload, _KEY_OF_POD[type(payload)]) if type(payload) in _KEY_OF_POD else ""
     before = state.pods.get(key)
-    service, was = (before.service, _on_node(before)) if before and before.service else (None, None)
+    service, was = (before.service, _on_node(state, before)) if before and before.service else (None, None)
     _reduce_for_gangs(reduce, state, payload, position, at)
     pod = state.pods.get(key)
     if service is not None or (pod is not None and pod.service is not None):
         services.index_replica(state, key, service)
-        now = _on_node(pod)
+        now = _on_node(state, pod)
         if service and was and not now:
             is_ours = was.pod.spec.scheduler in (state.schedules or state.config.scheduler_names)
             if is_ours and not _is_victim(pod or was.pod) and not isinstance(payload, ev.BindingFailed):
-                services.replica_lost(state, service, vacancy_of(was.pod, was.node, at), at)
+                services.replica_lost(state, service, vacancy_of(was.pod, was.shape, was.node, at), at)
         elif now and not was:
             services.replica_bound(state, str(now.pod.service), now.pod, at)
     elif isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
@@ -69,10 +70,10 @@ def _reduce_for_gangs(
                 for name in (*state.vacancies, state.forest.entity_name(payload.key, ev.kind_of(payload))):
                     _note(state, name, at)
             return
-    was = _on_node(state.pods.get(key))
+    was = _on_node(state, state.pods.get(key))
     reduce(state, payload, position, at)
     pod = state.pods.get(key)
-    now = _on_node(pod)
+    now = _on_node(state, pod)
     if was is None and now is None:
         return
     name = state.forest.entity_name(group)
@@ -86,7 +87,7 @@ def _reduce_for_gangs(
         found = _joined(state, found, group, now, at)
     elif now.is_leaving and not was.is_leaving and not _is_victim(now.pod):
         # Its successor can be bound before it has ended.
-        found = replace(found, expected=(*found.expected, vacancy_of(now.pod, now.node, None)))
+        found = replace(found, expected=(*found.expected, vacancy_of(now.pod, now.shape, now.node, None)))
     elif not isinstance(payload, ev.BindingCompleted | ev.PodPlaced):
         return
     _note(state, name, at, found, is_certain=not isinstance(payload, ev.PodAssumed))
@@ -131,10 +132,10 @@ def _expecting_end_of(state: State, key: str) -> str:
     return next((each.group for each in expected if each.pod == key and each.since_us is None), "")
 
 
-def _on_node(pod: Pod | None) -> _Was | None:
+def _on_node(state: State, pod: Pod | None) -> _Was | None:
     if pod is None or pod.node is None or pod.terminal:
         return None
-    return _Was(pod, pod.node, pod.deletion is not None)
+    return _Was(pod, pod.node, pod.deletion is not None, state.shape_of(pod))
 
 
 def _is_victim(pod: Pod) -> bool:
@@ -142,8 +143,8 @@ def _is_victim(pod: Pod) -> bool:
     return pod.disruption is not None and pod.disruption.reason == PREEMPTED
 
 
-def vacancy_of(member: Pod, node: str, since: int | None) -> Vacancy:
-    shape, controller = _plain(member.spec.shape), final_controller_of(member)
+def vacancy_of(member: Pod, shape: PodShape, node: str, since: int | None) -> Vacancy:
+    shape, controller = _plain(shape), final_controller_of(member)
     return Vacancy(member.group or "", member.key, node, shape, since, controller, member.spec.priority)
 
 
@@ -160,7 +161,7 @@ def _left(found: Vacancies, group: str, pod: Pod, was: _Was, at: int) -> Vacanci
         return replace(found, expected=tuple(expected))
     if pod.phase == "Succeeded":
         return replace(found, succeeded=_sorted(Counter(dict(found.succeeded)) + Counter([group])))
-    return replace(found, expected=(*found.expected, vacancy_of(pod, was.node, at)))
+    return replace(found, expected=(*found.expected, vacancy_of(pod, was.shape, was.node, at)))
 
 
 def _joined(state: State, found: Vacancies, group: str, member: _Was, at: int) -> Vacancies:
@@ -175,7 +176,7 @@ def _joined(state: State, found: Vacancies, group: str, member: _Was, at: int) -
     own = [each for each in reversed(expected) if each.group == group]
     own = [each for each in own if each.node is not None or _selects(state, each, member.node)]
     if own:
-        requests = pod.spec.shape.requests
+        requests = member.shape.requests
         expected.remove(
             min(own, key=lambda each: (each.shape.requests != requests, each.node != member.node))
         )

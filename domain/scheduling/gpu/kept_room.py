@@ -113,7 +113,8 @@ def _gangs(state: State) -> Iterator[_Expecting]:
     for node, absence in sorted(state.absent.items()):
         for pod in map(state.pods.__getitem__, sorted(state.residents.on(node))):
             if pod.group is not None:
-                by_name.setdefault(state.entity_name(pod), []).append(vacancy_of(pod, node, absence.at))
+                vacancy = vacancy_of(pod, state.shape_of(pod), node, absence.at)
+                by_name.setdefault(state.entity_name(pod), []).append(vacancy)
     roots = ((state.group_of(name), vacancies) for name, vacancies in by_name.items() if vacancies)
     gangs = [(root, some) for root, some in roots if root and root.parent is None and root.policy == "gang"]
     for root, vacancies in sorted(gangs, key=lambda each: each[0].arrival):
@@ -137,7 +138,7 @@ def _elsewhere(
     usage = state.nodes.for_cycle(state.profile_for(running))
     own = {job.subject, *job.successors}
     nominated = (pod for pod in reserving(state, job.priority, ()) if state.entity_name(pod) not in own)
-    reserve(usage, [*taken, *(Share(str(pod.nominated), pod.spec.shape, 1) for pod in nominated)])
+    reserve(usage, [*taken, *(Share(str(pod.nominated), state.shape_of(pod), 1) for pod in nominated)])
     domains = None if job.root is None else _own_domain(state, usage, job.root, running[0])
     shares: list[Share] = []
     for shape, count in wanted.items():

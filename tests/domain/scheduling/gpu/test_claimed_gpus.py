@@ -75,6 +75,13 @@ def test_the_number_of_devices_refuses_no_pod_that_shares_a_claim():
     assert (cluster.node_of("a"), cluster.node_of("b")) == ("n0", "n0")
 
 
+def test_the_devices_of_a_lost_member_are_kept():
+    cluster = GpuCluster(CLASS, *with_devices(2)).submit(claiming("gang", 8, 2))
+    cluster.submit(claiming("other", 1)).end("gang-1").run(100)
+    assert cluster.node_of("other") is None
+    assert cluster.run(30).node_of("other") == "n1"
+
+
 def test_the_counts_follow_objects_that_come_and_go_in_any_order():
     a_claim, a_pod = claiming("a", None, nodeName="n0")
     cluster = GpuCluster(node("n0"), a_pod)
