@@ -15,6 +15,7 @@ from ganger.domain.kube.node_selectors import Preference, Term, term_of
 from ganger.domain.kube.pod_affinity import PREFERRED, REQUIRED, Peer, SpreadConstraint, peer_of, spread_of
 from ganger.domain.kube.resources import (
     CPU,
+    GPU_DEVICES,
     MEMORY,
     PODS,
     UNSTATED,
@@ -62,6 +63,11 @@ class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
     def without_claims(self) -> "PodShape":
         """What all other filters and scores read, which members of a gang still share."""
         return self if self.claimant is None else msgspec.structs.replace(self, claimant=None)
+
+    @property
+    def stated_requests(self) -> tuple[tuple[str, Amount], ...]:
+        """`requests` without the GPUs that the policy `gpu` counts for its claims."""
+        return tuple(each for each in self.requests if each[0] != GPU_DEVICES)
 
     def requested(self, resource: str) -> int:
         """How much of `resource` a Pod of this shape requests, in base units."""

@@ -34,7 +34,7 @@ def look(turn: TriedPod, *, every_node: bool) -> NodeOverview:
     said = _Said(turn, evaluation)
     return NodeOverview(
         pod=turn.pod.name,
-        requests={name: quantity_of(name, amount) for name, amount in shape.requests},
+        requests={name: quantity_of(name, amount) for name, amount in shape.stated_requests},
         where=turn.where,
         total_nodes=len(usage),
         chosen=chosen,
