@@ -1,5 +1,7 @@
-"""Preemption by a gang of ten on a thousand full nodes."""
+"""Preemption on a thousand full nodes."""
 
+import statistics
+import time
 from functools import partial
 from typing import Any
 
@@ -13,6 +15,7 @@ from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.victims import DisruptionUnit, units_below
 from ganger.domain.state.state import State
 from ganger.testing import manifests
+from ganger.testing.memory_cluster import MemoryCluster
 from ganger.testing.memory_log import MemoryLog
 from ganger.worker.clocks import START
 
@@ -87,7 +90,43 @@ def _all_fit(usage: NodeUsage, placed: list[tuple[PodShape, int]]) -> bool:
 
 def measure() -> list[Row]:
     """The rows of this module."""
-    return [*map(_row, (1, 4)), *map(_with_rules, (GANG, 1))]
+    return [*map(_row, (1, 4)), *map(_with_rules, (GANG, 1)), *map(_fewest_victims, (1, 4, 8))]
+
+
+def full_gpu_cluster(policy: str, victims: int) -> State:
+    """Nodes of 8 GPUs that are full with `victims` lone Pods each, and a gang that needs 64 of the nodes."""
+    cluster = MemoryCluster(*(manifests.node(f"node-{number:04}", gpu=8) for number in range(NODES)))
+    cluster.configure(manifests.configuration(ganger={"policy": policy}))
+    low = (
+        manifests.pod(f"low-{number}", gpu=8 // victims, node=f"node-{number % NODES:04}")
+        for number in range(NODES * victims)
+    )
+    members = (
+        manifests.pod(f"gang-{number}", gpu=8, group="gang", priorityClassName="high") for number in range(64)
+    )
+    cluster.apply(
+        [
+            *low,
+            manifests.priority_class("high", 100),
+            manifests.group("gang", 64, priorityClassName="high"),
+            *members,
+        ]
+    )
+    return cluster.state
+
+
+def _fewest_victims(victims: int) -> Row:
+    def cpu_seconds(state: State) -> float:
+        start = time.process_time()
+        decision = decide(state, START)
+        assert decision is not None
+        assert len(decision.victims) == 64 * victims
+        return time.process_time() - start
+
+    ours, theirs = full_gpu_cluster("gpu", victims), full_gpu_cluster("kube-scheduler", victims)
+    cost = statistics.median(cpu_seconds(ours) / cpu_seconds(theirs) for _ in range(15))
+    what = f"cpu: a gang of 64 × 8 GPUs preempts on {NODES:,} full nodes, policy gpu, Pods on each: {victims}"
+    return Row("P22", what, "the policy kube-scheduler", cost, THE_COST)
 
 
 def _with_rules(members: int) -> Row:

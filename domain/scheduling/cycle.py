@@ -315,7 +315,7 @@ def _rerun(root: GroupToTry, usage: NodeUsage, lean: bool) -> Rerun:
         if group.branch.is_leaf
         for pod, shape, node in group.placed
     ]
-    return Rerun(succeeded=True, placed=placed)
+    return Rerun(succeeded=True, placed=placed, outcome=outcome)
 
 
 def _domain_nodes(state: State, tree: Tree, *, held: bool = False) -> Iterator[str]:

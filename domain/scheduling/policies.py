@@ -11,6 +11,14 @@ from ganger.domain.scheduling.gpu.reservation import Reservation
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.policy import Attempt, Order, Policy, Units
+from ganger.domain.scheduling.preemption import (
+    Candidates,
+    Choice,
+    ClearedGroup,
+    candidates_for_pod,
+    reprieve_around,
+    units_by_node,
+)
 from ganger.domain.scheduling.victims import units_below
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Pod
@@ -24,6 +32,7 @@ def policy_of(state: State) -> Policy:
 
 class KubeSchedulerRules(Policy):
     evicts_equal_priority = False
+    reprieves = True
 
     def __init__(self, state: State) -> None:
         self.state = state
@@ -50,8 +59,11 @@ class KubeSchedulerRules(Policy):
     def evictable(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
         return units_below(self.state, entity.priority) if may_preempt else ()
 
-    def regrouped(self, units: Units, victims: Units) -> Units | None:
-        return None
+    def victims_for_group(self, group: ClearedGroup, now: int) -> Choice:
+        return reprieve_around(self.state, group)
+
+    def nodes_for_pod(self, entity: Entity, units: Units, nodes: frozenset[str], now: int) -> Candidates:
+        return candidates_for_pod(self, entity, units_by_node(units, nodes), now)
 
     def is_released(self, victim: Pod, now: int) -> bool:
         return False

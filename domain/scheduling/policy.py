@@ -1,7 +1,7 @@
 """A policy: all that the cycle and preemption leave open. `policies.policy_of` gives that of a State."""
 
 from collections.abc import Callable, Sequence
-from typing import Any, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
 
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.decision import Decision
@@ -13,6 +13,9 @@ from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+
+if TYPE_CHECKING:
+    from ganger.domain.scheduling.preemption import Candidates, Choice, ClearedGroup
 
 Attempt: TypeAlias = Callable[[Entity], Decision]
 """Tries an entity, and leaves the State as it is."""
@@ -26,6 +29,8 @@ class Policy(Protocol):
     state: State
     evicts_equal_priority: bool
     """Whether a victim can have the priority of its preemptor."""
+    reprieves: bool
+    """Whether the victims are what remains after a reprieve of all units. If not, they are chosen first."""
 
     def order(self, now: int) -> Order:
         """The sort key by which entities are tried."""
@@ -48,8 +53,11 @@ class Policy(Protocol):
     def evictable(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
         """The units that `entity` may evict, in any order."""
 
-    def regrouped(self, units: Units, victims: Units) -> Units | None:
-        """None if `victims` may go without the other `units`; else larger units, to choose among again."""
+    def victims_for_group(self, group: "ClearedGroup", now: int) -> "Choice":
+        """Which of the units to evict for a group that fits without all of them."""
+
+    def nodes_for_pod(self, entity: Entity, units: Units, nodes: frozenset[str], now: int) -> "Candidates":
+        """Those of `nodes` on which a single Pod fits if it evicts some of `units`."""
 
     def is_released(self, victim: Pod, now: int) -> bool:
         """Whether `victim` goes because its gang is below its minimum, and not for its priority alone."""

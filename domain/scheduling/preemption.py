@@ -2,14 +2,15 @@
 
 For a group, all units of lower priority are removed, the whole group is tried again, and the units that are
 not in its way can stay (`reprieve`). For a single Pod, the same is done on each node that preemption can
-help, and the node with the least important victims is taken.
+help, and the node with the least important victims is taken. The policy `gpu` chooses in another way
+(`gpu/fewest_victims`).
 
 Sources: kube-scheduler 1.37, framework/preemption and DefaultPreemption; KEP-5710.
 """
 
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypeAlias
+from typing import ClassVar, NamedTuple, TypeAlias
 
 import msgspec
 import numpy as np
@@ -22,11 +23,13 @@ from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.diagnosis import Diagnosis
 from ganger.domain.scheduling.gang import Member
+from ganger.domain.scheduling.group_tree import GroupOutcome
 from ganger.domain.scheduling.homogeneity import Fault
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
-from ganger.domain.scheduling.policy import Policy
+from ganger.domain.scheduling.policy import Policy, Units
 from ganger.domain.scheduling.reprieve import (
     PreemptorNodes,
+    SparingOrder,
     choose_victims,
     find_victims,
     remove_units,
@@ -71,13 +74,37 @@ class Rerun(msgspec.Struct, frozen=True):
 
     It has `succeeded` if it placed a Pod; else `text` says why not, and `fault` is set if that is an error.
     `placed` are Pods, their shapes and the rows of their nodes, in the order of the cycle. They are not
-    assumed any more.
+    assumed any more. Only a success has an `outcome`.
     """
 
     succeeded: bool
     text: str = ""
     fault: Fault | None = None
     placed: Sequence[tuple[Pod, PodShape, int]] = ()
+    outcome: GroupOutcome | None = None
+
+
+class ClearedGroup(NamedTuple):
+    """A group with its `pods`, whose `rerun` has succeeded in `usage`, which has none of the `units`."""
+
+    entity: Entity
+    pods: Sequence[Pod]
+    units: Units
+    usage: NodeUsage
+    rerun: Rerun
+    again: Callable[[NodeUsage], Rerun]
+
+
+class Choice(NamedTuple):
+    """The `victims` of a group, the most important first, and the nominated nodes by Pod."""
+
+    victims: Units
+    nominations: Mapping[str, str]
+
+
+Candidates: TypeAlias = "tuple[Sequence[NodeWithVictims], Counter[str]]"
+"""The nodes on which a single Pod fits if it evicts units, in any order, and how many of the other nodes are
+refused for each reason."""
 
 
 def preempt_for_group(
@@ -101,28 +128,31 @@ def preempt_for_group(
     units = policy.evictable(entity, now, may_preempt=not never)
     if not units:
         return PreemptionResult(texts.NO_VICTIMS)
-    rules = pod_rules_apply(state, pods)
     usage = policy.room_for(entity, pods, now)
-    remove_units(state, usage, units, rules=rules)
+    remove_units(state, usage, units, rules=pod_rules_apply(state, pods))
     rerun = again(usage)
     if not rerun.succeeded:
         return PreemptionResult(rerun.text, fault=rerun.fault)
-    placed = [(shape, row) for _, shape, row in rerun.placed]
-    if usage.claims is not None:
-        # As in 1.37.2, PreFilter has run without the units. So the user of a ReadWriteOncePod claim can stay.
-        usage.claims.skip_idle_plugins(shape.claimant for shape, _ in placed if shape.claimant is not None)
-    while True:
-        chosen = find_victims(state, usage, units, violating(allowances(state), units), placed, rules=rules)
-        if (wider := policy.regrouped(units, chosen)) is None:
-            break
-        units = wider
-    victims = _pods_of(chosen)
+    chosen = policy.victims_for_group(ClearedGroup(entity, pods, units, usage, rerun, again), now)
+    victims = _pods_of(chosen.victims)
     return PreemptionResult(
         texts.found_for_group(len(victims)),
         PreemptionAnswer.VICTIMS,
         victims=victims,
-        nominations={pod.key: usage.names[row] for pod, _, row in rerun.placed},
+        nominations=chosen.nominations,
     )
+
+
+def reprieve_around(state: State, group: ClearedGroup) -> Choice:
+    """The group stays on the nodes of its rerun, and the units that are in its way there are the victims."""
+    _, pods, units, usage, rerun, _ = group
+    placed = [(shape, row) for _, shape, row in rerun.placed]
+    if usage.claims is not None:
+        # As in 1.37.2, PreFilter has run without the units. So the user of a ReadWriteOncePod claim can stay.
+        usage.claims.skip_idle_plugins(shape.claimant for shape, _ in placed if shape.claimant is not None)
+    broken = violating(allowances(state), units)
+    victims = find_victims(state, usage, units, broken, placed, rules=pod_rules_apply(state, pods))
+    return Choice(victims, {pod.key: usage.names[row] for pod, _, row in rerun.placed})
 
 
 def preempt_for_pod(policy: Policy, entity: Entity, diagnosis: Diagnosis, now: int) -> PreemptionResult:
@@ -135,17 +165,11 @@ def preempt_for_pod(policy: Policy, entity: Entity, diagnosis: Diagnosis, now: i
     ):
         return PreemptionResult(texts.VICTIM_ENDS, PreemptionAnswer.ONGOING, victims=ending, nominations=None)
     units = policy.evictable(entity, now, may_preempt=not never)
-    while True:
-        on_node = units_by_node(units, diagnosis.resolvable)
-        candidates, refusals = (
-            candidates_for_pod(policy, entity, on_node, now) if on_node else ([], Counter())
-        )
-        if not candidates:
-            return PreemptionResult(_no_candidate(refusals, diagnosis, len(on_node)))
-        best = min(candidates, key=NodeWithVictims.order)
-        if (wider := policy.regrouped(units, best.victims)) is None:
-            break
-        units = wider
+    candidates, refusals = policy.nodes_for_pod(entity, units, diagnosis.resolvable, now)
+    if not candidates:
+        looked_at = len(units_by_node(units, diagnosis.resolvable))
+        return PreemptionResult(_no_candidate(refusals, diagnosis, looked_at))
+    best = min(candidates, key=lambda each: each.order())
     victims = _pods_of(best.victims)
     return PreemptionResult(
         texts.found_for_pod(best.node, len(victims)),
@@ -156,16 +180,17 @@ def preempt_for_pod(policy: Policy, entity: Entity, diagnosis: Diagnosis, now: i
 
 
 def candidates_for_pod(
-    policy: Policy, entity: Entity, on_node: "OnNode", now: int
-) -> "tuple[list[NodeWithVictims], Counter[str]]":
-    """The nodes on which a single Pod fits if it evicts units there, in any order, and how many of the
-    others are refused for each reason."""
+    policy: Policy, entity: Entity, on_node: "OnNode", now: int, order: SparingOrder | None = None
+) -> Candidates:
+    """Each node of `on_node` is tried without its units, which are then reprieved."""
+    if not on_node:
+        return [], Counter()
     state = policy.state
     pod = state.pods[entity.key]
     usage = policy.room_for(entity, [pod], now)
     ((_, shape),) = shaped(state, [pod])
     search = _at_once if shape.peer is None and shape.claimant is None else _node_by_node
-    return search(state, usage, shape, on_node)
+    return search(state, usage, shape, on_node, order)
 
 
 class NodeWithVictims(msgspec.Struct, frozen=True):
@@ -175,13 +200,22 @@ class NodeWithVictims(msgspec.Struct, frozen=True):
     victims: list[DisruptionUnit]
     broken: int
     """How many Pods of the victims break a budget."""
+    compared: ClassVar[tuple[str, ...]] = (
+        "more victims violate a PodDisruptionBudget",
+        "the most important victim has a higher priority",
+        "the priorities of the victims have a higher sum",
+        "there are more victims",
+        "the most important victim started earlier",
+        "the node comes later by name",
+    )
+    """For each part of `order`: why a node is worse."""
 
     @classmethod
     def of(cls, node: str, victims: list[DisruptionUnit], broken: Mapping[str, int]) -> "NodeWithVictims":
         """`broken` is what `violating` returns."""
         return cls(node, victims, sum(broken.get(unit.name, 0) for unit in victims))
 
-    def order(self) -> tuple[int, int, int, int, float, str]:
+    def order(self) -> tuple[float | str, ...]:
         """The sort key: the smallest is the best."""
         pods = [(unit.priority, pod) for unit in self.victims for pod in unit.pods]
         highest = max(unit.priority for unit in self.victims)
@@ -201,8 +235,8 @@ OnNode: TypeAlias = Mapping[str, Sequence[DisruptionUnit]]
 
 
 def _at_once(
-    state: State, usage: NodeUsage, shape: PodShape, on_node: OnNode
-) -> tuple[list[NodeWithVictims], Counter[str]]:
+    state: State, usage: NodeUsage, shape: PodShape, on_node: OnNode, order: SparingOrder | None
+) -> Candidates:
     """`candidates_for_pod` where no rules about other Pods apply.
 
     What is removed from one node then makes no difference to another one. So the units are removed from all
@@ -226,14 +260,14 @@ def _at_once(
             )
 
         broken = violating(allowed, units)
-        candidates.append(NodeWithVictims.of(here, choose_victims(units, broken, can_stay), broken))
+        candidates.append(NodeWithVictims.of(here, choose_victims(units, broken, can_stay, order), broken))
     looked_at = np.array([name in on_node for name in names], dtype=np.bool_)
     return candidates, _refusals(evaluation, looked_at)
 
 
 def _node_by_node(
-    state: State, usage: NodeUsage, shape: PodShape, on_node: OnNode
-) -> tuple[list[NodeWithVictims], Counter[str]]:
+    state: State, usage: NodeUsage, shape: PodShape, on_node: OnNode, order: SparingOrder | None
+) -> Candidates:
     """The same where rules about other Pods or claims apply: units are removed from one node at a time."""
     rules = shape.peer is not None
     candidates = []
@@ -244,7 +278,7 @@ def _node_by_node(
         remove_units(state, usage, units, rules=rules)
         if fits(usage, shape, row):
             broken = violating(allowed, units)
-            victims = find_victims(state, usage, units, broken, [(shape, row)], rules=rules)
+            victims = find_victims(state, usage, units, broken, [(shape, row)], rules=rules, order=order)
             candidates.append(NodeWithVictims.of(here, victims, broken))
         else:
             looked_at = np.arange(len(usage)) == row

@@ -31,6 +31,8 @@ from ganger.domain.state.state import State
 
 Placed: TypeAlias = Sequence[tuple[PodShape, int]]
 """Shapes of Pods with the rows of their nodes, in the order of the cycle if they were placed in one."""
+SparingOrder: TypeAlias = Callable[[Collection[DisruptionUnit]], Sequence[DisruptionUnit]]
+"""Sorts units into the order in which they get their chance to stay."""
 
 
 def remove_units(state: State, usage: NodeUsage, units: Collection[DisruptionUnit], *, rules: bool) -> None:
@@ -265,6 +267,7 @@ def find_victims(
     placed: Placed,
     *,
     rules: bool,
+    order: SparingOrder | None = None,
 ) -> list[DisruptionUnit]:
     """Which of `units` cannot stay beside the preemptor's Pods, which are `placed`: the most important first.
 
@@ -299,7 +302,7 @@ def find_victims(
         or (claims and claims.affected_by(unit))
     ]
     victims = choose_victims(
-        near, broken, partial(claims.add_if_fits, other_checks=can_stay) if claims else can_stay
+        near, broken, partial(claims.add_if_fits, other_checks=can_stay) if claims else can_stay, order
     )
     if peers is not None:
         peers.remove_others()
@@ -311,15 +314,18 @@ def _seen_by_rules(state: State, units: Iterable[DisruptionUnit], peers: Preempt
 
 
 def choose_victims(
-    units: Iterable[DisruptionUnit], broken: Collection[str], can_stay: Callable[[DisruptionUnit], bool]
+    units: Iterable[DisruptionUnit],
+    broken: Collection[str],
+    can_stay: Callable[[DisruptionUnit], bool],
+    order: SparingOrder | None = None,
 ) -> list[DisruptionUnit]:
     """Which of `units` cannot stay, the most important first. `can_stay` is asked about one after the other.
 
-    Units that would break a budget (`broken`) are asked about first, each time in order of importance.
+    Without an `order`, units that would break a budget (`broken`) come first, then the more important ones.
     """
     ranked = sorted(units, key=DisruptionUnit.importance)
     chances = sorted(ranked, key=lambda unit: unit.name not in broken) if broken else ranked
-    victims = {unit.name for unit in chances if not can_stay(unit)}
+    victims = {unit.name for unit in (order(ranked) if order else chances) if not can_stay(unit)}
     return [unit for unit in ranked if unit.name in victims]
 
 

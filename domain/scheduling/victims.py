@@ -103,7 +103,7 @@ def violating(allowed: Allowances, units: Iterable[DisruptionUnit]) -> dict[str,
     broken: dict[str, int] = {}
     for unit in sorted(units, key=DisruptionUnit.importance):
         for pod in unit.pods:
-            charged = [budget.key for budget in _charged(budgets, pod)]
+            charged = [budget.key for budget in charged_budgets(budgets, pod)]
             for key in charged:
                 left[key] -= 1
             if any(left[key] < 0 for key in charged):
@@ -111,7 +111,7 @@ def violating(allowed: Allowances, units: Iterable[DisruptionUnit]) -> dict[str,
     return broken
 
 
-def _charged(budgets: Sequence[DisruptionBudget], pod: Pod) -> Iterator[DisruptionBudget]:
+def charged_budgets(budgets: Sequence[DisruptionBudget], pod: Pod) -> Iterator[DisruptionBudget]:
     for budget in budgets:
         counted = budget.observed is not None and pod.name in budget.observed.disrupted
         if not counted and budget.protects(pod):

@@ -9,20 +9,10 @@ from ganger.domain.kube.node_names import compressed
 from ganger.domain.log.preemption_answers import PreemptionAnswer
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.scheduling.preemption import NodeWithVictims as Node
-from ganger.domain.scheduling.preemption import candidates_for_pod, units_by_node
+from ganger.domain.scheduling.preemption import units_by_node
 from ganger.domain.scheduling.victims import DisruptionUnit as Evicted
 from ganger.domain.scheduling.victims import allowances, subject_of, violating
 from ganger.domain.state.objects import Pod
-
-_COMPARED = (
-    "more victims violate a PodDisruptionBudget",
-    "the most important victim has a higher priority",
-    "the priorities of the victims have a higher sum",
-    "there are more victims",
-    "the most important victim started earlier",
-    "the node comes later by name",
-)
-"""Why a candidate node is worse, in the order in which the scheduler compares."""
 
 
 def in_detail(again: RepeatedAttempt, preemption: Preemption) -> Preemption:
@@ -33,15 +23,17 @@ def in_detail(again: RepeatedAttempt, preemption: Preemption) -> Preemption:
     answered = again.recorded.findings.preemption
     awaited = answered is not None and answered.answer == PreemptionAnswer.ONGOING.value
     entity, at = again.entity, again.attempt.at
-    units = sorted(policy_of(state).evictable(entity, at), key=Evicted.importance)
+    policy = policy_of(state)
+    units = sorted(policy.evictable(entity, at), key=Evicted.importance)
     candidates: tuple[PreemptionCandidate, ...] = ()
     cleared = [] if awaited or not victims else units
     if again.entity.is_pod and not awaited:
-        on_node = units_by_node(units, again.diagnosis().resolvable)
-        found, _ = candidates_for_pod(policy_of(state), entity, on_node, at)
-        ranked = sorted(found, key=Node.order)
+        nodes = again.diagnosis().resolvable
+        ranked = sorted(policy.nodes_for_pod(entity, units, nodes, at)[0], key=lambda each: each.order())
         candidates = tuple(_candidates(ranked))
-        cleared = list(on_node[ranked[0].node]) if ranked else []
+        cleared = units_by_node(units, nodes).get(ranked[0].node, []) if ranked else []
+    if not policy.reprieves:
+        cleared = [unit for unit in cleared if any(pod.key in victims for pod in unit.pods)]
     broken = violating(allowances(state), cleared)
     evictable = tuple(
         EvictedUnit(
@@ -87,5 +79,5 @@ def _candidates(ranked: Sequence[Node]) -> Iterator[PreemptionCandidate]:
 
 
 def _worse_by(better: Node, worse: Node) -> str:
-    pairs = zip(_COMPARED, better.order(), worse.order(), strict=True)
+    pairs = zip(better.compared, better.order(), worse.order(), strict=True)
     return next(text for text, first, second in pairs if first != second)

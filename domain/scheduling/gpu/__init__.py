@@ -1,7 +1,7 @@
 """The rules of the policy `gpu`. Each is a function of the State and the time, so none needs an event.
 
 1. Pack: `nodes/plugins/gpu_packing`     5. Keep room for expected members: `kept_room`, `followers`
-2. Order: `order`                        6. Whole gangs as victims: `whole_gangs`
+2. Order: `order`                        6. The fewest victims: `fewest_victims`, `whole_gangs`
 3. No backoff for room: `retry`          7. Release a short gang: `release`
 4. Hold nodes: `holds`                   8. One rack: `rack`
 

@@ -6,15 +6,17 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.branches import branch_of
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
+from ganger.domain.scheduling.gpu.fewest_victims import nodes_for_pod, victims_for_group
 from ganger.domain.scheduling.gpu.order import turn_at
 from ganger.domain.scheduling.gpu.preparing import prepared
 from ganger.domain.scheduling.gpu.release import is_released
 from ganger.domain.scheduling.gpu.reservation import Reservation
 from ganger.domain.scheduling.gpu.reservations import next_timer, reservations, room_for
 from ganger.domain.scheduling.gpu.retry import next_decision
-from ganger.domain.scheduling.gpu.whole_gangs import evictable_units, without_remnants
+from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.policy import Attempt, Order, Policy, Units
+from ganger.domain.scheduling.preemption import Candidates, Choice, ClearedGroup
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -23,6 +25,7 @@ from ganger.domain.state.state import State
 
 class GpuRules(Policy):
     evicts_equal_priority = True  # see `release`
+    reprieves = False
 
     def __init__(self, state: State) -> None:
         self.state = state
@@ -55,8 +58,11 @@ class GpuRules(Policy):
     def evictable(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
         return evictable_units(self.state, entity.name, entity.priority, now, may_preempt=may_preempt)
 
-    def regrouped(self, units: Units, victims: Units) -> Units | None:
-        return without_remnants(self.state, units, victims)
+    def victims_for_group(self, group: ClearedGroup, now: int) -> Choice:
+        return victims_for_group(self, group, now)
+
+    def nodes_for_pod(self, entity: Entity, units: Units, nodes: frozenset[str], now: int) -> Candidates:
+        return nodes_for_pod(self, entity, units, nodes, now)
 
     def is_released(self, victim: Pod, now: int) -> bool:
         return is_released(self.state, victim, now)

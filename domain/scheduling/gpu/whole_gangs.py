@@ -1,6 +1,7 @@
 """Whole gangs as victims: Pods above the minimum go singly, and below it the gang goes whole.
 
 The members that would stay could do no work. A group of Kubernetes' own keeps its `disruptionMode`.
+A gang with members above its minimum stays in parts here; `victim_costs` knows when it must go whole.
 """
 
 from collections import Counter
@@ -29,19 +30,6 @@ def without_spare_members(state: State, units: Sequence[DisruptionUnit]) -> list
         if not any(state.has_minimum(root, {leaf: -1}) for leaf in members)
     ]
     return with_whole(state, units, [whole_unit(state, root, root.priority) for root in whole])
-
-
-def without_remnants(
-    state: State, units: Sequence[DisruptionUnit], victims: Sequence[DisruptionUnit]
-) -> list[DisruptionUnit] | None:
-    """`units`, with each gang as one that `victims` leave below its minimum; None if there is none."""
-    whole = []
-    for root, members in _by_gang(state, (pod for unit in victims for pod in unit.pods)).values():
-        unit = whole_unit(state, root, root.priority)
-        is_too_few = not state.has_minimum(root, {leaf: -count for leaf, count in members.items()})
-        if is_too_few and members.total() < len(unit.pods) and all(map(state.may_evict, unit.pods)):
-            whole.append(unit)
-    return with_whole(state, units, whole) if whole else None
 
 
 def with_whole(

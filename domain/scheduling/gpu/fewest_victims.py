@@ -1,0 +1,217 @@
+"""The fewest victims: choose the victims first, and then the nodes.
+
+Sets of victims are compared by their `Cost`. The best set is too costly to find, so the search has steps:
+
+1. The Pods that fit without any of the units are the goal. With fewer, the rest would evict again later.
+2. Only units up to a priority are considered, from the lowest priority on, until no budget is broken.
+3. `victim_plan` proposes victims by resources. If the filters refuse these, all units are victims at first.
+4. Victims are spared, the dearest first, until none can be. The preemptor may move to other nodes for that.
+
+A set counts only after a real attempt without it has reached the goal, and that attempt gives the nominated
+nodes. So the preemptor starts there when the victims have ended. A single Pod compares nodes instead of
+step 3, so that `why` can list them.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Collection, Sequence
+from typing import ClassVar
+
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.nodes.place import place
+from ganger.domain.scheduling.gpu.victim_costs import Cost, VictimCosts
+from ganger.domain.scheduling.gpu.victim_plan import Free, Planner, Resources
+from ganger.domain.scheduling.group_tree import Placed
+from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
+from ganger.domain.scheduling.policy import Policy, Units
+from ganger.domain.scheduling.preemption import (
+    Candidates,
+    Choice,
+    ClearedGroup,
+    NodeWithVictims,
+    candidates_for_pod,
+    units_by_node,
+)
+from ganger.domain.scheduling.reprieve import find_victims, remove_units
+from ganger.domain.scheduling.victims import DisruptionUnit
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity
+
+_MOST_PLACEMENTS = 50_000
+"""After it has tried so many Pods, sparing leaves the preemptor on its nodes. This bounds the time."""
+
+
+class NodeWithCost(NodeWithVictims, frozen=True):
+    cost: Cost
+    compared: ClassVar[tuple[str, ...]] = (
+        *NodeWithVictims.compared[:2],
+        "the victims have more GPUs",
+        "the victims have run longer",
+        "there are more victims",
+        "the node comes later by name",
+    )
+
+    def order(self) -> tuple[float | str, ...]:
+        return (*self.cost, self.node)
+
+
+def victims_for_group(policy: Policy, group: ClearedGroup, now: int) -> Choice:
+    def attempt(usage: NodeUsage) -> Sequence[Placed]:
+        outcome = group.again(usage).outcome
+        return () if outcome is None else outcome.placed
+
+    goal = group.rerun.outcome
+    assert goal is not None
+    costs = VictimCosts(policy.state, group.units, now)
+    search = _Search(policy, group.entity, group.pods, now, costs, attempt, goal.placed)
+    planner = Planner(costs, search.resources, group.usage, goal.placed)
+    found: list[tuple[Cost, list[int], Sequence[Placed]]] = []
+    for pool in costs.pools():
+        if search.accept(planner.victims(goal.branch, pool)):
+            search.spare_each()
+        elif search.accept(pool):
+            search.spare_in_halves(costs.dearest_first(pool[len(costs.terminating) :]))
+            search.spare_each()
+        else:
+            continue
+        found.append((costs.cost(search.victims), sorted(search.victims), search.placed))
+        if not found[-1][0].broken:
+            break
+    _, victims, placed = min(found, key=lambda each: each[:2])
+    return Choice(costs.by_importance(victims), {each.pod.key: each.node for each in placed})
+
+
+def nodes_for_pod(
+    policy: Policy, entity: Entity, units: Units, nodes: frozenset[str], now: int
+) -> Candidates:
+    costs = VictimCosts(policy.state, units, now)
+    numbers = {unit.name: number for number, unit in enumerate(costs.units)}
+
+    def dearest_first(some: Collection[DisruptionUnit]) -> list[DisruptionUnit]:
+        return [costs.units[each] for each in costs.dearest_first([numbers[unit.name] for unit in some])]
+
+    def candidate(node: str, victims: set[int]) -> NodeWithCost:
+        cost = costs.cost(victims)
+        return NodeWithCost(node, costs.by_importance(victims), cost.broken, cost)
+
+    best: dict[str, NodeWithCost] = {}
+    refusals = Counter[str]()
+    for pool in costs.pools():
+        unsettled = nodes - {node for node, each in best.items() if not each.broken}
+        on_node = units_by_node([costs.units[each] for each in pool], unsettled)
+        found, refusals = candidates_for_pod(policy, entity, on_node, now, dearest_first)
+        for each in found:
+            new = candidate(each.node, costs.with_whole_gangs([numbers[unit.name] for unit in each.victims]))
+            best[new.node] = min(best.get(new.node, new), new, key=NodeWithCost.order)
+    if not best:
+        return [], refusals
+
+    # A gang that goes frees other nodes too, on which the Pod may need fewer victims.
+    first = min(best.values(), key=NodeWithCost.order)
+    ((pod, shape),) = shaped(policy.state, [policy.state.pods[entity.key]])
+
+    def attempt(usage: NodeUsage) -> Sequence[Placed]:
+        return [Placed(pod, shape, usage.names[row]) for row in place(usage, shape, 1)]
+
+    search = _Search(policy, entity, [pod], now, costs, attempt, [Placed(pod, shape, first.node)])
+    if len(first.victims) > 1 and search.accept([numbers[unit.name] for unit in first.victims]):
+        search.spare_each()
+        if len(search.victims) < len(first.victims):
+            best[search.placed[0].node] = candidate(search.placed[0].node, search.victims)
+    return list(best.values()), refusals
+
+
+class _Search:
+    """`victims` without which an `attempt` has `placed` Pods like those of the `goal`."""
+
+    def __init__(
+        self,
+        policy: Policy,
+        entity: Entity,
+        pods: Sequence[Pod],
+        now: int,
+        costs: VictimCosts,
+        attempt: Callable[[NodeUsage], Sequence[Placed]],
+        goal: Sequence[Placed],
+    ) -> None:
+        self._state, self._costs, self._attempt = policy.state, costs, attempt
+        self._new_usage = lambda: policy.room_for(entity, pods, now)
+        self._rules = pod_rules_apply(policy.state, pods)
+        self._goal = Counter(each.shape.without_claims for each in goal)
+        self._attempts_left = _MOST_PLACEMENTS // len(goal)
+        usage = self._new_usage()
+        self.resources = Resources(usage, costs, self._goal)
+        self._demands = list(self.resources.demands.values()) if usage.profile.checks_resources else []
+        self._room_now = [
+            sum(each.room(self.resources.free[row]) for row in each.rows) for each in self._demands
+        ]
+        self.victims: set[int] = set()
+        self.placed = goal
+        self._free: Free = {}
+        self._surplus: list[int] = []
+        """For each demand, how many more Pods than needed have their resources without the victims."""
+
+    def accept(self, victims: Collection[int] | None) -> bool:
+        """Make these the victims, with the rest of the gangs that they break, if the goal is reached then."""
+        if victims is None:
+            return False
+        whole = self._costs.with_whole_gangs(victims)
+        placed = self._attempt(self._without(whole))
+        if self._goal - Counter(each.shape.without_claims for each in placed):
+            return False
+        self.victims, self.placed, self._free = whole, placed, self.resources.after({}, whole)
+        self._surplus = [
+            room + self.resources.gain(demand, {}, self._free) - demand.count
+            for demand, room in zip(self._demands, self._room_now, strict=True)
+        ]
+        return True
+
+    def spare_in_halves(self, victims: Sequence[int]) -> None:
+        """Spare most of very many `victims`, in their order, with few attempts."""
+        if not self._spare(victims) and len(victims) > 1:
+            self.spare_in_halves(victims[: len(victims) // 2])
+            self.spare_in_halves(victims[len(victims) // 2 :])
+
+    def spare_each(self) -> None:
+        """Spare victims until none can be spared."""
+        costs, before = self._costs, None
+        while before != self.victims:
+            before = self.victims
+            gangs = {member: members for members in costs.fallen_gangs(before) for member in members}
+            for victim in costs.dearest_first(before.difference(costs.terminating)):
+                members = gangs.get(victim, [victim])
+                if victim == members[0] and not self._spare(members) and len(members) > 1:
+                    # The members on the preemptor's nodes may be few enough for their gang to go on.
+                    nodes = {each.node for each in self.placed}
+                    self._spare([each for each in members if not costs.units[each].is_on(nodes)])
+        # Terminating Pods cost nothing, but the preemptor should wait only for those that are in its way.
+        self.spare_in_halves(sorted(self.victims.intersection(costs.terminating)))
+        if self._attempts_left <= 0:
+            self._spare_around_the_preemptor()
+
+    def _spare(self, some: Collection[int]) -> bool:
+        some = self.victims.intersection(some)
+        # Most victims are needed for their resources, which is known without an attempt.
+        changed = self.resources.after(self._free, some, evicted=False)
+        for demand, surplus in zip(self._demands, self._surplus, strict=True):
+            if surplus + self.resources.gain(demand, self._free, changed) < 0:
+                return False
+        if self._attempts_left <= 0 or self._costs.with_whole_gangs(self.victims - some) == self.victims:
+            return False
+        self._attempts_left -= 1
+        return self.accept(self.victims - some)
+
+    def _spare_around_the_preemptor(self) -> None:
+        usage, units = self._without(self.victims), self._costs.units
+        placed = [(shape, usage.columns.row[node]) for _, shape, node in self.placed]
+        chosen = [units[each] for each in self.victims]
+        needed = {
+            unit.name for unit in find_victims(self._state, usage, chosen, (), placed, rules=self._rules)
+        }
+        self.accept([each for each in self.victims if units[each].name in needed])
+
+    def _without(self, victims: Collection[int]) -> NodeUsage:
+        usage = self._new_usage()
+        remove_units(
+            self._state, usage, [self._costs.units[each] for each in sorted(victims)], rules=self._rules
+        )
+        return usage

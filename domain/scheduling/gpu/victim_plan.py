@@ -1,0 +1,237 @@
+"""A greedy choice of victims, by resources alone. `fewest_victims` checks it with the real filters.
+
+Free room is used first. Each node then offers the cheapest victims that make room for one more Pod. The offer
+with the fewest GPUs for each Pod gained is taken, until there is room for all. A victim with Pods on several
+nodes gains on all of them. A group that needs one topology domain is planned in each, and takes the cheapest.
+"""
+
+import heapq
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import compress
+from operator import add, sub
+from typing import NamedTuple, TypeAlias
+
+import numpy as np
+
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.resources import PODS
+from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.nodes.filter import feasible
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.scheduling.gpu.victim_costs import Tally, VictimCosts
+from ganger.domain.scheduling.group_to_try import GroupToTry
+from ganger.domain.scheduling.group_tree import Placed
+from ganger.domain.scheduling.placements import candidates
+from ganger.domain.state.objects import SchedulingSpec
+
+Amounts: TypeAlias = Sequence[int]
+"""Of each resource that the preemptor requests."""
+Free: TypeAlias = dict[int, Amounts]
+"""What is free, by row, on the nodes that have changed."""
+
+_PRECISION = 2**20
+"""Prices are fractions with this denominator, since a decision may not depend on floats."""
+
+
+class Demand(NamedTuple):
+    """`count` Pods of one shape, each of which takes `amounts`, and may go to one of `rows`."""
+
+    count: int
+    amounts: Amounts
+    rows: frozenset[int]
+
+    def room(self, free: Amounts) -> int:
+        return max(
+            min([left // amount for left, amount in zip(free, self.amounts, strict=True) if amount]), 0
+        )
+
+
+class Resources:
+    """What is free in `usage` for the Pods that are `wanted`, and what each unit would give back."""
+
+    def __init__(self, usage: NodeUsage, costs: VictimCosts, wanted: Mapping[PodShape, int]) -> None:
+        pods = usage.columns.column[PODS]
+        asked = {shape: {pods: 1, **dict(usage.ask(shape).columns)} for shape in wanted}
+        columns = sorted(set().union(*asked.values()))
+        self.free: list[Amounts] = np.array([usage.free(column) for column in columns]).T.tolist()
+        self.demands = {
+            shape: Demand(
+                count,
+                [asked[shape].get(column, 0) for column in columns],
+                frozenset(np.flatnonzero(eligibility(usage, shape).allowed).tolist()),
+            )
+            for shape, count in wanted.items()
+        }
+        self.given_back: list[Free] = []
+        """By unit."""
+        self.units_on: list[list[int]] = [[] for _ in self.free]
+        rows, by_spec = usage.columns.row, dict[SchedulingSpec, Amounts]()
+        for number, unit in enumerate(costs.units):
+            back: Free = {}
+            for pod in unit.pods:
+                if (amounts := by_spec.get(pod.spec)) is None:
+                    amounts = by_spec[pod.spec] = [usage.ask(pod.spec.shape).amounts[at] for at in columns]
+                if (row := rows.get(pod.node or "")) in back:
+                    back[row] = list(map(add, back[row], amounts))
+                elif row is not None:
+                    back[row] = amounts
+                    self.units_on[row].append(number)
+            self.given_back.append(back)
+
+    def after(self, free: Free, units: Iterable[int], *, evicted: bool = True) -> Free:
+        """What is free on the nodes of `units` once they are evicted, or else once they are back."""
+        changed: Free = {}
+        for unit in units:
+            for row, amounts in self.given_back[unit].items():
+                before = changed.get(row) or free.get(row) or self.free[row]
+                changed[row] = list(map(add if evicted else sub, before, amounts))
+        return changed
+
+    def gain(self, demand: Demand, free: Free, changed: Free) -> int:
+        """How many more Pods of `demand` fit after the change."""
+        return sum(
+            demand.room(after) - demand.room(free.get(row) or self.free[row])
+            for row, after in changed.items()
+            if row in demand.rows
+        )
+
+
+class Plan(NamedTuple):
+    """The victims so far, and what is free without them and with the Pods that are planned."""
+
+    victims: set[int]
+    tally: Tally
+    free: Free
+
+
+class Offer(NamedTuple):
+    """The `victims` for one more Pod on `row`. `price` is budgets, GPUs and time per Pod gained."""
+
+    price: tuple[int, int, int]
+    row: int
+    victims: set[int]
+
+
+class Planner:
+    """Plans for the Pods that are `placed` in `cleared`, a usage without any of the units."""
+
+    def __init__(
+        self, costs: VictimCosts, resources: Resources, cleared: NodeUsage, placed: Sequence[Placed]
+    ) -> None:
+        self._costs, self._resources, self._cleared = costs, resources, cleared
+        self._wanted = {each.pod.key for each in placed}
+        self._demands: dict[PodShape, Demand] = {}
+        for shape, first in {each.shape.without_claims: each.shape for each in reversed(placed)}.items():
+            rows = frozenset(np.flatnonzero(feasible(cleared, first)).tolist())
+            demand = resources.demands[shape]
+            self._demands[shape] = demand._replace(rows=rows or demand.rows)  # none: it follows a member
+        # Host ports and rules about other Pods can limit the Pods on a node. The filters have shown how far.
+        self._most = {shape: len(placed) for shape in self._demands}
+        together = Counter((each.shape.without_claims, each.node) for each in placed)
+        for (shape, _), count in reversed(together.most_common()):
+            if shape.host_ports or shape.peer is not None:
+                self._most[shape] = count
+
+    def victims(self, root: GroupToTry, pool: Collection[int]) -> set[int] | None:
+        """Victims out of `pool` that make room for `root`; None if this search finds none."""
+        ending = self._costs.terminating
+        start = Plan(set(ending), Counter(), self._resources.after({}, ending))
+        plan = self._plan(root, frozenset(range(len(self._cleared))), start, frozenset(pool))
+        return None if plan is None else plan.victims
+
+    def _plan(
+        self, group: GroupToTry, rows: frozenset[int], start: Plan, pool: frozenset[int]
+    ) -> Plan | None:
+        below = [each for each in group.crews or group.children if self._is_wanted(each)]
+        members = () if below else group.members
+        shapes = Counter(shape.without_claims for pod, shape in members if pod.key in self._wanted)
+
+        def within(part: frozenset[int]) -> Plan | None:
+            plan = Plan(start.victims.copy(), start.tally.copy(), start.free.copy())
+            for child in below:
+                if (further := self._plan(child, part, plan, pool)) is None:
+                    return None
+                plan = further
+            for shape, count in shapes.items():
+                demand = self._demands[shape]
+                if not self._make_room(plan, Demand(count, demand.amounts, demand.rows & part), shape, pool):
+                    return None
+            return plan
+
+        if (key := group.group.topology_key) is None:
+            return within(rows)
+        columns = self._cleared.columns
+        domains = map(columns.domains(key).rows_of, candidates(columns, key, group.all_running()))
+        plans = (within(part) for domain in domains if (part := rows.intersection(domain.tolist())))
+        return min(filter(None, plans), key=lambda plan: self._costs.cost(plan.victims), default=None)
+
+    def _is_wanted(self, group: GroupToTry) -> bool:
+        return any(pod.key in self._wanted for pod, _ in group.all_members())
+
+    def _make_room(self, plan: Plan, demand: Demand, shape: PodShape, pool: frozenset[int]) -> bool:
+        """Add victims and the Pods of `demand` to `plan`; whether there is room for all."""
+        costs, resources, most = self._costs, self._resources, self._most[shape]
+        lacking, planned = demand.count, Counter[int]()
+
+        def fill(rows: Iterable[int]) -> None:
+            nonlocal lacking
+            for row in sorted(rows):
+                free = plan.free.get(row) or resources.free[row]
+                if count := min(demand.room(free), most - planned[row], lacking):
+                    plan.free[row] = [
+                        left - count * each for left, each in zip(free, demand.amounts, strict=True)
+                    ]
+                    planned[row] += count
+                    lacking -= count
+
+        def offer(row: int) -> Offer | None:
+            return self._offer(plan, demand, row, pool, lacking) if lacking and planned[row] < most else None
+
+        fill(demand.rows)
+        offers = [each[:2] for each in map(offer, demand.rows) if each is not None]
+        heapq.heapify(offers)
+        while lacking and offers:
+            # An offer can have become dearer since it was made. Then it goes back into the heap.
+            old_price, row = heapq.heappop(offers)
+            if (now := offer(row)) is None:
+                continue
+            price, _, victims = now
+            if price > old_price:
+                heapq.heappush(offers, (price, row))
+                continue
+            for victim in victims:
+                costs.charge(victim, plan.tally)
+            changed = resources.after(plan.free, victims)
+            plan.victims.update(victims)
+            plan.free.update(changed)
+            fill(touched := demand.rows.intersection(changed))
+            for each in filter(None, map(offer, touched)):
+                heapq.heappush(offers, each[:2])
+        return not lacking
+
+    def _offer(
+        self, plan: Plan, demand: Demand, row: int, pool: frozenset[int], lacking: int
+    ) -> Offer | None:
+        costs, resources = self._costs, self._resources
+        units = [unit for unit in resources.units_on[row] if unit in pool and unit not in plan.victims]
+        back = [resources.given_back[unit][row] for unit in units]
+        all_free = map(sum, zip(plan.free.get(row) or resources.free[row], *back, strict=True))
+        slack = list(map(sub, all_free, demand.amounts))
+        if not units or min(compress(slack, demand.amounts)) < 0:
+            return None
+        needed = []
+        for unit in costs.dearest_first(units, plan.tally):
+            left = list(map(sub, slack, resources.given_back[unit][row]))
+            if min(compress(left, demand.amounts)) < 0:
+                needed.append(unit)
+            else:
+                slack = left
+        victims = costs.with_whole_gangs(needed, plan.tally) - plan.victims
+        if any(len(resources.given_back[unit]) > 1 for unit in victims):
+            gain = resources.gain(demand, plan.free, resources.after(plan.free, victims))
+        else:
+            gain = 1 + demand.room(slack)
+        gain = min(gain, lacking)
+        broken, _, gpus, run_us, _ = costs.cost(victims, plan.tally)
+        return Offer((broken * _PRECISION // gain, gpus * _PRECISION // gain, run_us // gain), row, victims)
