@@ -14,7 +14,13 @@ from ganger.domain.devices.claim_entries import ENTRY_ANNOTATION
 from ganger.domain.devices.resource_claims import EXTENDED_RESOURCE_ANNOTATION
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
 from ganger.domain.kube.versions.alpha_groups import WorkloadRef
-from ganger.domain.state.stored_manifests import INFER_GANG, MIRROR, PREFERRED_TOPOLOGY
+from ganger.domain.state.stored_manifests import (
+    INFER_GANG,
+    KAI_PREFERRED,
+    KAI_TOPOLOGY_NAME,
+    MIRROR,
+    PREFERRED_TOPOLOGY,
+)
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE
 from ganger.live.required_topologies import REQUIRING
 
@@ -40,6 +46,8 @@ COUNTED_ANNOTATIONS: Final = frozenset(
         ENTRY_ANNOTATION,
         EXTENDED_RESOURCE_ANNOTATION,
         INFER_GANG,
+        KAI_PREFERRED,
+        KAI_TOPOLOGY_NAME,
         MIRROR,
         PREFERRED_TOPOLOGY,
         *REQUIRING,

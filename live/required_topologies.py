@@ -1,7 +1,7 @@
 """Required topologies in the words of other systems. ganger honours each or refuses the gang.
 
-One that names a node label becomes the topology constraint of the whole gang. Soft ones are not read.
- Sources: Kueue, topology_types.go and the topology ungater; KAI, the constants of the podgrouper;
+One that names a node label becomes the topology constraint of the whole gang. Soft ones are not read here.
+Sources: Kueue, topology_types.go and the topology ungater; KAI, the constants of the podgrouper;
 Volcano, parseNetworkTopologyFromPod.
 """
 

@@ -207,15 +207,19 @@ class NodeColumns:
         """The nodes of one of `domains(key)`, in the same order and with the same resources."""
         part = self._parts.get((key, domain))
         if part is None:
-            facts = [self.facts[row] for row in self.domains(key).rows_of(domain).tolist()]
-            part = self._parts[key, domain] = NodeColumns(
-                facts,
-                self.resources,
-                self.images,
-                empty_is_domain=self._empty_is_domain,
-                gpu_resources=self.gpu_resources,
-            )
+            part = self._parts[key, domain] = self.among(self.domains(key).rows_of(domain))
         return part
+
+    def among(self, rows: Rows) -> "NodeColumns":
+        """`part` for any `rows`, in ascending order. It is not cached."""
+        facts = [self.facts[row] for row in rows.tolist()]
+        return NodeColumns(
+            facts,
+            self.resources,
+            self.images,
+            empty_is_domain=self._empty_is_domain,
+            gpu_resources=self.gpu_resources,
+        )
 
     def remembered(self, what: Callable[..., T], shape: PodShape, *more: Hashable) -> T:
         """`what(self, shape, *more)`, which may depend on nothing else, from a cache of a few hundred."""

@@ -235,8 +235,13 @@ class NodeUsage:
         What is assumed there is not assumed here. Rules about other Pods still count those on all nodes of
         this usage.
         """
-        rows = self.columns.domains(key).rows_of(domain)
-        part = self.columns.part(key, domain)
+        return self._part(self.columns.domains(key).rows_of(domain), self.columns.part(key, domain))
+
+    def among(self, rows: Rows) -> "NodeUsage":
+        """`within` for any `rows`, in ascending order."""
+        return self._part(rows, self.columns.among(rows))
+
+    def _part(self, rows: Rows, part: NodeColumns) -> "NodeUsage":
         inner = NodeUsage(
             part, self.used[:, rows], self.ports, self.pods_on_nodes, self.profile, (self, rows)
         )

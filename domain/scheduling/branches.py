@@ -51,8 +51,9 @@ def branch_of(
     def branch(tree: Tree, held: bool) -> GroupToTry:
         group = tree.group
         if group.kind == COMPOSITE:
-            held = held or group.topology_key is not None
-            return GroupToTry(group, children=tuple(branch(child, held) for child in tree.children))
+            top = prepare(state, GroupToTry(group))
+            held = held or group.topology_key is not None or top.prefers is not None
+            return top._replace(children=tuple(branch(child, held) for child in tree.children))
         own = tuple(by_group.get(group.key, ()))
         leaf = prepare(state, GroupToTry(group, members=own, bound=len(state.members_of(group.key).bound)))
         has_domain = held or leaf.prefers or leaf.group.topology_key

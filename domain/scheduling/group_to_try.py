@@ -16,8 +16,9 @@ class GroupToTry(NamedTuple):
     where those are, if a topology constraint applies. `most` limits the members that are placed; in a
     composite, the child groups that run, with those that are started.
 
-    Under the policy `gpu`, a PodGroup `prefers` one domain of a label. If it has `crews`, these are tried in
-    its place: each is one of its members, with those that will follow.
+    Under the policy `gpu`, a group `prefers` one domain of the last of some labels; the others are the wider
+    levels. If it has `crews`, these are tried in its place: each is one of its members, with those that will
+    follow.
     """
 
     group: Group
@@ -26,7 +27,7 @@ class GroupToTry(NamedTuple):
     bound: int = 0
     running: tuple[Running, ...] = ()
     most: int | None = None
-    prefers: str | None = None
+    prefers: tuple[str, ...] | None = None
     crews: "tuple[GroupToTry, ...]" = ()
 
     def lean(self) -> "GroupToTry":

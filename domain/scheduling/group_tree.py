@@ -22,6 +22,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log.events import PlacementFinding
 from ganger.domain.nodes.node_columns import Whole
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.scheduling.fewest_racks import in_fewest_racks
 from ganger.domain.scheduling.gang import Misfit, run_leaf
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.homogeneity import Fault, Rule
@@ -220,17 +221,40 @@ def _run(branch: GroupToTry, usage: NodeUsage, *, alone: bool = False) -> GroupO
 
     The message of a refusal mentions placements, unless the group is alone and has no constraint.
     """
+    if branch.prefers is not None:
+        return _run_in_fewest_racks(branch, branch.prefers[-1], usage, alone=alone)
     if branch.group.topology_key is not None:
         return _choose(branch, usage)
-    if branch.prefers is not None:
-        in_one = branch._replace(group=replace(branch.group, topology_key=branch.prefers), prefers=None)
-        outcome = _choose(in_one, usage)
-        if outcome.succeeded and not outcome.misfits:
-            return outcome
-        give_up(outcome.placed if outcome.succeeded else (), usage)
     outcome = _try(branch, usage)
     if outcome.status is GroupStatus.UNSCHEDULABLE and not alone:
         outcome.text = texts.no_placement(1, outcome.text)
+    return outcome
+
+
+def _run_in_fewest_racks(branch: GroupToTry, key: str, usage: NodeUsage, *, alone: bool) -> GroupOutcome:
+    """Try a group as if it had no preference, then look for fewer domains of `key` with as many members."""
+    plain = branch._replace(prefers=None)
+    anywhere = _run(plain, usage, alone=alone)
+    placed = anywhere.placed if anywhere.succeeded else []
+    # A refused group can still fit a rack: with Pod affinity, its first member may have chosen a small one.
+    members = [each[:2] for each in placed] if anywhere.succeeded else list(branch.all_members())
+    if anywhere.status is GroupStatus.ERROR or not members:
+        return anywhere
+
+    def attempt(inner: NodeUsage) -> GroupOutcome | None:
+        tried = _run(plain, inner, alone=alone)
+        return tried if tried.succeeded and len(tried.placed) >= len(placed) else None
+
+    give_up(placed, usage)
+    outcome = in_fewest_racks(branch, members, usage, attempt) or anywhere
+    if outcome.succeeded:
+        _assume(outcome.placed, usage)
+        labels = [usage.columns.facts[usage.columns.row[each.node]].labels for each in outcome.placed]
+        racks = {each.get(key) for each in (*labels, *(member.labels for member in branch.running))}
+        # The finding names a single rack, unless members are still to be tried, which must not be kept in it.
+        if len(racks) == 1 and branch.is_leaf and not (outcome.domain or outcome.untried or None in racks):
+            outcome.branch = plain._replace(group=replace(branch.group, topology_key=key))
+            outcome.domain = racks.pop()
     return outcome
 
 

@@ -96,10 +96,20 @@ class PodStage(enum.IntEnum):
 
 
 class Rack(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A Pod asks for one domain of the node label `key` for its whole gang."""
+    """A Pod asks for one domain of the node label `key` for its whole gang.
+
+    A preference can name its `topology`, an object of KAI, and then `key` can be an alias. A requirement can
+    come with a preference for a `narrower` level.
+    """
 
     key: str
     is_required: bool
+    topology: str = ""
+    narrower: "Rack | None" = None
+
+    @property
+    def preference(self) -> "Rack | None":
+        return self.narrower if self.is_required else self
 
 
 class Exceptions(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=True, cache_hash=True):
@@ -352,6 +362,8 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
     refusal: str = ""
     """Why it is not tried: it requires a topology that ganger cannot honour."""
     followers: tuple[Followers, ...] = ()
+    preference: Rack | None = None
+    """The topology that its job or its PodGroup of KAI prefers."""
 
     def followers_of(self, pod: Pod) -> Followers | None:
         return next((each for each in self.followers if each.leader == pod.name), None)

@@ -5,7 +5,7 @@ equal bytes for their spec, which are parsed once.
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from sys import intern
 from typing import Any
 
@@ -49,6 +49,9 @@ SYSTEM = "ganger.dev/system"
 NEEDS_NO_POD = "needsNoPod"
 """A field in the spec of a subgroup of another system whose minimum is 0, which `minCount` cannot be."""
 
+PREFERS = "preferredTopology"
+"""Field of a group's spec, which an observer adds: the `key` of a level, and the name of its `topology`."""
+
 REFUSED_BECAUSE = "refusedBecause"
 """A field in the spec of an observed PodGroup: why ganger cannot give it the topology that it requires."""
 
@@ -61,6 +64,8 @@ MOST_FOLLOWERS = 20_000
 
 REQUIRED_TOPOLOGY = "kueue.x-k8s.io/podset-required-topology"
 PREFERRED_TOPOLOGY = "kueue.x-k8s.io/podset-preferred-topology"
+KAI_PREFERRED = "kai.scheduler/topology-preferred-placement"
+KAI_TOPOLOGY_NAME = "kai.scheduler/topology"
 MIRROR = "kubernetes.io/config.mirror"
 """Annotations of Pods. The last one is that of a static Pod."""
 
@@ -185,7 +190,22 @@ def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created
         alpha=None if alpha is None else AlphaOrigin(alpha, "priority" in spec),
         refusal=str(spec.get(REFUSED_BECAUSE, "")),
         followers=tuple(map(_followers, spec.get(FOLLOWERS, ()))),
+        preference=_preference(spec.get(PREFERS)),
     )
+
+
+def _preference(term: object) -> Rack | None:
+    match term:
+        case {"key": str(key), "topology": str(topology)}:
+            return Rack(key, is_required=False, topology=topology)
+        case {"key": str(key)}:
+            return Rack(key, is_required=False)
+    return None
+
+
+def preference_term(rack: Rack) -> dict[str, str]:
+    """`rack` as the value of `PREFERS`."""
+    return {"key": rack.key, "topology": rack.topology} if rack.topology else {"key": rack.key}
 
 
 def _followers(term: dict[str, Any]) -> Followers:
@@ -223,8 +243,16 @@ def run_time(metadata: Metadata) -> int | None:
 def rack_in(metadata: Metadata) -> Rack | None:
     annotations = metadata.annotations or {}
     if key := annotations.get(REQUIRED_TOPOLOGY):
-        return Rack(key, is_required=True)
-    return Rack(key, is_required=False) if (key := annotations.get(PREFERRED_TOPOLOGY)) else None
+        return Rack(key, is_required=True, narrower=preference_in(annotations))
+    return preference_in(annotations)
+
+
+def preference_in(annotations: Mapping[str, str]) -> Rack | None:
+    """The topology that a Pod or a job prefers, in the words of Kueue or KAI."""
+    if key := annotations.get(PREFERRED_TOPOLOGY):
+        return Rack(key, is_required=False)
+    key = annotations.get(KAI_PREFERRED)
+    return Rack(key, is_required=False, topology=annotations.get(KAI_TOPOLOGY_NAME, "")) if key else None
 
 
 class _OwnerReference(msgspec.Struct, gc=False, rename="camel"):

@@ -9,6 +9,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, ClassVar, NamedTuple
 
+from ganger.domain.state.objects import Rack
 from ganger.live.kept_objects import KeptEvent, KeptMetadata, KeptPod, KeptPodSpec
 from ganger.live.verdicts import Verdict, repeated
 
@@ -18,12 +19,14 @@ class SubGroup(NamedTuple):
 
     Without `minimum` all parts below it are needed. `name` is how Pods name it; `parent` is None right below
     the gang. All its Pods have to be in one domain of `topology_key`, a label of nodes.
+    They only try to be in one domain of its `preference`.
     """
 
     name: str
     parent: str | None = None
     minimum: int | None = None
     topology_key: str | None = None
+    preference: Rack | None = None
 
 
 class PodSet(NamedTuple):
@@ -57,6 +60,7 @@ class ForeignGang(NamedTuple):
     not_judged: Sequence[str] = ()
     unplaceable: str = ""
     is_inferred: bool = False
+    preference: Rack | None = None
 
 
 def size_in(pod: KeptPod, annotation: str) -> int | None:

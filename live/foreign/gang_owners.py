@@ -7,6 +7,8 @@ from typing import Annotated, Final
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.state.objects import Rack
+from ganger.domain.state.stored_manifests import preference_in
 from ganger.live.foreign.leaders import Leader, MadeLater, later_in_job, later_in_set
 from ganger.live.foreign.stages import Stage, stages_in
 from ganger.live.jobs.readers.batch import BatchJobReader
@@ -94,6 +96,7 @@ class Owner(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """How many of the Pods that a Workload asks for are left out."""
     stages: tuple[Stage, ...] = ()
     declines_gang: bool = False
+    preference: Rack | None = None
 
 
 class GangOwners:
@@ -176,6 +179,10 @@ class GangOwners:
     def required_by(self, uid: str) -> Iterator[Required]:
         """What an owner requires, and those above it."""
         return (each for owner in self.line_of(uid) for each in owner.required)
+
+    def preferred_by(self, uid: str) -> Iterator[Rack]:
+        """What an owner prefers, and those above it."""
+        return (owner.preference for owner in self.line_of(uid) if owner.preference)
 
     def limits_inference(self, owner: Owner) -> bool:
         """Whether `owner`, or one above it, makes the gang of a Workload smaller."""
@@ -267,17 +274,20 @@ def _owner_in(kind: str, source: Source) -> Owner | None:
     if isinstance(job, _Workload):
         left_out = _not_admitted(job)
         return Owner(metadata.uid, parent, (), None, not_admitted=left_out) if left_out else None
-    required = tuple(required_of_job(metadata.annotations or {}))
+    annotations = metadata.annotations or {}
+    owner = Owner(
+        metadata.uid,
+        parent,
+        tuple(required_of_job(annotations)),
+        None,
+        declines_gang=metadata.declines_gang,
+        preference=preference_in(annotations),
+    )
     if isinstance(job, _BatchJob):
         later = later_in_job(job.spec.template.metadata.annotations or {})
-        return Owner(
-            metadata.uid, parent, required, _progress_of(job), later, declines_gang=metadata.declines_gang
-        )
+        return replace(owner, progress=_progress_of(job), later=later)
     later = later_in_set(as_json(source)) if kind == _SET else None
-    stages = () if later else stages_in(kind, metadata, source)
-    owner = Owner(
-        metadata.uid, parent, required, None, later, stages=stages, declines_gang=metadata.declines_gang
-    )
+    owner = replace(owner, later=later, stages=() if later else stages_in(kind, metadata, source))
     return None if owner == Owner(metadata.uid, None, (), None) else owner
 
 

@@ -10,7 +10,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from ganger.domain.log.unchecked_names import as_name
-from ganger.domain.state.stored_manifests import FOLLOWERS, REFUSED_BECAUSE
+from ganger.domain.state.stored_manifests import FOLLOWERS, PREFERS, REFUSED_BECAUSE, preference_term
 from ganger.live.foreign.followers import followers_of
 from ganger.live.foreign.gang_members import (
     GangMember,
@@ -89,7 +89,7 @@ class GangTerms:
                 if self._may_have_shrunk(owner.uid):
                     shrunk |= own
             elif (
-                owner.required or owner.later or self._owners.limits_inference(owner)
+                owner.required or owner.preference or owner.later or self._owners.limits_inference(owner)
             ):  # its Pods can be further down
                 groups.update(self.members)
         return sorted(shrunk.union(filter(self.members.has_pending, groups)))
@@ -143,6 +143,9 @@ class GangTerms:
                 found["schedulingConstraints"] = {"topology": [{"key": label}]}
             if refusal:
                 found[REFUSED_BECAUSE] = refusal
+            uids = sorted({each.owner_uid for each in ours})
+            if preference := next((each for uid in uids for each in self._owners.preferred_by(uid)), None):
+                found.setdefault(PREFERS, preference_term(preference))
         return found
 
 

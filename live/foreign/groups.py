@@ -6,7 +6,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind
-from ganger.domain.state.stored_manifests import NEEDS_NO_POD, SYSTEM
+from ganger.domain.state.stored_manifests import NEEDS_NO_POD, PREFERS, SYSTEM, preference_term
 from ganger.live.foreign.adapter import ForeignGang, SubGroup
 from ganger.live.kept_objects import KeptMetadata
 
@@ -36,7 +36,7 @@ def groups_of(
     original: str | None,
 ) -> list[MadeGroup]:
     """The groups that `gang` is, those above first. `key_for` gives the key in the log for a name."""
-    root = SubGroup(metadata.name, None, gang.minimum, gang.topology_key)
+    root = SubGroup(metadata.name, None, gang.minimum, gang.topology_key, gang.preference)
     parts = [SubGroup(each.name, each.parent or root.name, *each[2:]) for each in gang.subgroups]
     made = []
     for part in (root, *parts):
@@ -75,4 +75,6 @@ def _spec(part: SubGroup, below: int) -> dict[str, Any]:
         spec[NEEDS_NO_POD] = True
     if part.topology_key is not None:
         spec["schedulingConstraints"] = {"topology": [{"key": part.topology_key}]}
+    if part.preference is not None:
+        spec[PREFERS] = preference_term(part.preference)
     return spec

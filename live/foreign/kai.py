@@ -6,6 +6,7 @@ from typing import Any
 import msgspec
 
 from ganger.domain.log.unchecked_names import as_name
+from ganger.domain.state.objects import Rack
 from ganger.live.foreign.adapter import Adapter, ForeignGang, SubGroup
 from ganger.live.kept_objects import Kept, KeptCondition, KeptEvent, KeptMetadata, KeptPod
 from ganger.live.verdicts import EVENT, SCHEDULED, Verdict, how_often, verdict_in, verdict_of
@@ -14,7 +15,14 @@ _SCHEDULER = "kai-scheduler"
 
 
 class _KaiTopology(Kept):
+    preferred_topology_level: str = ""
     required_topology_level: str | None = None
+    topology: str = ""
+
+    @property
+    def preference(self) -> Rack | None:
+        level = self.preferred_topology_level
+        return Rack(level, is_required=False, topology=self.topology) if level else None
 
 
 class _KaiSubGroup(Kept):
@@ -71,6 +79,7 @@ class Kai(Adapter):
             priority_class=spec.priority_class_name,
             subgroups=[_subgroup(metadata.name, each) for each in spec.sub_groups],
             topology_key=spec.topology_constraint.required_topology_level,
+            preference=spec.topology_constraint.preference,
         )
 
     def gang_of(self, pod: KeptPod) -> str | None:
@@ -101,6 +110,7 @@ def _subgroup(group: str, spec: _KaiSubGroup) -> SubGroup:
         parent=_name(group, spec.parent) if spec.parent else None,
         minimum=spec.min_sub_group or spec.min_member,
         topology_key=spec.topology_constraint.required_topology_level,
+        preference=spec.topology_constraint.preference,
     )
 
 

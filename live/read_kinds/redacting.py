@@ -14,6 +14,7 @@ from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.redaction.message_words import MESSAGE_WORDS
 from ganger.domain.redaction.redaction import Redactor
+from ganger.domain.state.stored_manifests import KAI_PREFERRED, KAI_TOPOLOGY_NAME
 from ganger.live.needed_kinds import DECLARED, GROUPS, OWN
 from ganger.live.read_kinds.declaration import (
     ADMISSION_GATES,
@@ -40,6 +41,8 @@ _WITH_COMMON_VALUES: Final = frozenset(
 )
 _OF_PROJECTS: Final = _WITH_COMMON_VALUES | {
     *TOPOLOGY_ANNOTATIONS,
+    KAI_PREFERRED,
+    KAI_TOPOLOGY_NAME,
     "alpha.jobset.sigs.k8s.io/exclusive-topology",
     "alpha.jobset.sigs.k8s.io/node-selector",
     ADMISSION_GATES,
@@ -113,7 +116,7 @@ class ReadRedactor(Redactor):
         return super()._key(kind, key)
 
     def _value(self, key: str, value: Any) -> Any:
-        if key in TOPOLOGY_ANNOTATIONS and isinstance(value, str):
+        if key in (*TOPOLOGY_ANNOTATIONS, KAI_PREFERRED) and isinstance(value, str):
             return self.key(value)
         if key == REPLACED_SLICE and isinstance(value, str):
             return self._key("Workload", value)

@@ -5,6 +5,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.domain.scheduling.gpu.rack import levels_of
 from ganger.domain.state.conditions import UNSCHEDULABLE
 from ganger.domain.state.objects import POD_GROUP, POD_SCHEDULED, Condition, Pod
 from ganger.domain.state.queue import Entity, Lane
@@ -69,10 +70,12 @@ def _domains_of(state: State, pod: Pod) -> str:
 
 def ignored_topology(state: State, pod: Pod) -> str:
     """A sentence if `pod` prefers one domain of a label that no node has. That does not keep it waiting."""
-    rack = pod.rack
-    if state.policy is None or rack is None or rack.is_required or not _is_unknown(state, rack.key):
+    groups = () if pod.group is None else state.root_of(pod.group).groups
+    racks = (*(each.preference for each in groups), pod.rack and pod.rack.preference)
+    rack = next(filter(None, racks), None)
+    if state.policy is None or rack is None or not _is_unknown(state, key := levels_of(state, rack)[-1]):
         return ""
-    return f"No node has the label {rack.key}, so the preferred topology has no effect."
+    return f"No node has the label {key}, so the preferred topology has no effect."
 
 
 def _is_unknown(state: State, label: str) -> bool:

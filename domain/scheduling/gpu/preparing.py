@@ -1,4 +1,4 @@
-"""How the policy `gpu` prepares a PodGroup for an attempt."""
+"""How the policy `gpu` prepares a group for an attempt."""
 
 from ganger.domain.scheduling.gpu.followers import crews_of
 from ganger.domain.scheduling.gpu.rack import with_rack
@@ -7,9 +7,9 @@ from ganger.domain.state.gating import leaders_are_enough
 from ganger.domain.state.state import State
 
 
-def prepared(state: State, leaf: GroupToTry) -> GroupToTry:
-    """`leaf` with the rack that its Pods ask for, and with stand-ins for the Pods that will follow them."""
-    pods = [pod for pod, _ in leaf.members]
-    group, prefers = with_rack(leaf.group, pods, is_observed=state.observed is not None)
-    crews = crews_of(state, group, leaf.members) if leaders_are_enough(state, group) else ()
-    return leaf._replace(group=group, prefers=prefers, crews=crews)
+def prepared(state: State, branch: GroupToTry) -> GroupToTry:
+    """`branch` with the rack that it asks for, and with stand-ins for the Pods that will follow its own."""
+    branch = with_rack(state, branch)
+    if branch.is_leaf and leaders_are_enough(state, branch.group):
+        return branch._replace(crews=crews_of(state, branch.group, branch.members))
+    return branch

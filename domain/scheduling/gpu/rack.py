@@ -1,21 +1,64 @@
-"""One rack: an annotation of its Pods keeps a gang in one domain of a node label."""
+"""One rack: a gang is kept in one domain of a node label, or in as few as can be."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator
+from typing import Final
 
+import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.scheduling.group_to_try import GroupToTry
+from ganger.domain.state.objects import Rack
+from ganger.domain.state.state import State
+
+_OF_KUEUE: Final = "Topology.kueue.x-k8s.io"
+_OF_KAI: Final = "Topology.kai.scheduler"
 
 
-def with_rack(group: Group, pending: Sequence[Pod], *, is_observed: bool) -> tuple[Group, str | None]:
-    """`group` with the topology that its `pending` Pods require, and the label of the one that they prefer.
+class _Level(msgspec.Struct, rename="camel"):
+    node_label: str
+    alias: str = ""
+
+
+class _TopologySpec(msgspec.Struct):
+    levels: list[_Level]
+
+
+class _Topology(msgspec.Struct):
+    spec: _TopologySpec
+
+
+def with_rack(state: State, branch: GroupToTry) -> GroupToTry:
+    """`branch` with the topology that its pending Pods require, and the levels of the one that it prefers.
 
     The group of an observed cluster has what is required already, unless Kueue has chosen the domain.
     """
-    racks = [pod.rack for pod in pending if pod.rack is not None]
-    if group.topology_key is not None or not racks:
-        return group, None
-    rack = max(racks, key=lambda each: each.is_required)
-    if not rack.is_required:
-        return group, rack.key
-    return (group if is_observed else replace(group, topology_key=rack.key)), None
+    group = branch.group
+    racks = [pod.rack for pod, _ in branch.members if pod.rack is not None]
+    required = next((rack.key for rack in racks if rack.is_required), None)
+    if required and group.topology_key is None and state.observed is None:
+        group = replace(group, topology_key=required)
+    preference = group.preference or next((rack.preference for rack in racks if rack.preference), None)
+    levels = None if preference is None else levels_of(state, preference)
+    return branch._replace(
+        group=group, prefers=None if levels and levels[-1] == group.topology_key else levels
+    )
+
+
+def levels_of(state: State, preference: Rack) -> tuple[str, ...]:
+    """The node labels from the widest level down to the preferred one, by the first Topology that has it."""
+    for levels in _topologies(state, preference.topology):
+        for at, level in enumerate(levels):
+            if preference.key in (level.node_label, level.alias):
+                return tuple(each.node_label for each in levels[: at + 1])
+    return (preference.key,)
+
+
+def _topologies(state: State, name: str) -> Iterator[list[_Level]]:
+    """The levels of KAI's Topology `name`. Without a name, those of all Topologies, Kueue's first."""
+    for kind in (_OF_KAI,) if name else (_OF_KUEUE, _OF_KAI):
+        for key, found in sorted(state.read_objects.get(kind, {}).items()):
+            if name in ("", key):
+                try:
+                    yield msgspec.json.decode(found.body, type=_Topology).spec.levels
+                except msgspec.ValidationError:
+                    continue  # an invalid Topology has no levels, and a preference must not stop a gang

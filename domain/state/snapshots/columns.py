@@ -38,6 +38,7 @@ from ganger.domain.state.objects import (
     Group,
     GroupClaims,
     Pod,
+    Rack,
     SchedulingSpec,
 )
 
@@ -254,6 +255,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     claims: Distinct[GroupClaims] | None = None
     refusals: Distinct[str] | None = None
     followers: Distinct[tuple[Followers, ...]] | None = None
+    preferences: Distinct[Rack | None] | None = None
 
     @classmethod
     def of(cls, groups: Sequence[Group]) -> "GroupColumns":
@@ -279,6 +281,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
             claims=Distinct.of([group.claims for group in groups]),
             refusals=Distinct.of([group.refusal for group in groups]),
             followers=Distinct.of([group.followers for group in groups]),
+            preferences=Distinct.of([group.preference for group in groups]),
         )
 
     def read(self) -> list[Group]:
@@ -308,6 +311,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
             [origin if isinstance(origin, AlphaOrigin) else None for origin in origins],
             [""] * len(arrivals) if self.refusals is None else self.refusals.read(),
             [()] * len(arrivals) if self.followers is None else self.followers.read(),
+            [None] * len(arrivals) if self.preferences is None else self.preferences.read(),
         )
 
 

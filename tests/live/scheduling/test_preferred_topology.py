@@ -1,0 +1,78 @@
+"""Each way in which Kueue and KAI prefer a rack, as a scheduler observes it."""
+
+from io import BytesIO
+
+import pytest
+from msgspec.structs import replace
+
+from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.state.stored_manifests import KAI_PREFERRED, KAI_TOPOLOGY_NAME, PREFERRED_TOPOLOGY
+from ganger.live.scheduling.pod_status import ignored_topology
+from ganger.replay.exporting.redact import redact_log
+from ganger.replay.replay import StoredLog, replay
+from ganger.store.files.importing import import_log
+from ganger.worker.cluster import Cluster
+from tests.live.scheduling.test_gang_terms import KAI, RACK, Gang
+from tests.live.scheduling.test_rules import manifest, node, stored
+
+BLOCK = "example.com/block"
+OF_KAI = {KAI_PREFERRED: "rack", KAI_TOPOLOGY_NAME: "t"}
+CONSTRAINT = {"topologyConstraint": {"preferredTopologyLevel": "rack", "topology": "t"}}
+
+
+def topology(api_version, name, *levels):
+    return {
+        "apiVersion": api_version,
+        "kind": "Topology",
+        "metadata": {"name": name},
+        "spec": {"levels": levels},
+    }
+
+
+def gang_in_blocks(way):
+    """Only the block b has room for four Pods, in two of its three racks."""
+    world = Gang(way, gpus=0)
+    world.add(replace(world.state.config, gpu=GpuPolicy()))
+    for name, gpus in {"aa": 3, "bb": 1, "bc": 2, "bd": 2, "ce": 1}.items():
+        made = node(name, gpus)
+        made["metadata"]["labels"] = {BLOCK: name[0], RACK: name[1]}
+        world.see(made)
+    world.see(
+        topology("kueue.x-k8s.io/v1beta2", "k", {"nodeLabel": BLOCK}, {"nodeLabel": RACK}),
+        topology("kai.scheduler/v1alpha1", "other", {"nodeLabel": RACK, "alias": "rack"}),
+        topology("kai.scheduler/v1alpha1", "t", {"nodeLabel": BLOCK}, {"nodeLabel": RACK, "alias": "rack"}),
+    )
+    return world
+
+
+@pytest.mark.parametrize("on_job", [False, True])
+@pytest.mark.parametrize(
+    "annotations", [{PREFERRED_TOPOLOGY: RACK}, OF_KAI, {KAI_PREFERRED: RACK, KAI: BLOCK}]
+)
+def test_annotations_and_a_redacted_log(sqlite_store, annotations, on_job):
+    world = gang_in_blocks("labels")
+    job = world.job(4, 0)
+    job["metadata"] |= {"uid": "uid-job", "annotations": annotations if on_job else {}}
+    world.see(*world.pods("p", annotations={} if on_job else annotations), job)
+    assert world.nodes_after_a_run() == ["bc", "bc", "bd", "bd"]
+    assert ignored_topology(world.state, world.pod("p0")) == ""
+    cluster, file = stored(world, sqlite_store), BytesIO()
+    redact_log(cluster.log, file, codes={}, spool=BytesIO)
+    assert b"rack" not in file.getvalue()
+    file.seek(0)
+    import_log(sqlite_store, "shared", file)
+    assert replay(StoredLog(Cluster.open(sqlite_store, "shared", clock=cluster.clock).log)).same
+
+
+@pytest.mark.parametrize("parts", [[], [{"name": "x", "minMember": 2}, {"name": "y", "minMember": 2}]])
+def test_a_pod_group_of_kai(parts):
+    world = gang_in_blocks("KAI")
+    world.see(
+        manifest(
+            "scheduling.run.ai/v2alpha2", "PodGroup", "g", {"minMember": 4, "subGroups": parts, **CONSTRAINT}
+        )
+    )
+    for name in "xy":
+        world.labels = {"kai.scheduler/subgroup-name": name} if parts else {}
+        world.see(*world.pods(name, 2))
+    assert world.nodes_after_a_run() == ["bc", "bc", "bd", "bd"]
