@@ -11,6 +11,7 @@ from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
+from ganger.domain.scheduling.gpu.order import namespaces_compete
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Members, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, ChangeKind, Entity, Lane, LastOutcome
@@ -82,13 +83,13 @@ def line_of(state: State, entity: Entity, now: int) -> QueuePlace | None:
     first = [each for each in active if order(each) < order(entity)]
     holders = {each.entity for each in reservations(state, now)}
     ahead = tuple(
-        EntityAhead(entity=each.name, because=_because(each, entity, holders))
+        EntityAhead(entity=each.name, because=_because(state, each, entity, holders))
         for each in first[:_SHOWN_AHEAD]
     )
     return QueuePlace(place=len(first) + 1, length=len(active), ahead=ahead)
 
 
-def _because(first: Entity, second: Entity, holders: Container[str]) -> str:
+def _because(state: State, first: Entity, second: Entity, holders: Container[str]) -> str:
     """The comparison that decides that `first` is tried before `second`."""
     if first.priority != second.priority:
         return f"has priority {first.priority}, this one has {second.priority}"
@@ -96,6 +97,11 @@ def _because(first: Entity, second: Entity, holders: Container[str]) -> str:
         return "has room that is held for it"
     if first.is_short != second.is_short:
         return "has members on nodes, but fewer than its minimum"
+    if namespaces_compete(state) and first.namespace != second.namespace:
+        used, own = (state.gpus_in_use.get(each.namespace, 0) for each in (first, second))
+        if used != own:
+            return f"its namespace uses {so_many(used, 'GPU')}, this namespace uses {own}"
+        return "its namespace uses as many GPUs, and the next job there is older"
     if first.gpus != second.gpus:
         return f"requests {so_many(first.gpus, 'GPU')}, this one {second.gpus}"
     if first.timestamp != second.timestamp:

@@ -83,9 +83,9 @@ def order_at(state: State, now: int) -> Callable[[Entity], tuple[Any, ...]]:
     """The sort key by which entities are tried."""
     if state.policy is None:
         return Entity.order
-    from ganger.domain.scheduling.gpu.order import turn_at  # `queue` starts without the cycle
+    from ganger.domain.scheduling.policies import policy_of  # `queue` starts without the cycle
 
-    return turn_at(state, now)
+    return policy_of(state).order(now)
 
 
 def _binding(state: State) -> Iterator[QueuedEntity]:

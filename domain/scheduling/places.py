@@ -12,7 +12,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.gpu.reservation import reserve
+from ganger.domain.scheduling.gpu.reservation import Purpose, reserve
 from ganger.domain.scheduling.gpu.reservations import against
 from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
 from ganger.domain.scheduling.nominated_nodes import reserving
@@ -28,10 +28,13 @@ class Places:
     """Those of one State as it is. With the time `now`, room that is nominated or reserved counts as taken.
 
     That is wrong for an entity which has such room itself, unless it is `holder` and only holds nodes.
+    With `backfills`, held nodes count as free.
     """
 
-    def __init__(self, state: State, now: int | None = None, holder: str = "") -> None:
-        self._state, self._now, self._holder = state, now, holder
+    def __init__(
+        self, state: State, now: int | None = None, holder: str | None = None, *, backfills: bool = False
+    ) -> None:
+        self._state, self._now, self._holder, self._backfills = state, now, holder or "", backfills
         self._usages: dict[tuple[str, int], NodeUsage] = {}
         self._known: dict[tuple[PodShape, str, int], Numbers] = {}
 
@@ -80,12 +83,7 @@ class Places:
                 )
                 for pod in reserving(state, priority, ()):
                     usage.reserve_all({usage.columns.row[str(pod.nominated)]: 1}, pod.spec.shape)
-                reserve(
-                    usage,
-                    [
-                        share
-                        for each in against(state, self._holder, priority, self._now)
-                        for share in each.shares
-                    ],
-                )
+                for each in against(state, self._holder, priority, self._now):
+                    if not (self._backfills and each.purpose is Purpose.LONG_WAIT):
+                        reserve(usage, each.shares)
         return usage

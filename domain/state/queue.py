@@ -21,6 +21,7 @@ import msgspec
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
+from ganger.domain.state.namespace_lines import NamespaceLines
 from ganger.domain.state.objects import copies
 from ganger.domain.state.refused import Demand, Refused, SortKey
 
@@ -122,7 +123,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     - `findings`: a digest of what its last attempts found, of which the first stands at `findings_at`.
     - `incomplete_us`: since when its Pods have had no root group; None if they have one.
     - `is_short`: in a real cluster, some of its Pods hold nodes, but too few. It goes first in its priority.
-    - `gpus`: what its pending Pods request, where the order is `smallest`; else 0.
+    - `gpus`: what its pending Pods request, unless the order is `oldest`; then 0.
     """
 
     name: str
@@ -156,6 +157,10 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     @property
     def key(self) -> str:
         return self.name.partition("/")[2]
+
+    @property
+    def namespace(self) -> str:
+        return self.name.split("/", 2)[1]
 
     @property
     def reports_incomplete_us(self) -> int | None:
@@ -232,11 +237,15 @@ class Queue:
         self.by_clock = False
         self.by_demand = False
         self.refused = Refused()
+        self.ungated = NamespaceLines()
+        """Under the policy `gpu`, all entities that may be tried, whatever their demand."""
+        self.candidates = NamespaceLines()
+        """The same by the demand for which they were refused, and without those that are set aside."""
 
     def configure(self, *, by_clock: bool, by_demand: bool) -> None:
         self.by_clock, self.by_demand = by_clock, by_demand
         if not by_demand:
-            self.refused = Refused()
+            self.refused, self.ungated, self.candidates = Refused(), NamespaceLines(), NamespaceLines()
 
     def copy(self) -> "Queue":
         other = Queue()
@@ -254,6 +263,7 @@ class Queue:
         ]
         other._wake_condition_of, other.by_clock = self._wake_condition_of.copy(), self.by_clock
         other.by_demand, other.refused = self.by_demand, self.refused.copy()
+        other.ungated, other.candidates = self.ungated.copy(), self.candidates.copy()
         return other
 
     def lane(self, entity: Entity, now: int) -> Lane:
@@ -290,10 +300,14 @@ class Queue:
         if asks is not None:
             self._asks[name] = asks
         if self.by_demand:
-            self.refused.discard(name)
-            if entity.rejected and entity.hold is None:
+            self._leave_lines(name)
+            if entity.hold is None:
                 waits_for_room = entity.verdict is LastOutcome.REJECTED and not self.awake(entity)
-                self.refused.add(name, entity.order(), self._asks[name].demand if waits_for_room else None)
+                order, demand = entity.order(), self._asks[name].demand if waits_for_room else None
+                self.ungated.add(name, order)
+                self.candidates.add(name, order, demand)
+                if entity.rejected:
+                    self.refused.add(name, order, demand)
                 if waits_for_room:
                     return
         if entity.hold is not None:
@@ -317,6 +331,7 @@ class Queue:
         self._versions[name] = self._newest_version
         self._untried.pop(name, None)
         self.refused.discard(name)
+        self.candidates.discard(name)
 
     def drop(self, name: str) -> None:
         """Remove an entity that has no pending Pod any more."""
@@ -325,7 +340,11 @@ class Queue:
             self._untried.pop(name, None)
             self._no_longer_waiting(name)
             self._asks.pop(name, None)
-            self.refused.discard(name)
+            self._leave_lines(name)
+
+    def _leave_lines(self, name: str) -> None:
+        for lines in (self.refused, self.ungated, self.candidates):
+            lines.discard(name)
 
     def note(self, kind: ChangeKind, position: int) -> None:
         """Record a change of `kind` at `position`, without waking anything."""

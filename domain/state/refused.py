@@ -5,11 +5,13 @@ so that a thousand entities which need the same cost as much as one.
 """
 
 from bisect import bisect_left, insort
-from typing import NamedTuple, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 from ganger.domain.kube.pod_shape import PodShape
 
 SortKey: TypeAlias = tuple[int, bool, int, int, int, str, str, str]
+NAMESPACE: Final = 5
+"""Where a SortKey has the namespace."""
 Line: TypeAlias = list[tuple[SortKey, str]]
 """Names of entities, in the order in which they are tried."""
 

@@ -105,6 +105,8 @@ class State:
         """PodGroups that are being deleted."""
         self.bound_priorities: dict[int, int] = {}
         """How many Pods on nodes have each priority."""
+        self.gpus_in_use: dict[str, int] = {}
+        """Under the policy `gpu`, the GPUs of the Pods on nodes, by namespace."""
         self.nominated: dict[str, None] = {}
         """Pending Pods that are nominated to a node."""
         self.evicted: dict[str, None] = {}
@@ -428,9 +430,23 @@ class State:
         """Count `count` Pods like `pod` on `node`."""
         spec = pod.spec
         self.nodes.take(node, self.shape_of(pod), self.peer(pod), count)
+        self._count_gpus(pod, count)
         self.bound_priorities[spec.priority] = self.bound_priorities.get(spec.priority, 0) + count
         if self._residents is not None:
             self._residents.add(node, pod.key)
+
+    def recount_gpus_in_use(self) -> None:
+        """To be called if the policy has changed while Pods stayed counted on their nodes."""
+        self.gpus_in_use = {}
+        for pod in self.pods.values() if self.policy is not None else ():
+            if pod.node is not None and not pod.terminal:
+                self._count_gpus(pod, 1)
+
+    def _count_gpus(self, pod: Pod, count: int) -> None:
+        if self.policy is not None and (gpus := count * self.gpus_of(pod)):
+            total = self.gpus_in_use.pop(pod.namespace, 0) + gpus
+            if total:
+                self.gpus_in_use[pod.namespace] = total
 
     def _add_pending(self, waiting: Waiting, pod: Pod) -> None:
         waiting.pending = self._inserted(waiting.pending, pod)
@@ -466,6 +482,7 @@ class State:
             self.assumed.pop(pod.key, None)
             spec = pod.spec
             self.nodes.give_back(pod.node, self.shape_of(pod), self.peer(pod))
+            self._count_gpus(pod, -1)
             if self._residents is not None:
                 self._residents.remove(pod.node, pod.key)
             left = self.bound_priorities[spec.priority] - 1
@@ -695,7 +712,7 @@ class State:
             self.absent.copy(),
             self.budgets.copy(),
         )
-        other.gpu_claims = self.gpu_claims.copy()
+        other.gpu_claims, other.gpus_in_use = self.gpu_claims.copy(), self.gpus_in_use.copy()
         other.priority_classes = self.priority_classes.copy()
         other.bound_priorities = self.bound_priorities.copy()
         other.group_priorities = self.group_priorities.copy()

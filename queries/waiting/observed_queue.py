@@ -1,6 +1,7 @@
 """The queue of an observed cluster: what its scheduler is to place, and the gangs that other systems hold."""
 
 from itertools import count
+from typing import Any
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -12,6 +13,7 @@ from ganger.domain.explaining.queue_listing import (
     QueueListing,
     list_queue,
     no_attempt_needed,
+    order_at,
     what_helps,
 )
 from ganger.domain.findings.finding import Stage
@@ -20,7 +22,6 @@ from ganger.domain.findings.phrase import Audience, Ref, joined
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.pre_bind import not_ready
 from ganger.domain.state.queue import Lane
-from ganger.domain.state.refused import SortKey
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import is_list
 from ganger.queries.past.gaps import not_watched_at
@@ -42,14 +43,15 @@ def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
     rows = [_as_agreed(state, row) for row in rows]
     rows += (_row(cluster, state, gang, now) for gang in held_gangs(cluster, state))
     places = {lane: count(1) for lane in _LANES}
-    rows.sort(key=lambda row: _turn(state, row))
+    order = order_at(state, now)
+
+    def turn(row: QueuedEntity) -> tuple[int, tuple[Any, ...]]:
+        """Only the unschedulable rows can come from several lanes."""
+        within = order(state.queue.entities[row.entity]) if row.lane == Lane.UNSCHEDULABLE else ()
+        return _LANES.index(row.lane), within
+
+    rows.sort(key=turn)
     return replace(listing, waiters=tuple(replace(row, place=next(places[row.lane])) for row in rows))
-
-
-def _turn(state: State, row: QueuedEntity) -> tuple[int, SortKey | tuple[()]]:
-    """The sort key. Only the unschedulable ones can come from several lanes."""
-    within = state.queue.entities[row.entity].order() if row.lane == Lane.UNSCHEDULABLE else ()
-    return _LANES.index(row.lane), within
 
 
 def _as_observed(state: State, waiter: QueuedEntity) -> QueuedEntity:

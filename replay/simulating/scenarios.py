@@ -15,6 +15,7 @@ import msgspec
 
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import GangerError, NotFound, Refused
+from ganger.domain.explaining.queue_listing import order_at
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind, kind_named
 from ganger.domain.state.objects import POD_SCHEDULED, Pod
 from ganger.domain.state.queue import Lane
@@ -339,8 +340,11 @@ class _ScenarioRun:
 
     def active_queue(self, expected: Sequence[str]) -> list[str]:
         now = self.clock.now()
+        order = order_at(self.cluster.state, now)
         active = [
-            entity.name for lane, entity in self.cluster.state.queue.in_order(now) if lane is Lane.ACTIVE
+            entity.name
+            for lane, entity in self.cluster.state.queue.in_order(now, order)
+            if lane is Lane.ACTIVE
         ]
         wanted = [f"{kind.name}/{key}" for kind, key in map(_target, expected)]
         return [] if active == wanted else [f"expected the active queue to be {wanted}, got {active}"]

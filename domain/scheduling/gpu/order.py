@@ -1,28 +1,104 @@
-"""Order: priority, then a gang that has room reserved, then the order of the queue.
+"""Order: priority, then a gang that has room reserved, then a short gang, then the setting `order`.
 
-That has short gangs first, then those with the fewest GPUs, then the oldest (`Entity.order`). A refusal does
-not change the place of a gang.
+`smallest` and `oldest` are in `Entity.order`. A refusal does not change the place of a gang.
+
+`fair` merges the namespaces, each in the order `smallest`: the namespace that uses the fewest GPUs goes
+first, and between equals the namespace whose next gang is older. As a sort key, a gang therefore counts as no
+older than any gang before it in its namespace. A start changes the usage, so an order is for one State only.
 """
 
-from collections.abc import Callable
-from typing import TypeAlias
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator
+from heapq import heappop, heappush
+from typing import NamedTuple
 
+from ganger.domain.kube.policy import FAIR
 from ganger.domain.scheduling.gpu.reservation import Purpose
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused import SortKey
+from ganger.domain.state.refused import NAMESPACE, Line, SortKey
 from ganger.domain.state.state import State
 
-Turn: TypeAlias = tuple[int, int, SortKey]
+_EXPECTED, _HOLDS, _WITHOUT_ROOM = range(3)
 
-_EXPECTED, _HOLDS, WITHOUT_ROOM = range(3)
+_Age = tuple[int, bool, int, int]
+"""Priority and shortness as in a SortKey, so that only equals are compared; then timestamp and arrival."""
 
 
-def turn_at(state: State, now: int) -> Callable[[Entity], Turn]:
-    """The sort key by which entities are tried, under either policy."""
-    ranks = {
-        name: _HOLDS if each.purpose is Purpose.LONG_WAIT else _EXPECTED
-        for each in reservations(state, now)
-        for name in each.entities
-    }
-    return lambda entity: (-entity.priority, ranks.get(entity.name, WITHOUT_ROOM), entity.order())
+class Turn(NamedTuple):
+    """The sort key of an entity. `gpus_in_use` and `age` differ only where namespaces compete."""
+
+    minus_priority: int
+    room: int
+    is_not_short: bool
+    gpus_in_use: int
+    age: _Age | tuple[()]
+    within_namespace: SortKey
+
+
+def namespaces_compete(state: State) -> bool:
+    """Whether the order is `fair`, and entities of several namespaces wait."""
+    is_fair = state.policy is not None and state.policy.order == FAIR
+    return is_fair and len(state.queue.ungated.lines.get(None, ())) > 1
+
+
+class GpuOrder:
+    """Gives the Turn of an entity in `state` at `now`."""
+
+    def __init__(self, state: State, now: int) -> None:
+        self._state = state
+        self._gpus = state.gpus_in_use if namespaces_compete(state) else None
+        self._ages: dict[str, list[_Age]] = {}
+        self._rooms = {
+            name: _HOLDS if each.purpose is Purpose.LONG_WAIT else _EXPECTED
+            for each in reservations(state, now)
+            for name in each.entities
+        }
+
+    def __call__(self, entity: Entity) -> Turn:
+        return self._turn(entity.order(), self._rooms.get(entity.name, _WITHOUT_ROOM))
+
+    def merged(self, lines: Iterable[Line]) -> Iterator[Entity]:
+        """The entities of `lines`, each of one namespace, in the order that they have without reserved room.
+
+        A line joins the heap only when its head may be next, so most namespaces cost one comparison.
+        """
+        later = sorted(((self._earliest(line[0][0]), line) for line in lines), reverse=True)
+        heap: list[tuple[Turn, int, Line]] = []
+        while later or heap:
+            if later and (not heap or later[-1][0] <= heap[0][0]):
+                line, index = later.pop()[1], 0
+            else:
+                _, index, line = heappop(heap)
+                yield self._state.queue.entities[line[index][1]]
+                index += 1
+            if index < len(line):
+                heappush(heap, (self._turn(line[index][0], _WITHOUT_ROOM), index, line))
+
+    def _earliest(self, key: SortKey) -> tuple[int, int, bool, int, _Age | tuple[()], SortKey]:
+        """A lower bound for `_turn`, which needs no look at other entities."""
+        if self._gpus is None:
+            return key[0], _WITHOUT_ROOM, key[1], 0, (), key
+        return key[0], _WITHOUT_ROOM, key[1], self._gpus.get(key[NAMESPACE], 0), _age(key), key
+
+    def _turn(self, key: SortKey, room: int) -> Turn:
+        if self._gpus is None:
+            return Turn(key[0], room, key[1], 0, (), key)
+        return Turn(key[0], room, key[1], self._gpus.get(key[NAMESPACE], 0), self._youngest_up_to(key), key)
+
+    def _youngest_up_to(self, key: SortKey) -> _Age:
+        """The latest age of the entity with `key` and of the entities before it in its namespace."""
+        line = self._state.queue.ungated.lines[None].get(key[NAMESPACE], [])
+        before = bisect_right(line, (key, ""))
+        ages = self._ages.setdefault(key[NAMESPACE], [])  # the running maximum, as far as it was needed
+        for other, _ in line[len(ages) : before]:
+            ages.append(max(ages[-1], _age(other)) if ages else _age(other))
+        return max(ages[before - 1], _age(key)) if before else _age(key)
+
+
+def turn_at(state: State, now: int) -> GpuOrder:
+    return GpuOrder(state, now)
+
+
+def _age(key: SortKey) -> _Age:
+    return key[0], key[1], key[3], key[4]

@@ -7,7 +7,8 @@ not logged.
 To try every refused entity after every event would be slow. Two shortcuts leave the result as it is:
 
 - Entities with the same demand stand in one line. If the nodes cannot have enough Pods of that demand
-  (`Places`), the whole line is skipped, until capacity is freed or a reservation changes.
+  (`Places`), the whole line is skipped, until capacity is freed or a reservation changes. If only
+  a hold is in the way, the entities of the line that may backfill are still tried.
 - If the capacity is there but a filter refuses the Pods, the attempt is not repeated until something changes.
 """
 
@@ -15,10 +16,10 @@ from collections.abc import Hashable, Iterator
 from heapq import merge
 
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.scheduling.gpu.order import turn_at
+from ganger.domain.scheduling.gpu.order import GpuOrder, namespaces_compete
 from ganger.domain.scheduling.gpu.release import releasable
 from ganger.domain.scheduling.gpu.reservation import Purpose
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.gpu.reservations import for_others, reservations
 from ganger.domain.scheduling.places import Places
 from ganger.domain.scheduling.policy import Attempt
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
@@ -29,11 +30,10 @@ from ganger.domain.state.state import State
 def next_decision(state: State, now: int, attempt: Attempt) -> Decision | None:
     queue = state.queue
     due = queue.first_due(now)
-    # 1. Without refused entities and reservations, the head of the queue is next.
-    if not queue.refused.lines and not reservations(state, now):
+    # 1. Without refused entities, reservations and other namespaces, the head of the queue is next.
+    if not queue.refused.lines and not reservations(state, now) and not namespaces_compete(state):
         return None if due is None else attempt(due)
-    changes = tuple(queue.last_changes), len(state.listed), state.observed, _timed_rules(state, now)
-    refused_again: set[Hashable] = state.remembered(next_decision, changes, set)
+    refused_again: set[Hashable] = state.remembered(next_decision, _last_change(state, now), set)
     # 2. Go through the entities that may have room, in their order.
     for entity in _candidates(state, now, due):
         # 3. The attempt of a new or changed entity is logged, whatever it finds.
@@ -63,35 +63,70 @@ def has_effect(state: State, entity: Entity, decision: Decision) -> bool:
 
 
 def _candidates(state: State, now: int, due: Entity | None) -> Iterator[Entity]:
-    """The entity that is `due`, and the refused entities for which there may be room, in their order."""
-    queue, order, reserved = state.queue, turn_at(state, now), reservations(state, now)
-    stamp = queue.last_changes[ChangeKind.FREED], _timed_rules(state, now)
-    unmet: set[tuple[Demand, str | None]] = state.remembered(_candidates, stamp, set)
-    places = Places(state, now)
+    """The entities that are due, and the refused entities for which there may be room, in their order."""
+    queue, order, reserved = state.queue, GpuOrder(state, now), reservations(state, now)
+    capacity = _Capacity(state, now)
+    # An entity with room of its own cannot share the answer for its line.
+    holders = {each.entity for each in reserved if each.purpose is Purpose.LONG_WAIT}
+    with_room = {name for each in reserved for name in each.entities} - holders
+    with_room.update(state.entity_name(state.pods[key]) for key in state.nominated)
+    alone = with_room | {
+        name for name in holders if capacity.may_fit(queue.refused.demand_of(name), name, backfills=True)
+    }
+    singles = sorted((queue.entities[name] for name in alone if name in queue.entities), key=order)
+    # The other entities come from the lines. Under None are those that do not simply wait for room.
+    demands = [
+        demand for demand in queue.candidates.lines if capacity.may_fit(demand, backfills=bool(holders))
+    ]
+    blocked = {demand for demand in demands if holders and not capacity.may_fit(demand)}
+    kept_off: set[tuple[str, int]] = state.remembered(_candidates, _last_change(state, now), set)
 
-    def may_fit(demand: Demand | None, holder: str | None = None) -> bool:
-        if demand is None or (demand, holder) in unmet:
+    def is_candidate(entity: Entity) -> bool:
+        if entity.name in with_room or entity.name in holders or (entity.name, entity.changed) in kept_off:
+            return False
+        if (demand := queue.refused.demand_of(entity.name)) is None:
+            is_due = entity is due or queue.lane(entity, now) is Lane.ACTIVE
+            return is_due or entity.verdict is LastOutcome.WAITING
+        if demand in blocked and not _has_exemption(state, entity, now):
+            kept_off.add((entity.name, entity.changed))
+            return False
+        return True
+
+    lines = (line for demand in demands for line in queue.candidates.lines[demand].values())
+    yield from merge(singles, filter(is_candidate, order.merged(lines)), key=order)
+
+
+class _Capacity:
+    """`Places`, with a memory of the demands that cannot be met until capacity is freed."""
+
+    def __init__(self, state: State, now: int) -> None:
+        stamp = state.queue.last_changes[ChangeKind.FREED], _timed_rules(state, now)
+        self._unmet: set[tuple[Demand, str | None, bool]] = state.remembered(_Capacity, stamp, set)
+        self._state, self._now = state, now
+        self._places: dict[tuple[str | None, bool], Places] = {}
+
+    def may_fit(self, demand: Demand | None, holder: str | None = None, *, backfills: bool = False) -> bool:
+        """Without a demand, only an attempt can tell."""
+        if demand is None or (demand, holder, backfills) in self._unmet:
             return demand is None
-        if (places if holder is None else Places(state, now, holder)).may_fit(demand):
+        if (holder, backfills) not in self._places:
+            self._places[holder, backfills] = Places(self._state, self._now, holder, backfills=backfills)
+        if self._places[holder, backfills].may_fit(demand):
             return True
-        unmet.add((demand, holder))
+        self._unmet.add((demand, holder, backfills))
         return False
 
-    # Some entities cannot share the answer for their line, because they have room of their own.
-    holders = {each.entity for each in reserved if each.purpose is Purpose.LONG_WAIT}
-    changed = (queue.entities[name] for _, name in queue.refused.lines.get(None, ()))
-    alone = {name for each in reserved for name in each.entities} - holders
-    alone.update(state.entity_name(state.pods[key]) for key in state.nominated)
-    alone.update(each.name for each in changed if each.verdict is LastOutcome.WAITING)
-    alone.update(name for name in holders if may_fit(queue.refused.demand_of(name), name))
-    alone.update(() if due is None else (due.name,))
-    lines = (
-        (queue.entities[name] for _, name in line if name not in alone and name not in holders)
-        for demand, line in queue.refused.lines.items()
-        if demand is not None and may_fit(demand)
-    )
-    singles = sorted((queue.entities[name] for name in alone if name in queue.entities), key=order)
-    yield from merge(singles, *lines, key=order)
+
+def _has_exemption(state: State, entity: Entity, now: int) -> bool:
+    """Whether `entity` may use reserved room that others of its priority may not, as by backfill."""
+    binding = [each for each in reservations(state, now) if each.priority >= entity.priority]
+    return for_others(state, entity, now) != binding
+
+
+def _last_change(state: State, now: int) -> object:
+    """A value that differs after each change that an attempt can notice, also of the deadline of a Job."""
+    read = state.position if state.read_objects and state.holds else 0
+    return tuple(state.queue.last_changes), len(state.listed), state.observed, read, _timed_rules(state, now)
 
 
 def _timed_rules(state: State, now: int) -> object:
@@ -103,7 +138,6 @@ def _attempt_key(state: State, entity: Entity, now: int) -> Hashable:
     """A value that is equal for entities whose attempts have the same result."""
     if entity.is_pod:
         pod = state.pods[entity.key]
-        has_room = pod.nominated or any(entity.name in each.entities for each in reservations(state, now))
-        if not has_room and not state.has_claims([pod]):
+        if not pod.nominated and not state.has_claims([pod]) and not _has_exemption(state, entity, now):
             return pod.spec
     return entity.name, entity.changed

@@ -23,6 +23,7 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.scheduling.places import Places
+from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.asks import asks_of, demand_of
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import ChangeKind, Entity
@@ -101,10 +102,14 @@ class HopelessEntities:
             aside, self._aside = self._aside, []
             yield from (self._refused(entity, at) for entity, at in aside)
 
-    def line_before(self, own: Entity) -> int:
-        """How many times those could fill the room which are woken, come before `own`, and may each fit."""
-        queue, last = self._state.queue, own.order()
-        ahead = (each for each in queue.entities.values() if each.hold is None and each.order() < last)
+    def line_before(self, own: Entity, now: int) -> int:
+        """How many times the entities before `own` could fill the free capacity.
+
+        An entity counts only if it will be tried and may fit: no other can take capacity from `own`.
+        """
+        queue, order = self._state.queue, policy_of(self._state).order(now)
+        last = order(own)
+        ahead = (each for each in queue.entities.values() if each.hold is None and order(each) < last)
         woken = (each for each in ahead if queue.by_demand or queue.awake(each))
         demands = (found.demand for each in woken if (found := self._demands.of(self._state, each)))
         shares = (

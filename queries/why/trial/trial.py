@@ -165,7 +165,9 @@ class Trial:
                 batch.payloads += decided
                 if self.line is None and isinstance(attempt := decided[0], GroupAttempted) and decided[1:]:
                     entity = state.queue.entities[attempt.entity]
-                    self.line = hopeless.line_before(waiting_entity(state, goal.kind, goal.key) or entity)
+                    self.line = hopeless.line_before(
+                        waiting_entity(state, goal.kind, goal.key) or entity, self.now
+                    )
             self._append(hopeless.before(batch.payloads))
             events = self._append(batch.payloads)
             for each in batch.payloads:
