@@ -13,6 +13,7 @@ RULES = 3
 3: under the policy `gpu`, a wait counts from the cluster's times, and a gang that Kueue has admitted may hold
    nodes at once. Only Pods whose events have a `wait` are concerned.
    Claimed GPUs count as GPUs, and the Pods of a gang that have the most are placed first.
+   A gang that prefers a rack takes the fewest racks.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"

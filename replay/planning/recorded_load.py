@@ -22,7 +22,13 @@ from ganger.domain.state import objects
 from ganger.domain.state.deadlines import longest_run
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import FOLLOWERS, PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY, SYSTEM
+from ganger.domain.state.stored_manifests import (
+    FOLLOWERS,
+    KAI_PREFERRED,
+    PREFERRED_TOPOLOGY,
+    REQUIRED_TOPOLOGY,
+    SYSTEM,
+)
 from ganger.queries.times.moments import Moment
 from ganger.replay.planning.load import Group, Job, Load, Node, Pods, Templates
 from ganger.worker.cluster import Cluster, first_state
@@ -173,7 +179,7 @@ class _Reading:
         self._follow(pod.key, at)
 
     def _template_of(self, pod: objects.Pod, manifest: dict[str, Any]) -> int | None:
-        notes = (PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY)
+        notes = (KAI_PREFERRED, PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY)
         return None if pod.spec.entries else self._templates.of(manifest, without=_NOT_OF_A_POD, notes=notes)
 
     def _follow(self, key: str, at: int, manifest: object = None) -> None:

@@ -31,6 +31,7 @@ READABLE = (7, 8, 9, 10, 11, 12, 13, 14, 15, FORMAT)
 """The versions in which a window of a log may begin. Version 15 knows no services of Pods.
 It also has no waits by the cluster's times.
 It also has no holds, and no deadlines of Pods.
+It also has no preferred topologies of groups.
 Version 14 also has nothing of the policy `gpu`, which takes its Pods for ones that never end.
 Version 13 also has no refused topologies.
 Version 12 also has no refused bindings and no short gangs.
