@@ -60,7 +60,7 @@ def refused_shapes(state: State, shapes: Iterable[ShapeFinding], now: int) -> tu
 def _shape(state: State, shape: ShapeFinding, now: int) -> Shape:
     return Shape(
         pods=names(shape.pods),
-        requests={name: quantity_of(name, amount) for name, amount in shape.stated_requests},
+        requests={name: quantity_of(name, amount) for name, amount in shape.requests},
         message=shape.message,
         total_nodes=shape.total,
         nodes=tuple(map(_reason, shape.nodes)),

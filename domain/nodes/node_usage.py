@@ -320,6 +320,11 @@ class NodeUsage:
             offered &= self._reserved is not None and self._reserved[column][rows] > 0
         return offered
 
+    def is_limited_at(self, shape: PodShape, column: int, row: int) -> bool:
+        """Whether too little of a resource in `row` refuses a Pod of `shape`."""
+        is_served = self.columns.resources[column] in shape.from_devices
+        return not is_served or bool(self.limited(column, slice(row, row + 1))[0])
+
     def taken_ports(self, shape: PodShape) -> Mask:
         """The nodes on which a host port of `shape` is taken."""
         return self.columns.mask(self.ports.conflicts(shape.host_ports))

@@ -72,7 +72,7 @@ def shape_finding(
         message=message,
         nodes=diagnosis.nodes,
         pods=pods,
-        requests=shape.requests,
+        requests=shape.stated_requests,
         resources=diagnosis.resources,
         total=diagnosis.total,
     )

@@ -93,7 +93,7 @@ class PreemptorNodes:
         for shape, row in placed:
             spare = self._spare.setdefault(row, {})
             for column, amount in self._asked_by(shape):
-                if shape.from_devices and not usage.allocatable[column, row]:
+                if shape.from_devices and not usage.is_limited_at(shape, column, row):
                     continue
                 if column not in free:
                     free[column] = usage.free(column).tolist()

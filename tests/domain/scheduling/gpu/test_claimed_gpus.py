@@ -6,7 +6,7 @@ from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.testing.manifests import GPU, node, pod
 from support.objects.claiming import using
 from support.objects.devices import claim, device, gpus, pool, request, resource
-from support.objects.gpu_cluster import GpuCluster, job
+from support.objects.gpu_cluster import HIGH, GpuCluster, job
 
 CLASS = resource("DeviceClass", "gpu")
 
@@ -19,7 +19,7 @@ def with_devices(count, prefix="n"):
 def claiming(name, count, pods=1, *, asks=None, **spec):
     """A job with a claim for each Pod. A `count` of None is all devices of a node."""
     amount = {"allocationMode": "All"} if count is None else {"count": count}
-    manifests = job(name, 0, pods, cpu=1000, **spec)
+    manifests = job(name, 0, pods, **{"cpu": 1000, **spec})
     members = [each for each in manifests if each["kind"] == "Pod"]
     for each in members:
         each["spec"]["resourceClaims"] = using(each["metadata"]["name"])
@@ -73,6 +73,19 @@ def test_the_number_of_devices_refuses_no_pod_that_shares_a_claim():
     sharing = [pod(name, resourceClaims=using("all")) for name in "ab"]
     cluster = GpuCluster(CLASS, *with_devices(1), claim("all", request(count=8))).submit(sharing)
     assert (cluster.node_of("a"), cluster.node_of("b")) == ("n0", "n0")
+
+
+def test_a_pod_that_shares_a_claim_can_preempt():
+    cluster = GpuCluster(CLASS, *with_devices(1)).submit(claiming("a", 8, **HIGH), job("low", 0, cpu=60000))
+    cluster.submit([pod("b", cpu=8000, resourceClaims=using("a"), **HIGH)]).run(60)
+    assert (cluster.evicted(), cluster.node_of("b")) == (["low"], "n0")
+
+
+@pytest.mark.parametrize(("counts", "victim"), [((8, 1), "b"), ((1, 8), "a")])
+def test_the_victim_is_the_pod_that_claims_fewer_gpus(counts, victim):
+    cluster = GpuCluster(CLASS, *with_devices(2))
+    cluster.submit(*(claiming(name, count, cpu=60000) for name, count in zip("ab", counts, strict=True)))
+    assert cluster.submit(job("important", 0, cpu=8000, **HIGH)).evicted() == [victim]
 
 
 def test_the_devices_of_a_lost_member_are_kept():
