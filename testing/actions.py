@@ -74,6 +74,8 @@ class ChangeField:
                 changed["spec"].pop("schedulingGates", None)
             case "tolerate":
                 changed["spec"]["tolerations"] = [*found["spec"].get("tolerations", ()), TOLERATION]
+            case "deadline":
+                changed["spec"]["activeDeadlineSeconds"] = self.value
             case "release":
                 changed["metadata"].pop("finalizers", None)
             case "phase":

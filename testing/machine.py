@@ -30,7 +30,7 @@ from ganger.testing.actions import Action, perform
 from ganger.testing.manifests import Manifest, key_of
 from ganger.testing.memory_cluster import missed_retries
 from ganger.testing.policy import assert_policy_holds
-from ganger.testing.strategies import CLASSES, any_actions, node_manifests
+from ganger.testing.strategies import CLASSES, MACHINE_ACTIONS, node_manifests
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Limits, Worker
@@ -49,7 +49,7 @@ class ClusterMachine(RuleBasedStateMachine):
     add rules and invariants.
     """
 
-    asked: ClassVar[st.SearchStrategy[Action]] = any_actions()
+    asked: ClassVar[st.SearchStrategy[Action]] = MACHINE_ACTIONS
     classes: ClassVar[Sequence[Manifest]] = CLASSES
 
     def __init__(self, store: Store) -> None:

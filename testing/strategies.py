@@ -153,11 +153,22 @@ def _tree(random: Random) -> tuple[Manifest, ...]:
     return tuple(unique.values())
 
 
+def _of_a_team(random: Random) -> tuple[Manifest, ...]:
+    """A gang in one of two namespaces. Most of its Pods have a deadline."""
+    namespace, gang = random.choice(["default", "other"]), _gang(random)
+    for each in gang:
+        each["metadata"]["namespace"] = namespace
+        if each["kind"] == "Pod" and random.random() < 0.8:
+            each["spec"]["activeDeadlineSeconds"] = random.choice([2, 5, 50])
+    return gang
+
+
 # Created once. Hypothesis then chooses among them, and failing examples shrink to few of them.
 SOME_NODES = [_node(Random(seed)) for seed in range(60)]
 SOME_GROUPS = [_group(Random(seed)) for seed in range(40)]
 SOME_PODS = [_pod(Random(seed), PODS[seed % len(PODS)]) for seed in range(400)]
 SOME_GANGS = [_gang(Random(seed)) for seed in range(200)]
+SOME_GANGS_OF_TEAMS = [_of_a_team(Random(seed)) for seed in range(100)]
 SOME_COMPOSITES = [_composite(Random(seed)) for seed in range(60)]
 SOME_TREES = [_tree(Random(seed)) for seed in range(200)]
 SOME_BUDGETS = [_budget(Random(seed)) for seed in range(20)]
@@ -197,6 +208,12 @@ _WAITS = st.builds(
 )
 _SOME_ACTIONS = st.one_of(*_ACTIONS)
 _ANY_ACTIONS = st.one_of(*_ACTIONS, st.builds(ConfigureScheduler, configurations()))
+MACHINE_ACTIONS = st.one_of(
+    _ANY_ACTIONS,
+    *[st.builds(Apply, _among(SOME_GANGS_OF_TEAMS)) for _ in range(3)],
+    st.builds(ChangeField, st.just("Pod"), _POD_KEYS, st.just("deadline"), st.sampled_from([2, 50])),
+)
+"""`any_actions()`, with deadlines and a second namespace."""
 
 
 def node_manifests() -> st.SearchStrategy[Manifest]:
