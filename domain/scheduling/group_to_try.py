@@ -38,6 +38,12 @@ class GroupToTry(NamedTuple):
         """The same with only its own minimum, too."""
         return self.lean()._replace(most=max(self.group.min_count - self.bound, 0))
 
+    def without_preferences(self) -> "GroupToTry":
+        """The same, but neither it nor a group below it prefers a rack."""
+        return self._replace(
+            prefers=None, children=tuple(each.without_preferences() for each in self.children)
+        )
+
     def turns(self) -> "Iterator[tuple[GroupToTry, int | None]]":
         """The children in order, each with a limit: it is not tried if so many groups have started.
 

@@ -115,6 +115,15 @@ def try_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> Group
     outcome = _run(root, usage, alone=root.is_leaf)
     if lean and not root.is_leaf and not all(each.succeeded for each in outcome.each()):
         outcome = _lean_if_better(root, usage, outcome)
+    has_preferences = any(each.prefers for child in root.children for each in child.each())
+    if has_preferences and not all(each.succeeded for each in outcome.each()):
+        # The rack that one group prefers may be the only place for another.
+        give_up(outcome.placed if outcome.succeeded else (), usage)
+        plain = try_tree(root.without_preferences(), usage, lean=lean)
+        if _started(plain) > _started(outcome):
+            return plain
+        give_up(plain.placed if plain.succeeded else (), usage)
+        _assume(outcome.placed if outcome.succeeded else (), usage)
     return outcome
 
 

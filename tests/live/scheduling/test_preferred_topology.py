@@ -76,3 +76,13 @@ def test_a_pod_group_of_kai(parts):
         world.labels = {"kai.scheduler/subgroup-name": name} if parts else {}
         world.see(*world.pods(name, 2))
     assert world.nodes_after_a_run() == ["bc", "bc", "bd", "bd"]
+
+
+def test_the_preference_of_a_subgroup_does_not_keep_another_from_starting():
+    world = gang_in_blocks("KAI")
+    parts = [{"name": "x", "minMember": 3, **CONSTRAINT}, {"name": "y", "minMember": 3}]
+    world.see(manifest("scheduling.run.ai/v2alpha2", "PodGroup", "g", {"subGroups": parts}))
+    for name, selector in {"x": None, "y": {RACK: "a"}}.items():
+        world.labels = {"kai.scheduler/subgroup-name": name}
+        world.see(*world.pods(name, 3, selector=selector))
+    assert len(world.nodes_after_a_run()) == 6

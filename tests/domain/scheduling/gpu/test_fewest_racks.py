@@ -11,7 +11,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.scheduling import group_tree
 from ganger.domain.state.stored_manifests import PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
 from ganger.testing.manifests import group, node, pod
-from support.objects.gpu_cluster import GpuCluster, job
+from support.objects.gpu_cluster import HIGH, GpuCluster, job
 
 PREFERS = {"annotations": {PREFERRED_TOPOLOGY: "rack"}}
 
@@ -91,3 +91,9 @@ def test_many_racks_need_two_attempts(monkeypatch):
         group_tree, "run_leaf", lambda *args, **more: tried.append(1) or run_leaf(*args, **more)
     )
     assert (len(racks_of(cluster.submit(job("g", 8, 41, **PREFERS)))), len(tried)) == (21, 2)
+
+
+def test_a_gang_with_a_preference_preempts():
+    cluster = cluster_of({"aaa": 2, "aab": 2}).submit(*(job(f"low-{n}", 8) for n in range(4)))
+    cluster.submit(job("g", 8, 3, **PREFERS, **HIGH)).run(60)
+    assert (len(cluster.evicted()), len(cluster.nodes_of("g"))) == (3, 3)
