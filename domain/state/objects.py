@@ -315,6 +315,8 @@ class Vacancy(msgspec.Struct, frozen=True, gc=False, array_like=True):
     since_us: int | None
     controller: str | None = None
     priority: int = 0
+    is_preempted: bool = False
+    """Whether `pod` turned out to be a victim. Then its room is for the preemptor."""
 
 
 class Vacancies(msgspec.Struct, frozen=True, gc=False, array_like=True):

@@ -263,7 +263,10 @@ class _OwnerReference(msgspec.Struct, gc=False, rename="camel"):
 
 
 def service_in(metadata: Metadata) -> str | None:
-    """`Pod.service`. A Deployment names its ReplicaSets by its own name and the hash of their template."""
+    """`Pod.service`. A Deployment names its ReplicaSets by its own name and the hash of their template.
+
+    The Pods that `why` and `whatif` plan are owned by the Deployment itself.
+    """
     references = bytes(metadata.owner_references)
     if b'"apps/v1"' not in references:
         return None
@@ -272,7 +275,7 @@ def service_in(metadata: Metadata) -> str | None:
     except msgspec.ValidationError:
         return None  # releases have stored these without reading them
     owner = next((each for each in owners if each.controller and each.api_version == "apps/v1"), None)
-    if owner is None or owner.kind not in ("ReplicaSet", "StatefulSet"):
+    if owner is None or owner.kind not in ("Deployment", "ReplicaSet", "StatefulSet"):
         return None
     suffix = f"-{read_labels(metadata).get('pod-template-hash')}"
     if owner.kind == "ReplicaSet" and owner.name.endswith(suffix):

@@ -145,7 +145,8 @@ def _is_victim(pod: Pod) -> bool:
 
 def vacancy_of(member: Pod, shape: PodShape, node: str, since: int | None) -> Vacancy:
     shape, controller = _plain(shape), final_controller_of(member)
-    return Vacancy(member.group or "", member.key, node, shape, since, controller, member.spec.priority)
+    group, priority = member.group or "", member.spec.priority
+    return Vacancy(group, member.key, node, shape, since, controller, priority, _is_victim(member))
 
 
 def _plain(shape: PodShape) -> PodShape:
@@ -155,7 +156,9 @@ def _plain(shape: PodShape) -> PodShape:
 def _left(found: Vacancies, group: str, pod: Pod, was: _Was, at: int) -> Vacancies:
     if was.is_leaving:
         expected = (
-            replace(each, since_us=at) if each.pod == pod.key and each.since_us is None else each
+            replace(each, since_us=at, is_preempted=_is_victim(pod))
+            if each.pod == pod.key and each.since_us is None
+            else each
             for each in found.expected
         )
         return replace(found, expected=tuple(expected))

@@ -109,7 +109,9 @@ def _gangs(state: State) -> Iterator[_Expecting]:
     by_name: dict[str, list[Vacancy]] = {}
     for name, lacks in state.vacancies.items():
         if lacks.expected:
-            by_name[name] = [each for each in lacks.expected if each.since_us is not None]
+            by_name[name] = [
+                each for each in lacks.expected if each.since_us is not None and not each.is_preempted
+            ]
     for node, absence in sorted(state.absent.items()):
         for pod in map(state.pods.__getitem__, sorted(state.residents.on(node))):
             if pod.group is not None:

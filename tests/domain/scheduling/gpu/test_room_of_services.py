@@ -1,31 +1,15 @@
 """Rule 5 of the policy gpu: room for the new Pods of a service, and none for Pods that are not wanted."""
 
-import msgspec
 import pytest
 
+from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.log import events as ev
-from ganger.testing.manifests import pod
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
+from support.objects.services import observe, replica
 
 KINDS = ["Deployment", "StatefulSet"]
 JOB = {"batch.kubernetes.io/job-name": "web"}
 DELETING = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
-
-
-def replica(name, kind="Deployment", template="v1", gpu=8, **spec):
-    made = pod(name, gpu=gpu, labels={"pod-template-hash": template}, **spec)
-    kind, owner = ("ReplicaSet", f"web-{template}") if kind == "Deployment" else (kind, "web")
-    reference = {"apiVersion": "apps/v1", "kind": kind, "name": owner, "uid": "u", "controller": True}
-    made["metadata"]["ownerReferences"] = [reference]
-    return [made]
-
-
-def observe(cluster, kind, spec, **metadata):
-    """The watch reports the controller `web`; without a `spec`, that it is gone."""
-    about = {"key": "default/web", "kind": "Job.batch" if kind == "Job" else f"{kind}.apps", "uid": "u"}
-    body = msgspec.Raw(msgspec.json.encode({"metadata": {"name": "web", **metadata}, "spec": spec}))
-    cluster.append(ev.ObjectGone(**about) if spec is None else ev.ObjectObserved(object=body, **about))
-    return cluster.run(0)
 
 
 def serving(kind="Deployment", count=2):
@@ -81,6 +65,18 @@ def test_none_is_kept_for_a_victim():
     cluster = serving().submit(job("vip", 4, **HIGH), job("other", 4)).run(60)
     assert (len(cluster.evicted()), cluster.state.lost_replicas) == (1, {})
     assert cluster.node_of("other") == cluster.node_of("vip") is not None
+
+
+@pytest.mark.parametrize("kind", [*KINDS, "Job"])
+@pytest.mark.parametrize("is_late", [False, True], ids=["marked before its deletion", "marked after it"])
+def test_none_is_kept_for_the_victim_of_another_scheduler(kind, is_late):
+    cluster = serving(kind).submit(job("other", 8))
+    if is_late:
+        cluster.delete("Pod", "default/web-1", grace=10)
+    victim = cluster.state.pods["default/web-1"]
+    mark = {"condition": "DisruptionTarget", "status": "True", "reason": PREEMPTED, "message": "", "since": 0}
+    cluster.append(ev.VerdictObserved(subject=victim.subject, uid=victim.uid, scheduler="other", **mark))
+    assert remove(cluster, "web-1", grace=0).node_of("other") == "n1"
 
 
 @pytest.mark.parametrize("pod_first", [True, False], ids=["the Pod is reported first", "its controller is"])

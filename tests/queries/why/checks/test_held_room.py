@@ -16,11 +16,13 @@ from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.stored_manifests import FOLLOWERS
+from ganger.live.scheduling.new_reservations import NewReservations
 from ganger.queries.why.because import because
 from ganger.queries.why.question import why
 from ganger.store.log import EventLog
 from ganger.testing.manifests import group, pod
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
+from support.objects.services import observe, replica
 from support.questions.asking import in_log
 from support.running.binding_world import BindingWorld
 from support.suite.rounds import rounds
@@ -104,6 +106,15 @@ def test_kept_room_is_told_to_both_sides(ask):
     (headline, _) = ask(cluster, "Pod/other").findings
     assert headline.status == "waits"
     assert "room on n1 is kept for a lost member of PodGroup g, until 2026-01-01T00:02:00Z" in headline.text
+
+
+def test_the_service_for_which_room_is_kept_is_named(ask):
+    cluster = observe(GpuCluster(*nodes(1)), "Deployment", {"replicas": 1}).submit(replica("old"))
+    cluster.submit(job("other", 8), replica("new", gates=["a.b/c"])).end("old")
+    said = "the next Pod of Deployment web, until 2026-01-01T00:02:00Z"
+    assert f"room on n0 is kept for {said}" in texts(ask(cluster, "Pod/other"))["heldForAnother"]
+    ((about, what, note),) = NewReservations().notes(cluster.state, cluster.now)
+    assert (about.name, what.reason, note) == ("new", "RoomKept", f"Keeping room on 1 node for {said}.")
 
 
 def test_a_released_gang_was_not_preempted(ask):

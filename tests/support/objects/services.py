@@ -1,0 +1,22 @@
+"""The service or Job `web`, for a GpuCluster."""
+
+import msgspec
+
+from ganger.domain.log import events as ev
+from ganger.testing.manifests import pod
+
+
+def replica(name, kind="Deployment", template="v1", gpu=8, **spec):
+    made = pod(name, gpu=gpu, labels={"pod-template-hash": template}, **spec)
+    kind, owner = ("ReplicaSet", f"web-{template}") if kind == "Deployment" else (kind, "web")
+    reference = {"apiVersion": "apps/v1", "kind": kind, "name": owner, "uid": "u", "controller": True}
+    made["metadata"]["ownerReferences"] = [reference]
+    return [made]
+
+
+def observe(cluster, kind, spec, **metadata):
+    """The watch reports the controller `web`; without a `spec`, that it is gone."""
+    about = {"key": "default/web", "kind": "Job.batch" if kind == "Job" else f"{kind}.apps", "uid": "u"}
+    body = msgspec.Raw(msgspec.json.encode({"metadata": {"name": "web", **metadata}, "spec": spec}))
+    cluster.append(ev.ObjectGone(**about) if spec is None else ev.ObjectObserved(object=body, **about))
+    return cluster.run(0)
