@@ -200,7 +200,8 @@ def _preference(term: object) -> Rack | None:
             return Rack(key, is_required=False, topology=topology)
         case {"key": str(key)}:
             return Rack(key, is_required=False)
-    return None
+        case _:
+            return None
 
 
 def preference_term(rack: Rack) -> dict[str, str]:
