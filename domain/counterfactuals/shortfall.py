@@ -13,6 +13,7 @@ import numpy as np
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_columns import LARGEST, Mask, Whole
+from ganger.domain.nodes.pods_that_fit import pods_that_fit, pods_that_fit_each
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 
@@ -46,8 +47,8 @@ class RoomShortfall:
     def room_on(self, node: str, freed: Mapping[str, int] = {}) -> int:
         """For how many Pods `node` has room, with `freed` more of its resources."""
         row = self._row[node]
-        return min(
-            (int(self._free[name][row]) + freed.get(name, 0)) // asked for name, asked in self._asked.items()
+        return pods_that_fit(
+            (int(self._free[name][row]) + freed.get(name, 0), asked) for name, asked in self._asked.items()
         )
 
     def nodes_like(self, model: str) -> int:
@@ -86,9 +87,8 @@ class RoomShortfall:
         return [name for name, asked in self._asked.items() if int(self._free[name][row]) < most * asked]
 
     def _room_in(self, amounts: Mapping[str, Whole]) -> Whole:
-        rooms = [np.minimum(amounts[name] // asked, 2**31) for name, asked in self._asked.items()]
-        room: Whole = np.min(rooms, axis=0).astype(np.int64)
-        return room
+        resources = ((amounts[name], asked) for name, asked in self._asked.items())
+        return pods_that_fit_each(resources, np.full(len(self._names), 2**31))
 
     def _best_domain(self, domains: Sequence[str | None], needed: int) -> Mask:
         """The nodes of the domain with the most room, among those that are large enough."""

@@ -35,6 +35,7 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_affinity import Peer, near, spread_over
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS
+from ganger.domain.nodes.pods_that_fit import pods_that_fit
 from ganger.domain.state.objects import Pod, SchedulingSpec
 from ganger.domain.state.queue import Asks, ChangeKind, Entity, WakeCondition
 from ganger.domain.state.state import State
@@ -303,11 +304,7 @@ def _free_before(state: State, facts: NodeFacts, freed: Mapping[str, int]) -> di
 
 def _had_capacity_for(shape: PodShape, free: Mapping[str, int]) -> int:
     """How many Pods of `shape` would fit into `free`, by the resources that it has."""
-    fits = free[PODS]
-    for resource, amount in shape.requests:
-        if resource in free:
-            fits = min(fits, free[resource] // int(amount))
-    return max(fits, 0)
+    return pods_that_fit((free[name], int(n)) for name, n in ((PODS, 1), *shape.requests) if name in free)
 
 
 def _use(shape: PodShape) -> PodShape:

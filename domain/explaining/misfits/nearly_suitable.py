@@ -30,6 +30,7 @@ from ganger.domain.nodes.plugins.node_unschedulable import NodeUnschedulable
 from ganger.domain.nodes.plugins.plugin import NodeTrait
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
+from ganger.domain.nodes.pods_that_fit import pods_that_fit_each
 from ganger.domain.nodes.topology_counts import topology_counts
 from ganger.domain.scheduling.gpu.reservation import reserve
 from ganger.domain.scheduling.gpu.reservations import for_others
@@ -126,11 +127,13 @@ class Suitability:
 
     def _room(self, amounts: Callable[[int], Whole]) -> Whole:
         """How many such Pods each node has resources for, if it has the `amounts` of a column."""
-        room, columns = np.full(len(self._usage), _ANY_NUMBER), self._usage.columns.column
-        for name, asked in {**self._asked, PODS: 1}.items():
-            if asked and name not in self._shape.from_devices:
-                room = np.clip(amounts(columns[name]) // asked if name in columns else room * 0, 0, room)
-        return room
+        limits, columns = np.full(len(self._usage), _ANY_NUMBER), self._usage.columns.column
+        resources = (
+            (amounts(columns[name]), asked) if name in columns else (limits * 0, 1)
+            for name, asked in {**self._asked, PODS: 1}.items()
+            if asked and name not in self._shape.from_devices
+        )
+        return pods_that_fit_each(resources, limits)
 
     @cached_property
     def _closed(self) -> Mask:

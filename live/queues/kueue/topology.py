@@ -12,6 +12,7 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import selects_node
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, tolerated
+from ganger.domain.nodes.pods_that_fit import pods_that_fit
 from ganger.domain.quota.answers import TopologyQuestion
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
 from ganger.domain.state.state import State
@@ -94,12 +95,10 @@ class TopologyRoom:
         for node in self._nodes[name]:
             if levels[-1:] != (_HOSTNAME,) or _allows(node, pods, flavor):
                 used, more = self._state.nodes.used(node.name), freed.get(node.name, Counter())
-                number = min(
-                    (int(node.allocatable.get(each, 0)) - used.get(each, 0) + more[each]) // amount
+                room.setdefault(node.labels[level] if level else "", {})[node.name] = pods_that_fit(
+                    (int(node.allocatable.get(each, 0)) - used.get(each, 0) + more[each], amount)
                     for each, amount in {**pods.requests, PODS: 1}.items()
-                    if amount
                 )
-                room.setdefault(node.labels[level] if level else "", {})[node.name] = max(number, 0)
         return room
 
     def _nodes_of(self, flavor: ResourceFlavor, levels: tuple[str, ...]) -> Iterator[NodeFacts]:

@@ -8,6 +8,7 @@ import numpy as np
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_columns import Whole
+from ganger.domain.nodes.pods_that_fit import pods_that_fit_each
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 
@@ -40,10 +41,9 @@ class FreeRoom:
         """At most how many of `pods` fit, by all resources or by `only` one. Each shape is counted alone."""
         total = 0
         for shape, count in Counter(pod.spec.shape for pod in pods).items():
-            fits = np.where(eligibility(self._usage, shape).allowed, count, 0)
-            for resource, amount in ((PODS, 1), *shape.requests):
-                if only in (None, resource):
-                    fits = np.minimum(fits, np.maximum(self._of(resource), 0) // int(amount))
+            asked = ((PODS, 1), *shape.requests)
+            resources = ((self._of(name), int(amount)) for name, amount in asked if only in (None, name))
+            fits = pods_that_fit_each(resources, np.where(eligibility(self._usage, shape).allowed, count, 0))
             total += min(int(fits.sum()), count)
         return total
 
