@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -9,10 +10,12 @@ from ganger.domain.kube.resources import PODS
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.branches import members_of
 from ganger.domain.scheduling.cycle import decide_for
-from ganger.domain.scheduling.gpu.draining import ends_by_itself
+from ganger.domain.scheduling.gpu.expected_ends import ends_by_itself
+from ganger.domain.scheduling.gpu.holds import change_of_hold
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.scheduling.victims import unit_priority
+from ganger.domain.state.deadlines import latest_end
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import pods_wanted
@@ -27,7 +30,8 @@ def assert_policy_holds(events: Sequence[ev.Event]) -> None:
             case ev.GroupAttempted() as attempt if state.policy is not None:
                 priority = state.queue.entities[attempt.entity].priority
                 found = reservations(state, attempt.at) if attempt.snapshot == state.position else ()
-                for each in found:
+                is_outdated = change_of_hold(state, attempt.at, partial(decide_for, state, now=attempt.at))
+                for each in () if is_outdated else found:
                     _assert_can_use(state, each, attempt.at)
                 own = {each.purpose for each in found if attempt.entity in each.entities}
                 against = [
@@ -36,6 +40,7 @@ def assert_policy_holds(events: Sequence[ev.Event]) -> None:
                     if attempt.entity not in each.entities
                     and each.priority >= priority
                     and not (each.purpose is Purpose.LONG_WAIT and own - {Purpose.LONG_WAIT})
+                    and not (each.purpose is Purpose.LONG_WAIT and _may_pass(state, attempt, each))
                 ]
             case ev.PodBound() | ev.PodAssumed() as bound if state.policy is not None:
                 if not isinstance(bound, ev.BindingCompleted):
@@ -45,6 +50,16 @@ def assert_policy_holds(events: Sequence[ev.Event]) -> None:
             case _:
                 pass
         fold(state, (event,))
+
+
+def _may_pass(state: State, attempt: ev.GroupAttempted, hold: Reservation) -> bool:
+    """An older gang may use held nodes, and so may a job that must end in time, or that a Pod there owns."""
+    entity, holder = state.queue.entities[attempt.entity], state.queue.entities[hold.entity]
+    if (entity.timestamp, entity.arrival) < (holder.timestamp, holder.arrival):
+        return entity.priority == holder.priority
+    pods = members_of(state, entity)
+    end = latest_end(state, pods, attempt.at)
+    return end is not None and end <= (hold.expected_end_us or 0)
 
 
 def _assert_leaves_room(state: State, key: str, node: str, against: Sequence[Reservation]) -> None:

@@ -115,6 +115,9 @@ class ClaimUsage:
         asked = {plugin for found in map(self._demands, pods) if isinstance(found, dict) for plugin in found}
         self._cycles = {plugin: cycle for plugin, cycle in self._cycles.items() if plugin in asked}
 
+    def ignore(self, plugin: str) -> None:
+        self._cycles = {name: cycle for name, cycle in self._cycles.items() if name != plugin}
+
     def pre_filter(self, pod: str) -> dict[str, NodeAnswers] | PluginText:
         """The answers of each plugin that has something to check, or the first refusal of `pod`."""
         demands = self._demands(pod)

@@ -166,6 +166,12 @@ class NodeTable:
             )
         return usage.for_cycle()
 
+    def arranged(self) -> NodeColumns:
+        """The columns. They stay the same object for as long as no node changes."""
+        if self._outdated:
+            self._rearrange()
+        return self._columns
+
     def arrange(self) -> None:
         """Bring the columns up to date, so that the next cycle need not."""
         if self._outdated:

@@ -59,6 +59,21 @@ def longest_run(state: State, pod: Pod) -> int | None:
     return min((limit.seconds for limit in _limits(state, pod, state.at)), default=None)
 
 
+def limits_revision(state: State) -> tuple[int, ...]:
+    """A value that differs after each change of a Job or a Workload that sets a deadline."""
+
+    def find() -> tuple[int, ...]:
+        objects = (each for kind in (_JOBS, _WORKLOADS) for each in state.read_objects.get(kind, {}).values())
+        return tuple(each.revision for each in objects if _sets_limit(each.body))
+
+    return state.remembered(limits_revision, state.position, find) if state.read_objects else ()
+
+
+@lru_cache(maxsize=16384)
+def _sets_limit(body: bytes) -> bool:
+    return b"activeDeadlineSeconds" in body or b"maximumExecutionTimeSeconds" in body
+
+
 def _limits(state: State, pod: Pod, now: int) -> Iterator[_Limit]:
     if pod.spec.deadline_s is not None:
         yield _Limit(now if pod.started_us is None else pod.started_us, pod.spec.deadline_s)

@@ -15,7 +15,7 @@ ROUNDS = 2 * GPUS
 def holding_at_once(folder: Path) -> tuple[str, str]:
     """The options of `ganger schedule` under which a gang holds nodes without a wait."""
     file = folder / "policy.json"
-    file.write_text(json.dumps(configuration(ganger={"policy": "gpu", "holdAfter": "0s"})))
+    file.write_text(json.dumps(configuration(ganger={"policy": "gpu", "holdAfter": "0s", "holdFactor": 0})))
     return "--config", str(file)
 
 

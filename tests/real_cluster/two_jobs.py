@@ -132,7 +132,7 @@ def main() -> int:
         with cluster.ganger(store, *large_gang.holding_at_once(Path(folder))):
             under_ganger(cluster, _print)
             _print_large_gang(cluster, "ganger")
-            print("  ganger held the nodes for it. This demo has `holdAfter: 0s`; the default is 12 hours.")
+            print("  ganger held the nodes for it. This demo holds at once; the default is after 12 hours.")
         print("\n$ ganger replay", flush=True)
         return subprocess.run([GANGER, "--store", store, "replay"], check=False).returncode
 

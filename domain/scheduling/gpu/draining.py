@@ -1,26 +1,26 @@
 """Which nodes will have room soonest for some Pods, if nothing new starts there.
 
-Nobody knows when a job ends, but young jobs mostly end before old ones. So the Pods of a node are taken away,
-youngest first, until the share of the waiting Pods fits. The node is as old as the last one taken.
+The Pods of a node are taken away in the order of their expected ends, until the node's share of the waiting
+Pods fits. The node is expected to have room when the last of these ends.
 """
 
 from bisect import bisect_left
-from collections import Counter
-from collections.abc import Iterable, Sequence
-from itertools import groupby, takewhile
+from collections.abc import Collection, Iterable, Sequence
+from itertools import groupby
 from typing import Final, NamedTuple
 
 import numpy as np
 from msgspec.structs import replace
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.readable_amounts import gpus_in
-from ganger.domain.kube.resources import PODS
-from ganger.domain.kube.times import LATEST, SECOND
+from ganger.domain.kube.resources import GPU_DEVICES, PODS
+from ganger.domain.kube.times import SECOND
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_columns import Rows, Whole
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.scheduling.gpu.expected_ends import NEVER, Ending, Forecast, cache_by_node
+from ganger.domain.scheduling.gpu.reservation import Share
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import Placed, give_up, run_tree
 from ganger.domain.scheduling.reprieve import remove_units, restore_units
@@ -28,18 +28,8 @@ from ganger.domain.scheduling.victims import DisruptionUnit, UnitKind
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 
-_NOT_STARTED: Final = LATEST + 1
-_HAS_ROOM: Final = LATEST + 2
-# A hold has failed if it has lasted this many times the age of every Pod in its way.
-_TURNOVERS: Final = 4
-
-
-class Share(NamedTuple):
-    """Room for `pods` Pods of `shape` on `node`."""
-
-    node: str
-    shape: PodShape
-    pods: int
+HAS_ROOM: Final = -NEVER
+"""The expected end where no Pod is in the way."""
 
 
 class Wanted(NamedTuple):
@@ -49,44 +39,41 @@ class Wanted(NamedTuple):
     shape: PodShape
     pods: int
     since_us: int
-    holds_since_us: int | None = None
 
 
-def ends_by_itself(pod: Pod) -> bool:
-    """A Pod of a DaemonSet or a Deployment does not, nor does a static Pod."""
-    return pod.spec.ends or pod.run_us is not None or pod.deletion is not None
-
-
-def _started(pod: Pod) -> int:
-    return _NOT_STARTED if pod.started_us is None or pod.deletion is not None else pod.started_us
-
-
-def _recent(state: State, holds_since_us: int | None) -> int:
-    """A hold has failed if no Pod in its way started before this moment."""
-    return _HAS_ROOM if holds_since_us is None else state.at - (state.at - holds_since_us) // _TURNOVERS
-
-
-def _youngest_first(state: State, nodes: Iterable[str], gang: str) -> list[Pod]:
-    """The Pods on `nodes` that end by themselves, but for the running members of the entity `gang`."""
-    pods = (state.pods[key] for node in nodes for key in state.residents.on(node))
-    others = (pod for pod in pods if pod.deletion is not None or state.entity_name(pod) != gang)
-    return sorted(filter(ends_by_itself, others), key=lambda pod: (-_started(pod), pod.arrival))
+def by_count(state: State, shape: PodShape) -> PodShape:
+    """`shape` with its claimed GPUs as a plain request: devices are free only once their claims are gone."""
+    if GPU_DEVICES not in shape.from_devices or not state.nodes.gpu_devices:
+        return shape
+    return replace(shape, from_devices=tuple(name for name in shape.from_devices if name != GPU_DEVICES))
 
 
 def soonest_for_shape(
     state: State, usage: NodeUsage, wanted: Wanted, domains: Iterable[Rows] | None = None
 ) -> list[Share]:
-    """Room for what is `wanted`, all in one of `domains`; empty if there would never be enough.
+    """Room for what is `wanted`, all in one of `domains`; empty if there would never be enough."""
+    return shares_for_shape(Forecast(state, state.at), usage, wanted, domains)[0]
 
-    Of the nodes that are no older than the oldest one needed, it takes those with the fewest free GPUs.
-    Under a stream of similar jobs, that hold would follow the newest ones for ever, and leave each node
-    before it has drained. So a hold that has failed stays where nothing has started for longest.
+
+def shares_for_shape(
+    forecast: Forecast,
+    usage: NodeUsage,
+    wanted: Wanted,
+    domains: Iterable[Rows] | None,
+    among: Collection[str] | None = None,
+) -> tuple[list[Share], int]:
+    """The same with its expected end. Nodes that are not `among` the given ones count only if they have room.
+
+    Of the nodes that have room no later than the last one needed, it takes those with the fewest free GPUs.
     """
-    ask = usage.ask(wanted.shape)
+    shape = by_count(forecast.state, wanted.shape)
+    ask = usage.ask(shape)
     if ask.unknown or not len(usage):
-        return []
-    pods, started, last_start = _ages(state, usage, wanted)
-    usable = eligibility(usage, wanted.shape).allowed & (pods > 0)
+        return [], NEVER
+    pods, ready = _ready(forecast, usage, wanted._replace(shape=shape))
+    usable = eligibility(usage, shape).allowed & (pods > 0)
+    if among is not None:
+        usable &= usage.columns.mask(among) | (ready == HAS_ROOM)
     # Pods without GPUs keep off the nodes that have some, as when they are placed.
     otherwise = np.zeros_like(pods) if ask.gpus else usage.columns.has_gpus.astype(np.int64)
     free = sum((usage.free(column) for column, _ in ask.gpus), otherwise)
@@ -95,89 +82,89 @@ def soonest_for_shape(
         ranked = rows[key.argsort(kind="stable")]
         return ranked[: pods[ranked].cumsum().searchsorted(wanted.pods) + 1]
 
-    recent = _recent(state, wanted.holds_since_us)
     choices = []
     for rows in [np.flatnonzero(usable)] if domains is None else (each[usable[each]] for each in domains):
         if pods[rows].sum() >= wanted.pods:
-            youngest = first_for_all(rows, -started[rows])
-            oldest = int(started[youngest[-1]])
-            if len(youngest) > 1 and recent <= oldest < _HAS_ROOM:
-                young = rows[started[rows] >= recent]
-                chosen = first_for_all(young, last_start[young])
-            else:
-                young = rows[started[rows] >= oldest]
-                just_taken = [_just_taken(state, usage.names[row], wanted) for row in young.tolist()]
-                chosen = first_for_all(young, free[young] + np.array(just_taken))
-            choices.append((-oldest, int(free[chosen].sum()), chosen.tolist()))
-    best = min(choices)[2] if choices else []
-    return [Share(usage.names[row], wanted.shape, int(pods[row])) for row in best]
+            chosen = first_for_all(rows, ready[rows])
+            end = int(ready[chosen[-1]])
+            if len(in_time := rows[ready[rows] <= end]) > len(chosen):
+                just_taken = [_just_taken(forecast, usage.names[row], wanted) for row in in_time.tolist()]
+                chosen = first_for_all(in_time, free[in_time] + np.array(just_taken))
+            choices.append((end, int(free[chosen].sum()), chosen.tolist()))
+    end, _, best = min(choices, default=(NEVER, 0, []))
+    return [Share(usage.names[row], wanted.shape, int(pods[row])) for row in best], end
 
 
-def _just_taken(state: State, node: str, wanted: Wanted) -> int:
+def _just_taken(forecast: Forecast, node: str, wanted: Wanted) -> int:
     """The GPUs of the Pods that have only just overtaken the gang on `node`.
 
     If these drew the hold to their node, it would give up an empty one for the next, and so all at once.
     """
-    pods, moment = map(state.pods.__getitem__, state.residents.on(node)), state.at - state.at % SECOND
-    new = (pod for pod in pods if pod.started_us is None or pod.started_us >= moment)
-    return sum(gpus_in(pod.spec.shape.requests) for pod in new if pod.queued_us >= wanted.since_us)
+    moment = forecast.now - forecast.now % SECOND
+    new = (each.pod for each in forecast.of_node(node).endings if each.since_us >= moment)
+    return sum(
+        forecast.state.gpus_of(pod) for pod in new if not pod.deletion and pod.queued_us >= wanted.since_us
+    )
 
 
-def _ages(state: State, usage: NodeUsage, wanted: Wanted) -> tuple[Numbers, Numbers, Numbers]:
-    """For each node: the share of the gang, the start of the oldest Pod in its way, and the last start.
-
-    They are not to be changed: the next call looks only at the nodes that have changed.
-    """
-    gang, shape, count = wanted.gang, wanted.shape, wanted.pods
-    columns = usage.columns
-    asked = [(columns.column[PODS], 1), *usage.ask(shape).columns]
-    named = [(columns.resources[column], amount) for column, amount in asked]
+def _ready(forecast: Forecast, usage: NodeUsage, wanted: Wanted) -> tuple[Numbers, Numbers]:
+    """For each node: its share of the gang, and when it is expected to have room for that."""
+    state, now, columns = forecast.state, forecast.now, usage.columns
+    asked = [(columns.column[PODS], 1), *usage.ask(wanted.shape).columns]
+    named = tuple((columns.resources[column], amount) for column, amount in asked)
     free = np.array([usage.free(column) for column, _ in asked])
-    known, changed = state.residents.derived((gang, shape, count))
-    if known.get("columns") is not columns:
-        known.update(columns=columns, free=free, ages=np.zeros((3, len(usage)), dtype=np.int64))
-        changed.update(columns.names)
-    rows = {columns.row[node] for node in changed if node in columns.row}
-    ages: Numbers = known["ages"]
-    for row in rows.union(np.flatnonzero((free != known["free"]).any(axis=0)).tolist()):
-        others = _youngest_first(state, [columns.names[row]], gang)
-        share = _share_of(others, named, free[:, row].tolist(), 1 if shape.host_ports else count)
-        ages[:, row] = *share, _started(others[0]) if others else -1
+    # Gangs that differ only in their size mostly have the same shares, and so share a table.
+    most = min(int(usage.allocatable[column].max()) // amount for column, amount in asked)
+    most = 1 if wanted.shape.host_ports else min(most, wanted.pods)
+    root = state.group_of(wanted.gang)
+    gang = wanted.gang if root is not None and state.has_bound(root) else ""
+    known, changed = cache_by_node(state, (gang, named, most))
+    if "table" not in known:
+        known.update(free=free, table=np.full((5, len(usage)), -NEVER, dtype=np.int64))
+    # Only the rows that are outdated are computed again.
+    pods, since, deadline, valid_from, valid_until = table = known["table"]
+    outdated = (free != known["free"]).any(axis=0) | (now < valid_from) | (valid_until < now)
+    outdated[[columns.row[node] for node in changed if node in columns.row]] = True
+    for row in np.flatnonzero(outdated).tolist():
+        node = columns.names[row]
+        share, last = _share_of(forecast.endings(node, gang), named, free[:, row].tolist(), most)
+        times = (0, HAS_ROOM) if last is None else (last.since_us, last.deadline_us)
+        table[:, row] = share, *times, *forecast.of_node(node)[1:]
     changed.clear()
     known["free"] = free
-    return ages[0], ages[1], ages[2]
+    return pods, np.minimum(2 * now - since, deadline)
 
 
 def _share_of(
-    pods: Sequence[Pod], asked: Sequence[tuple[str, int]], free: Sequence[int], most: int
-) -> tuple[int, int]:
-    """How many fit on a node without its `pods`, and when the oldest in their way started."""
+    endings: Sequence[Ending], asked: Sequence[tuple[str, int]], free: Sequence[int], most: int
+) -> tuple[int, Ending | None]:
+    """How many Pods fit on a node after its `endings`, and the last of those that is in their way."""
     rooms = [free]
-    for pod in pods:
-        taken = {PODS: 1, **dict(pod.spec.shape.requests)}
+    for each in endings:
         rooms.append(
-            [room + int(taken.get(name, 0)) for room, (name, _) in zip(rooms[-1], asked, strict=True)]
+            [room + each.takes.get(name, 0) for room, (name, _) in zip(rooms[-1], asked, strict=True)]
         )
     fitting = [
         min(most, *(has // each for has, (_, each) in zip(room, asked, strict=True))) for room in rooms
     ]
     gone = fitting.index(fitting[-1])
-    return max(fitting[-1], 0), _started(pods[gone - 1]) if gone else _HAS_ROOM
+    return max(fitting[-1], 0), endings[gone - 1] if gone else None
 
 
-def soonest_for_tree(
-    state: State, usage: NodeUsage, gang: str, root: GroupToTry, holds_since_us: int | None, *, rules: bool
-) -> list[Share]:
-    """The same for any gang, by trying it: where it fits once the fewest of the youngest Pods have ended.
+def places_for_tree(
+    forecast: Forecast, usage: NodeUsage, gang: str, root: GroupToTry, among: Iterable[str], *, rules: bool
+) -> tuple[list[Placed], int]:
+    """The same for any gang, by trying it: where it fits once the fewest Pods `among` these nodes have ended.
 
-    If that hold has failed, the young Pods end node by node instead. `usage` is of no use afterwards.
+    `usage` is of no use afterwards.
     """
-    shapes = {shape for _, shape in root.all_members()}
-    allowed = np.any([eligibility(usage, shape).allowed for shape in shapes], axis=0)
-    nodes = usage.names if rules else [usage.names[row] for row in np.flatnonzero(allowed)]
-    others = _youngest_first(state, nodes, gang)
-    ending = [_unit(pods) for _, pods in groupby(others, key=_started)]
-    gone = 0
+    state, now = forecast.state, forecast.now
+    others = [(each.expected_end(now), each.pod) for node in among for each in forecast.endings(node, gang)]
+    others.sort(key=lambda each: (each[0], each[1].arrival))
+    ends, ending, gone = [HAS_ROOM], [], 0
+    for end, some in groupby(others, key=lambda each: each[0]):
+        ends.append(end)
+        ending.append(DisruptionUnit(UnitKind.POD, 0, tuple(pod for _, pod in some)))
 
     def placed_without(count: int) -> list[Placed]:
         nonlocal gone
@@ -188,42 +175,13 @@ def soonest_for_tree(
         give_up(placed := outcome.placed if outcome.succeeded else [], usage)
         return placed
 
-    def soonest() -> list[Placed]:
-        fewest = bisect_left(range(len(ending)), True, key=lambda count: bool(placed_without(count)))
-        return placed_without(fewest)
-
     if not placed_without(len(ending)):
-        return []
-    placed, recent = soonest(), _recent(state, holds_since_us)
-    if gone and _started(ending[gone - 1].pods[0]) >= recent and len({each.node for each in placed}) > 1:
-        placed_without(0)  # puts all Pods back, since they will end in another order
-        young: dict[str | None, list[Pod]] = {}
-        for pod in takewhile(lambda pod: _started(pod) >= recent, others):
-            young.setdefault(pod.node, []).append(pod)
-        ending = [_unit(pods) for pods in reversed(young.values())]  # the earliest last start first
-        placed = soonest() or placed
-    counts = Counter((each.node, each.shape.without_claims) for each in placed)
-    return [Share(node, replace(shape, peer=None), pods) for (node, shape), pods in counts.items()]
-
-
-def _unit(pods: Iterable[Pod]) -> DisruptionUnit:
-    return DisruptionUnit(UnitKind.POD, 0, tuple(pods))
+        return [], NEVER
+    fewest = bisect_left(range(len(ending)), True, key=lambda count: bool(placed_without(count)))
+    return placed_without(fewest), ends[fewest]
 
 
 def in_the_way(state: State, gang: str, shares: Iterable[Share]) -> dict[str, list[Pod]]:
     """For each node of `shares`, the Pods that must end before there is room; none if there is."""
-    lacking: dict[str, Counter[str]] = {}
-    for node, shape, pods in shares:
-        asked = Counter({name: int(amount) * pods for name, amount in ((PODS, 1), *shape.requests)})
-        lacking.setdefault(node, Counter()).update(asked)
-    found: dict[str, list[Pod]] = {}
-    for node, lacks in lacking.items():
-        has, used = state.nodes.facts(node).allocatable, state.nodes.used(node)
-        lacks = +Counter({name: n + used.get(name, 0) - int(has.get(name, 0)) for name, n in lacks.items()})
-        found[node] = []
-        for pod in _youngest_first(state, [node], gang):
-            taken = Counter({name: int(amount) for name, amount in ((PODS, 1), *pod.spec.shape.requests)})
-            if lacks & taken:
-                found[node].append(pod)
-                lacks -= taken
-    return found
+    found = Forecast(state, state.at).in_the_way(gang, shares)
+    return {node: [state.pods[each.pod.key] for each in endings] for node, endings in found.items()}

@@ -1,139 +1,296 @@
 """Hold nodes: the oldest gang that has waited `holdAfter` keeps others off the nodes that it needs.
 
-A gang that Kueue has admitted need not wait: it has its quota, and `waitForPodsReady` would evict it first.
-The nodes are chosen anew in each cycle (`draining`), and nothing is evicted. A gang that would not fit even
-if the others ended passes its turn on. A second gang holds only if no node is eligible for both.
+A hold is a logged decision. `State.holds` has what was decided, and all readers get that (`logged_holds`).
+`_Review` says what should be held, and `change_of_hold` logs the first difference with an attempt.
+
+The review takes the gangs by priority and age. Each does the first of these that applies:
+
+1. It stays on its nodes, or trades them for nodes that have room now, if the time since it could first hold
+   is at least `holdFactor` times what the hold is expected to take. So it cannot follow new jobs for ever.
+2. It chooses among all nodes, if it has waited at least `holdFactor` times that long.
+3. It passes its turn on. Otherwise a later gang holds only if no node is eligible for both.
+
+Expected ends move with the clock. So that no hold is logged again merely for that, a review sees the State at
+the time of its last event, or at the last of the review's own timers that has passed since.
 """
 
-from collections import Counter
-from collections.abc import Iterator, Sequence
+import enum
+from collections.abc import Iterable, Iterator
+from fractions import Fraction
+from functools import cached_property
+from math import ceil
+from typing import NamedTuple
 
 import numpy as np
 from msgspec.structs import replace
 
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.kube.times import LATEST
+from ganger.domain.log.events import NodesHeld
 from ganger.domain.nodes.node_columns import Mask
-from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.topology_counts import topology_counts
-from ganger.domain.scheduling.branches import branch_of, members_of
-from ganger.domain.scheduling.gpu.draining import Share, Wanted, soonest_for_shape, soonest_for_tree
-from ganger.domain.scheduling.gpu.preparing import prepared
-from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation, reserve
-from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
-from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
-from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
+from ganger.domain.scheduling.decision import Decision
+from ganger.domain.scheduling.gpu.draining import HAS_ROOM
+from ganger.domain.scheduling.gpu.expected_ends import NEVER, Ending, Forecast
+from ganger.domain.scheduling.gpu.hold_choice import Candidate, Choice, end_of, endings_before, shares_of
+from ganger.domain.scheduling.gpu.kept_room import ends_of_kept_room, kept_room
+from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
+from ganger.domain.scheduling.policy import Attempt
+from ganger.domain.state.deadlines import latest_end
+from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
 
 
-def holds(state: State, policy: GpuPolicy, now: int, kept: Sequence[Reservation]) -> list[Reservation]:
-    """For the more important gangs first. None has any of the room that is `kept`."""
-    overdue = [
-        each for each in _oldest(state) if (at := begin_of_hold(policy, each)) is not None and at <= now
-    ]
-    found: list[Reservation] = []
-    contested = np.zeros(len(state.nodes), dtype=np.bool_)
-    for entity in sorted(overdue, key=lambda each: (-each.priority, each.timestamp, each.arrival)):
-        pods = members_of(state, entity)
-        if not pods or not len(contested) or any(each.entity == entity.name for each in kept):
-            continue
-        if not entity.is_pod and state.has_minimum(state.tree_of(entity).group):
-            continue
-        eligible = _eligible(state.nodes.for_cycle(state.profile_for(pods)), pods)
-        if (eligible & contested).any() or not eligible.any():
-            continue
-        usage = usage_with_nominated(state, entity.priority, pods)
-        reserve(usage, [share for each in kept for share in each.shares])
-        if shares := _soonest(state, usage, entity, pods, begin_of_hold(policy, entity)):
-            found.append(
-                Reservation(entity.name, entity.priority, Purpose.LONG_WAIT, tuple(shares), entity.timestamp)
-            )
-            contested |= eligible
-            if contested.all():
-                break
-    return found
+class Obstacle(enum.StrEnum):
+    OFF = "off"
+    TOO_YOUNG = "tooYoung"
+    TOO_LONG = "tooLong"
+    OTHER_HOLDS = "otherHolds"
+    NEVER_FITS = "neverFits"
+
+
+class NoHold(NamedTuple):
+    """Why a gang holds nothing. It may hold from about `until_us`; with None, time alone does not help.
+
+    `holder` is the entity that holds in its place. `expected_end_us` is that of a hold that takes too long.
+    """
+
+    reason: Obstacle
+    until_us: int | None = None
+    holder: str | None = None
+    expected_end_us: int | None = None
+
+
+# What is held
+
+
+def logged_holds(state: State) -> Iterator[Reservation]:
+    """For the more important gangs first."""
+    for entity in sorted((state.queue.entities[name] for name in state.holds), key=_turn):
+        held = state.holds[entity.name]
+        if shares := tuple(shares_of(state, held.room)):
+            end = max(end_of(Forecast(state, state.at), entity.name, held.room), state.at)
+            hold = Reservation(entity.name, entity.priority, Purpose.LONG_WAIT, shares, entity.timestamp)
+            yield hold._replace(held_since_us=held.since_us, expected_end_us=end)
+
+
+def is_exempt(state: State, entity: Entity, hold: Reservation, now: int) -> bool:
+    """Whether `entity` may start on the nodes of `hold`, although it has no higher priority."""
+    assert state.policy is not None
+    if _turn(entity) < _turn(state.queue.entities[hold.entity]) and _may_hold(state.policy, entity, now):
+        return True  # it has only passed its turn on
+    pods = [pod for pod in state.pending_of(entity) if pod.deletion is None]
+    return may_backfill(state, pods, hold, now)
+
+
+def may_backfill(state: State, pods: Iterable[Pod], reservation: Reservation, now: int) -> bool:
+    """Whether `pods`, if they start at `now`, must have ended by the expected end of this hold."""
+    if reservation.expected_end_us is None or (end := latest_end(state, pods, now)) is None:
+        return False
+    return end <= reservation.expected_end_us
+
+
+# What should be held
+
+
+def change_of_hold(state: State, now: int, attempt: Attempt) -> Decision | None:
+    """The decision that brings one hold up to date; None if all are. The attempt may also start the gang."""
+    review = _review_at(state, now)
+    for name, choice in review.changes():
+        decision = attempt(state.queue.entities[name])
+        if decision.attempt.outcome != "unschedulable":
+            return decision
+        # Free room that a filter refuses for a reason of its own would be held in vain.
+        if choice is None or choice.end_us == HAS_ROOM:
+            if name not in state.holds:
+                continue
+            held = NodesHeld(entity=name)
+        else:
+            held = NodesHeld(entity=name, expected_end=choice.end_us, room=choice.room)
+        return replace(decision, payloads=(*decision.payloads, held))
+    return None
+
+
+def next_review(state: State, now: int) -> int | None:
+    """The first moment after `now` at which a hold may begin or run out by time alone."""
+    return _review_at(state, now).timer
+
+
+def why_no_hold(state: State, entity: Entity, now: int) -> NoHold | None:
+    """None if the refused `entity` holds nodes, is about to, or needs no hold: it runs, or has its room."""
+    if state.policy is None or (begin := begin_of_hold(state.policy, entity)) is None:
+        return NoHold(Obstacle.OFF)
+    review = _review_at(state, now)
+    if entity.name in state.holds or not review.needs_hold(entity):
+        return None
+    if not fits_when_others_end(state, entity):
+        return NoHold(Obstacle.NEVER_FITS)
+    if now < begin:
+        return NoHold(Obstacle.TOO_YOUNG, begin)
+    found = review.outcome_for(entity)
+    if isinstance(found, Choice):
+        return None
+    if found.expected_end_us is None:
+        return found
+    return found._replace(until_us=review.next_chance(entity, found.expected_end_us))
 
 
 def fits_when_others_end(state: State, entity: Entity) -> bool:
     """Whether there are nodes that `entity` could hold, were it the only one."""
-    pods = members_of(state, entity)
-    usage = usage_with_nominated(state, entity.priority, pods)
-    return bool(pods and _eligible(usage, pods).any() and _soonest(state, usage, entity, pods, None))
+    return bool(Candidate(Forecast(state, state.at), entity).soonest().room)
 
 
 def begin_of_hold(policy: GpuPolicy, entity: Entity) -> int | None:
-    """From when on `entity` may hold nodes; None: never."""
+    """From when on `entity` may hold nodes; None: never.
+
+    A gang that Kueue has admitted need not wait: it has its quota, and `waitForPodsReady` would evict it.
+    """
     if policy.hold_after_us is None:
         return None
     overdue = entity.timestamp + policy.hold_after_us
     return overdue if entity.admitted_us is None else min(overdue, entity.admitted_us)
 
 
-def begins_of_holds(state: State, policy: GpuPolicy) -> Iterator[int]:
-    return (at for each in _oldest(state) if (at := begin_of_hold(policy, each)) is not None)
+def _may_hold(policy: GpuPolicy, entity: Entity, now: int) -> bool:
+    return (begin := begin_of_hold(policy, entity)) is not None and begin <= now
 
 
-def _oldest(state: State) -> Iterator[Entity]:
-    """Of the refused entities with one demand, only the first can hold. A preemptor has its room already."""
-    entities = state.queue.entities
+def _turn(entity: Entity) -> tuple[int, int, int]:
+    return -entity.priority, entity.timestamp, entity.arrival
+
+
+def _review_at(state: State, now: int) -> "_Review":
+    reviews = state.remembered(_review_at, state.position, lambda: [_Review(state, state.at)])
+    while reviews[-1].now < now and (timer := reviews[-1].timer) is not None and timer <= now:
+        reviews.append(_Review(state, timer))
+    return next((each for each in reversed(reviews) if each.now <= now), reviews[0])
+
+
+class _Review:
+    """What each gang should hold at `now`."""
+
+    def __init__(self, state: State, now: int) -> None:
+        assert state.policy is not None
+        self._state, self._policy, self.now = state, state.policy, now
+        self._first = _first_in_lines(state)
+        self._outcomes: dict[str, Choice | NoHold] = {}
+        self._holders: list[tuple[Entity, Mask]] = []
+        """With the nodes that are eligible for each."""
+        for entity in sorted((each for each in self._first if _may_hold(self._policy, each, now)), key=_turn):
+            if self._holders and np.any([nodes for _, nodes in self._holders], axis=0).all():
+                break
+            if self.needs_hold(entity):
+                candidate = self._candidate(entity)
+                found = self._outcomes[entity.name] = self._decide(entity, candidate)
+                if isinstance(found, Choice) and found.end_us != HAS_ROOM:
+                    self._holders.append((entity, candidate.eligible))
+
+    @cached_property
+    def _kept(self) -> list[Reservation]:
+        return kept_room(self._state, self._policy, self.now)
+
+    def needs_hold(self, entity: Entity) -> bool:
+        state = self._state
+        if entity.verdict is not LastOutcome.REJECTED or entity.hold is not None:
+            return False
+        if any(entity.name in each.entities for each in self._kept):
+            return False
+        return entity.is_pod or not state.has_minimum(state.tree_of(entity).group)
+
+    def outcome_for(self, entity: Entity) -> Choice | NoHold:
+        """Also for a gang that the review has skipped."""
+        return self._outcomes.get(entity.name) or self._decide(entity, self._candidate(entity))
+
+    def changes(self) -> Iterator[tuple[str, Choice | None]]:
+        """Gangs that can start, then holds that end, then those that begin or move. So none overlap."""
+        holds = self._state.holds
+        chosen = {name: each for name, each in self._outcomes.items() if isinstance(each, Choice)}
+        yield from ((name, each) for name, each in chosen.items() if each.end_us == HAS_ROOM)
+        yield from ((name, None) for name in sorted(holds) if name not in chosen)
+        for name, each in chosen.items():
+            if each.end_us != HAS_ROOM and (name not in holds or holds[name].room != each.room):
+                yield name, each
+
+    def _candidate(self, entity: Entity) -> Candidate:
+        kept = [share for each in self._kept for share in each.shares]
+        return Candidate(Forecast(self._state, self.now), entity, kept)
+
+    def _decide(self, entity: Entity, candidate: Candidate) -> Choice | NoHold:
+        for holder, nodes in self._holders:
+            if _turn(holder) < _turn(entity) and (nodes & candidate.eligible).any():
+                return NoHold(Obstacle.OTHER_HOLDS, holder=holder.name)
+        if (held := self._state.holds.get(entity.name)) is not None:
+            choice = candidate.soonest(sorted({each.node for each in held.room}))
+            if choice.room and self._is_in_time(choice.end_us, self._stays_since(entity)):
+                stays = choice.room == held.room or candidate.is_as_good(held.room, choice)
+                return choice._replace(room=held.room) if stays else choice
+        choice = candidate.soonest()
+        if not choice.room:
+            return NoHold(Obstacle.NEVER_FITS)
+        if self.now < self._unlimited_until(entity) or self._is_in_time(choice.end_us, entity.timestamp):
+            return choice
+        return NoHold(Obstacle.TOO_LONG, expected_end_us=choice.end_us)
+
+    def _is_in_time(self, end: int, since: int) -> bool:
+        return end == HAS_ROOM or self._policy.hold_factor * (end - self.now) <= max(self.now - since, 0)
+
+    def _stays_since(self, entity: Entity) -> int:
+        """Kueue's evictions do not move the `timestamp`, so they take no credit from a gang."""
+        return entity.timestamp + (0 if entity.admitted_us is not None else self._policy.hold_after_us or 0)
+
+    def _unlimited_until(self, entity: Entity) -> int:
+        """For `holdAfter` from its admission by Kueue, a gang holds however long that may take."""
+        return (
+            -NEVER if entity.admitted_us is None else entity.admitted_us + (self._policy.hold_after_us or 0)
+        )
+
+    # Timers
+
+    @cached_property
+    def timer(self) -> int | None:
+        """The first later moment at which a review may come out otherwise without an event."""
+        moments = [begin_of_hold(self._policy, each) for each in self._first]
+        if self._outcomes:
+            moments += ends_of_kept_room(self._state, self._policy)
+        for name, found in self._outcomes.items():
+            entity = self._state.queue.entities[name]
+            if isinstance(found, Choice):
+                way = endings_before(Forecast(self._state, self.now), name, found.room)
+                moments.append(self._unlimited_until(entity))
+                for since in (self._stays_since(entity), entity.timestamp):
+                    moments += (_runs_out(each, since, self._policy.hold_factor) for each in way)
+            elif found.expected_end_us is not None:
+                moments.append(self.next_chance(entity, found.expected_end_us))
+        return min((at for at in moments if at is not None and self.now < at <= LATEST), default=None)
+
+    def next_chance(self, entity: Entity, end: int) -> int | None:
+        """The earliest moment at which a hold that is now expected to take until `end` could be in time.
+
+        An estimate that grows faster than the gang's credit must first stop at a deadline.
+        """
+        factor, since, forecast = self._policy.hold_factor, entity.timestamp, Forecast(self._state, self.now)
+        deadlines = (
+            each.deadline_us for node in self._state.node_records for each in forecast.of_node(node).endings
+        )
+        deadline = min((each for each in deadlines if end <= each < NEVER), default=None)
+        moments = [] if deadline is None else [(factor * deadline + since) / (factor + 1)]
+        if factor < 1:
+            moments.append((since - factor * (2 * self.now - end)) / (1 - factor))
+        return ceil(min(moments)) if moments else None
+
+
+def _runs_out(ending: Ending, since: int, factor: Fraction) -> int:
+    """When a gang that has had credit from `since` on will no longer wait for `ending`."""
+    outlived = ending.deadline_us + 1
+    if factor <= 1:
+        return outlived
+    too_old = (factor * ending.since_us - since) // (factor - 1) + 1
+    return outlived if factor * (ending.deadline_us - too_old) <= too_old - since else too_old
+
+
+def _first_in_lines(state: State) -> list[Entity]:
+    """The holders, and of the refused entities with one demand the first: no other of them could hold."""
+    names = dict.fromkeys(state.holds)
     for demand, line in state.queue.refused.lines.items():
-        for _, name in line if demand is None else line[:1]:
-            if entities[name].verdict is LastOutcome.REJECTED:
-                yield entities[name]
-
-
-def _eligible(usage: NodeUsage, pods: Sequence[Pod]) -> Mask:
-    """The nodes on which one of `pods` could be if they were empty."""
-    eligible = np.zeros(len(usage), dtype=np.bool_)
-    for shape in {pod.spec.shape for pod in pods}:
-        ask = usage.ask(shape)
-        mask = eligibility(usage, shape).allowed & (not ask.unknown)
-        for column, amount in ask.columns:
-            mask &= usage.allocatable[column] >= amount
-        eligible |= mask
-    return eligible
-
-
-def _to_try(state: State, entity: Entity, pods: Sequence[Pod]) -> GroupToTry:
-    """The least with which `entity` starts. A lone Pod is a gang of one."""
-    members = shaped(state, pods)
-    if not entity.is_pod:
-        root = branch_of(state, state.tree_of(entity), members, prepared)
-        return root.least()._replace(prefers=None)
-    alone = Group(entity.key, entity.uid, "gang", 1, entity.priority, PREEMPT_LOWER, None, None, 0, 0, 0, 0)
-    return GroupToTry(alone, members=tuple(members))
-
-
-def _will_lack_pods(state: State, root: Group, pending: Sequence[Pod]) -> bool:
-    """Whether it is complete only with members that are being deleted."""
-    bound = state.bound_below(root.kind, root.key)
-    leaving = Counter(str(pod.group) for pod in bound if pod.deletion is not None)
-    if not leaving:
-        return False
-    more = Counter(str(pod.group) for pod in pending)
-    more.subtract(leaving)
-    return not state.has_minimum(root, more)
-
-
-def _soonest(
-    state: State, usage: NodeUsage, entity: Entity, pods: Sequence[Pod], begin: int | None
-) -> list[Share]:
-    """By numbers where resources alone decide, which is far faster than by trying."""
-    if not entity.is_pod and _will_lack_pods(state, state.tree_of(entity).group, pods):
-        return []
-    root = _to_try(state, entity, pods)
-    shapes = {shape for _, shape in root.all_members()}
-    plain, key = {pod.spec.shape for pod in pods}, root.group.topology_key
-    is_plain = root.is_leaf and len(plain) == 1 and not root.crews and not (key and root.bound)
-    if not is_plain or any(
-        each.claimant or each.host_ports or topology_counts(usage, each) for each in shapes
-    ):
-        return soonest_for_tree(state, usage, entity.name, root, begin, rules=pod_rules_apply(state, pods))
-    domains = None if key is None else usage.columns.domains(key)
-    missing = root.group.min_count - root.bound
-    wanted = Wanted(entity.name, replace(plain.pop(), peer=None), missing, entity.timestamp, begin)
-    return soonest_for_shape(
-        state, usage, wanted, None if domains is None else map(domains.rows_of, range(len(domains)))
-    )
+        names.update((name, None) for _, name in (line if demand is None else line[:1]))
+    return [state.queue.entities[name] for name in names]

@@ -7,6 +7,7 @@ from ganger.domain.scheduling.branches import branch_of
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.gpu.fewest_victims import nodes_for_pod, victims_for_group
+from ganger.domain.scheduling.gpu.holds import change_of_hold, next_review
 from ganger.domain.scheduling.gpu.order import turn_at
 from ganger.domain.scheduling.gpu.preparing import prepared
 from ganger.domain.scheduling.gpu.release import is_released
@@ -34,7 +35,7 @@ class GpuRules(Policy):
         return turn_at(self.state, now)
 
     def next_decision(self, now: int, attempt: Attempt) -> Decision | None:
-        return next_decision(self.state, now, attempt)
+        return change_of_hold(self.state, now, attempt) or next_decision(self.state, now, attempt)
 
     def next_due(self, now: int, attempt: Attempt) -> int | None:
         due = self.state.queue.next_due()
@@ -42,9 +43,8 @@ class GpuRules(Policy):
             return due
         if self.next_decision(now, attempt) is not None:
             return 0
-        # The first hold starts nothing, so a cluster in which gangs only wait is at rest.
-        timer = next_timer(self.state, now, of_holds=bool(self.reservations(now)))
-        return min((at for at in (due, timer) if at is not None), default=None)
+        timers = due, next_timer(self.state, now), next_review(self.state, now)
+        return min((at for at in timers if at is not None), default=None)
 
     def to_try(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
         return branch_of(self.state, tree, members, prepared)

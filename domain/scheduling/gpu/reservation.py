@@ -6,7 +6,14 @@ from typing import NamedTuple
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.gpu.draining import Share
+
+
+class Share(NamedTuple):
+    """Room for `pods` Pods of `shape` on `node`."""
+
+    node: str
+    shape: PodShape
+    pods: int
 
 
 class Purpose(enum.StrEnum):

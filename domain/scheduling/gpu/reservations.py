@@ -1,10 +1,9 @@
 """All room that is reserved at a moment, and what that leaves to one gang."""
 
 from collections.abc import Sequence
-from typing import NamedTuple
 
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.gpu.holds import begins_of_holds, holds
+from ganger.domain.scheduling.gpu.holds import is_exempt, logged_holds
 from ganger.domain.scheduling.gpu.kept_room import ends_of_kept_room, kept_room, room_of_followers
 from ganger.domain.scheduling.gpu.release import begins_of_releases
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation, reserve
@@ -21,28 +20,21 @@ def reservations(state: State, now: int) -> Sequence[Reservation]:
         return ()
 
     def find() -> list[Reservation]:
-        kept = kept_room(state, policy, now)
-        return [*kept, *holds(state, policy, now, kept)]
+        return [*kept_room(state, policy, now), *logged_holds(state)]
 
     return state.remembered(reservations, (state.position, next_timer(state, now)), find)
 
 
-class _Timers(NamedTuple):
-    begins: list[int]
-    others: list[int]
-
-
-def _timers(state: State) -> _Timers:
+def next_timer(state: State, now: int) -> int | None:
+    """The first moment after `now` at which kept room ends, or a short gang is released."""
     policy = state.policy
     assert policy is not None
-    others = [*ends_of_kept_room(state, policy), *begins_of_releases(state, policy)]
-    return _Timers(list(begins_of_holds(state, policy)), others)
-
-
-def next_timer(state: State, now: int, *, of_holds: bool = True) -> int | None:
-    """The first moment after `now` at which a rule of the policy `gpu` comes out otherwise by time alone."""
-    begins, others = state.remembered(_timers, state.position, lambda: _timers(state))
-    return min((at for at in (*(begins if of_holds else ()), *others) if at > now), default=None)
+    timers = state.remembered(
+        next_timer,
+        state.position,
+        lambda: [*ends_of_kept_room(state, policy), *begins_of_releases(state, policy)],
+    )
+    return min((at for at in timers if at > now), default=None)
 
 
 def against(state: State, name: str, priority: int, now: int) -> list[Reservation]:
@@ -61,6 +53,7 @@ def for_others(state: State, entity: Entity, now: int) -> list[Reservation]:
         if kept and other.purpose is Purpose.LONG_WAIT
         else other
         for other in against(state, entity.name, entity.priority, now)
+        if not (other.purpose is Purpose.LONG_WAIT and is_exempt(state, entity, other, now))
     ]
 
 

@@ -42,7 +42,7 @@ def test_the_map_follows_a_gang_from_waiting_to_its_end(api: Api) -> None:
 
 
 def test_held_nodes_are_marked(api: Api) -> None:
-    api.served.cluster.configure(configuration(ganger={"policy": "gpu", "holdAfter": "1m"}))
+    api.served.cluster.configure(configuration(ganger={"policy": "gpu", "holdAfter": "1m", "holdFactor": 0}))
     api.post(f"{CORE}/nodes", node("a", gpu=8))
     api.post(PODS, pod("other", node="a", gpu=1, restartPolicy="Never"), pod("big", gpu=8))
     api.settle()

@@ -25,7 +25,7 @@ from support.api_servers.real_api_server import TIMEOUT_S, needs_assets, wait_un
 
 pytestmark = needs_assets
 
-SETTINGS = {"policy": "gpu", "holdAfter": "1s", "holdForLostMember": "1h"}
+SETTINGS = {"policy": "gpu", "holdAfter": "1s", "holdFactor": 0, "holdForLostMember": "1h"}
 """Kept room outlasts a test, so a node that another job gets was not kept."""
 RACK = "example.com/rack"
 REQUIRED, PREFERRED = (f"kueue.x-k8s.io/podset-{each}-topology" for each in ("required", "preferred"))

@@ -391,7 +391,7 @@ def _under_gpu(world, **settings):
 
 
 def test_a_hold_is_told_when_its_time_has_come_and_not_again_when_it_moves(world):
-    measured = _under_gpu(world, hold_after_us=60 * SECOND)
+    measured = _under_gpu(world, hold_after_us=60 * SECOND, hold_factor_millionths=0)
     other = {**NODE, "metadata": {**NODE["metadata"], "name": "m", "uid": "uid-m"}}
     hoarders = [_pod(f"secret/on-{name}", 5, nodeName=name, restartPolicy="Never") for name in "nm"]
     world.put(other, *hoarders, *_gang(1, 8))
@@ -416,7 +416,7 @@ def test_a_hold_is_told_when_its_time_has_come_and_not_again_when_it_moves(world
 
 
 def test_a_pod_that_is_refused_beside_held_room_says_so(world):
-    _under_gpu(world, hold_after_us=0)
+    _under_gpu(world, hold_after_us=0, hold_factor_millionths=0)
     for pods in (
         [_pod("secret/on-n", 5, nodeName="n", restartPolicy="Never"), *_gang(1, 8)],
         [_pod("ml/p", 1)],

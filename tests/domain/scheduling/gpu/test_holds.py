@@ -11,8 +11,8 @@ from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 
 
 def busy(count=4, **settings):
-    """Each node has a job of 1 GPU. That on n0 is the oldest."""
-    cluster = GpuCluster(*nodes(count, per_rack=2), **{"holdAfter": "1m", **settings})
+    """Each node has a job of 1 GPU. That on n0 is the oldest. A hold never runs out."""
+    cluster = GpuCluster(*nodes(count, per_rack=2), **{"holdAfter": "1m", "holdFactor": 0, **settings})
     for number in range(count):
         cluster.submit(job(f"on-{number}", 1, node=f"n{number}")).run(10)
     return cluster
@@ -42,7 +42,7 @@ def test_a_hold_does_not_follow_a_stream_of_similar_jobs_for_ever(launcher):
 def test_it_holds_the_nodes_with_the_youngest_jobs_from_its_deadline_on():
     cluster = busy().submit(job("big", 8, 2))
     assert cluster.run(59).held() == {}
-    assert next_due(cluster.state, cluster.now) is None, "a cluster in which gangs only wait is at rest"
+    assert next_due(cluster.state, cluster.now) == cluster.now + SECOND
     assert cluster.run(1).held() == {"big": ("n2", "n3")}
     (hold,) = reservations(cluster.state, cluster.now)
     left = {
@@ -70,7 +70,8 @@ def test_a_job_that_was_kept_off_starts_when_the_hold_moves_or_ends():
 
 
 def test_jobs_that_start_beside_a_hold_do_not_take_its_empty_nodes_one_after_the_other():
-    cluster = GpuCluster(*nodes(5), holdAfter="1m").submit(job("old", 8, 2), job("ends", 8, 3, runs=100))
+    cluster = GpuCluster(*nodes(5), holdAfter="1m", holdFactor=0)
+    cluster.submit(job("old", 8, 2), job("ends", 8, 3, runs=100))
     cluster.submit(job("big", 8, 4)).run(70).submit(*(job(f"small-{n}", 8) for n in range(3))).run(30)
     assert [cluster.node_of(f"small-{n}") for n in range(3)] == ["n4", None, None]
 
@@ -108,6 +109,7 @@ def test_a_member_that_is_being_deleted_does_not_make_a_gang_complete():
     cluster.submit(job("other", 1, node="n1"), [gang, running, pending])
     assert cluster.held() == {"big": ("n1",)}
     cluster.delete("Pod", "default/big-0")
+    cluster.decide()
     assert (cluster.nodes_of("big"), cluster.held()) == (["n0"], {})
 
 

@@ -78,7 +78,7 @@ def test_if_the_node_is_gone_another_is_held_at_once_and_until_the_member_has_it
 
 
 def test_no_other_gang_holds_kept_room():
-    cluster = running(3, holdAfter="1s").submit(job("big", 8)).run(5)
+    cluster = running(3, holdAfter="1s", holdFactor=0).submit(job("big", 8)).run(5)
     assert cluster.end("g-1").held() == {"g": ("n1",), "big": ("n2",)}
     assert cluster.submit(successor()).nodes_of("g") == ["n0", "n1"]
 

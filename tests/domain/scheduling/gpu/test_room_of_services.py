@@ -14,7 +14,7 @@ DELETING = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
 
 def serving(kind="Deployment", count=2):
     """Two Pods on n0 and n1."""
-    cluster = observe(GpuCluster(*nodes(count), holdAfter="1s"), kind, {size_of(kind): 2})
+    cluster = observe(GpuCluster(*nodes(count), holdAfter="1s", holdFactor=0), kind, {size_of(kind): 2})
     if kind == "Job":
         return cluster.submit(job("web", 8, 2, labels=JOB))
     return cluster.submit(replica("web-0", kind), replica("web-1", kind))

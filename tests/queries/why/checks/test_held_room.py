@@ -46,7 +46,9 @@ def texts(told):
 
 def holding():
     """`big` holds both nodes. The job on n0 has ended since its only attempt."""
-    cluster = GpuCluster(*nodes(2), holdAfter="1h").submit(job("a", 1, node="n0"), job("b", 1, node="n1"))
+    cluster = GpuCluster(*nodes(2), holdAfter="1h", holdFactor=0).submit(
+        job("a", 1, node="n0"), job("b", 1, node="n1")
+    )
     return cluster.submit(job("big", 8, 2)).end("a", "Succeeded").run(13 * 3600)
 
 
@@ -180,7 +182,7 @@ _STEPS = st.tuples(
 @settings(max_examples=rounds(3, ci=15))
 @given(steps=st.lists(_STEPS, min_size=2, max_size=6))
 def test_any_answer_agrees_with_the_reservations(new_log, steps):
-    memory = GpuCluster(*nodes(3), holdAfter="10s", releaseShortGangAfter="15s")
+    memory = GpuCluster(*nodes(3), holdAfter="10s", holdFactor=0, releaseShortGangAfter="15s")
     for number, (gpus, pods, priority, seconds, fails) in enumerate(steps):
         memory.submit(job(f"j{number}", gpus, pods, **priority))
         if fails and pods > 1 and memory.node_of(f"j{number}-0"):
@@ -209,7 +211,7 @@ def test_a_remedy_after_which_the_group_is_gone_is_not_tested(ask):
 
 def test_under_ganger_schedule_the_jobs_are_named(sqlite_store):
     world = BindingWorld(EventLog(sqlite_store, "real"), {"a": 1, "b": 1})
-    world.commit([ev.SchedulerConfigured(gpu=GpuPolicy(hold_after_us=0))])
+    world.commit([ev.SchedulerConfigured(gpu=GpuPolicy(hold_after_us=0, hold_factor_millionths=0))])
     for name, size in (("old", 1), ("big", 2), ("small", 1)):
         owner = {"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": name, "controller": True}
         labels = {GANG_NAME: name, GANG_MINIMUM: str(size)}

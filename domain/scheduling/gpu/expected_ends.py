@@ -1,0 +1,126 @@
+"""When running Pods are expected to end, and which of them are in the way of a gang.
+
+Nobody knows when a job ends, but young jobs mostly end before old ones. So a Pod is expected to run as long
+again as it has run, but not past its deadline. That estimate moves with time, yet the order of the Pods on a
+node changes only when an estimate reaches a deadline. So each `NodeForecast` is kept until then.
+"""
+
+from collections.abc import Hashable, Iterable
+from typing import Any, Final, NamedTuple
+
+from ganger.domain.kube.resources import PODS
+from ganger.domain.kube.times import LATEST
+from ganger.domain.scheduling.gpu.reservation import Share
+from ganger.domain.state.deadlines import deadline_of, limits_revision
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+
+NEVER: Final = 4 * LATEST
+
+
+class Ending(NamedTuple):
+    """A `pod` that has run, or has been stopping, since `since_us`, and what it `takes` of its node."""
+
+    pod: Pod
+    since_us: int
+    deadline_us: int
+    takes: dict[str, int]
+
+    def expected_end(self, now: int) -> int:
+        return min(2 * now - self.since_us, self.deadline_us)
+
+
+class NodeForecast(NamedTuple):
+    """The Pods of a node that end by themselves, the soonest first. It is true between the two times."""
+
+    endings: list[Ending]
+    from_us: int
+    until_us: int
+
+
+def ends_by_itself(pod: Pod) -> bool:
+    """A Pod of a DaemonSet or a Deployment does not, nor does a static Pod."""
+    return pod.spec.ends or pod.run_us is not None or pod.deletion is not None
+
+
+def cache_by_node(state: State, about: Hashable) -> tuple[dict[str, Any], set[str]]:
+    """`Residents.derived`, emptied when the nodes change, or an object that may set a deadline."""
+    known, changed = state.residents.derived(about)
+    columns, revision = state.nodes.arranged(), limits_revision(state)
+    if known.get("columns") is not columns or known["revision"] != revision:
+        known.clear()
+        known.update(columns=columns, revision=revision)
+    return known, changed
+
+
+class Forecast:
+    """The expected ends in `state`, seen at `now`."""
+
+    def __init__(self, state: State, now: int) -> None:
+        self.state, self.now = state, now
+        known, changed = cache_by_node(state, Forecast)
+        self._nodes: dict[str, NodeForecast] = known.setdefault("nodes", {})
+        while changed:
+            self._nodes.pop(changed.pop(), None)
+
+    def of_node(self, node: str) -> NodeForecast:
+        found = self._nodes.get(node)
+        if found is None or not found.from_us <= self.now <= found.until_us:
+            found = self._nodes[node] = self._make(node)
+        return found
+
+    def endings(self, node: str, gang: str) -> list[Ending]:
+        """Those on `node`, but for the running members of the entity `gang`."""
+        name, endings = self.state.entity_name, self.of_node(node).endings
+        return [each for each in endings if not each.pod.group or each.pod.deletion or name(each.pod) != gang]
+
+    def in_the_way(self, gang: str, shares: Iterable[Share]) -> dict[str, list[Ending]]:
+        """For each node of `shares`, the Pods that must end before there is room; none if there is."""
+        return {node: self._drain(node, gang, asked)[0] for node, asked in _asked(shares).items()}
+
+    def will_have_room(self, gang: str, shares: Iterable[Share]) -> bool:
+        return all(self._drain(node, gang, asked)[1] for node, asked in _asked(shares).items())
+
+    def _drain(self, node: str, gang: str, asked: dict[str, int]) -> tuple[list[Ending], bool]:
+        free = self.state.nodes.free(node)
+        lacks = {name: amount - free[name] for name, amount in asked.items() if name in free}
+        found = []
+        for each in self.endings(node, gang):
+            if any(amount > 0 and name in each.takes for name, amount in lacks.items()):
+                found.append(each)
+                lacks = {name: amount - each.takes.get(name, 0) for name, amount in lacks.items()}
+        return found, all(amount <= 0 for amount in lacks.values())
+
+    def _make(self, node: str) -> NodeForecast:
+        state, now, endings, until = self.state, self.now, [], NEVER
+        for pod in filter(ends_by_itself, map(state.pods.__getitem__, state.residents.on(node))):
+            since, deadline = _since(pod), deadline_of(state, pod, now)
+            if since is None or since > now or (deadline is not None and pod.started_us is None):
+                until = now  # its times still move with the clock
+            takes = {name: int(amount) for name, amount in ((PODS, 1), *state.shape_of(pod).requests)}
+            since = now if since is None else min(since, now)
+            endings.append(Ending(pod, since, NEVER if deadline is None else deadline, takes))
+        for deadline in {each.deadline_us for each in endings} - {NEVER}:
+            reached = ((deadline + each.since_us) // 2 for each in endings)
+            until = min(until, deadline, *(at for at in reached if at >= now))
+        # Between equal estimates, the order is the one that they have a moment later.
+        endings.sort(key=lambda each: (each.expected_end(now), each.expected_end(now + 1), each.pod.arrival))
+        return NodeForecast(endings, now, until)
+
+
+def _asked(shares: Iterable[Share]) -> dict[str, dict[str, int]]:
+    by_node: dict[str, dict[str, int]] = {}
+    for node, shape, pods in shares:
+        asked = by_node.setdefault(node, {})
+        for name, amount in ((PODS, 1), *shape.requests):
+            asked[name] = asked.get(name, 0) + int(amount) * pods
+    return by_node
+
+
+def _since(pod: Pod) -> int | None:
+    """A Pod that hangs while it starts or stops ages too, so that no hold waits for it for ever."""
+    if pod.deletion is not None:
+        return pod.deletion.at
+    if pod.started_us is not None:
+        return pod.started_us
+    return None if pod.assumed is not None or pod.condition is None else pod.condition.since

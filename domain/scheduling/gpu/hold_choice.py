@@ -1,0 +1,176 @@
+"""The room that one gang would hold, and the way from the room in the log to shares of nodes."""
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+import numpy as np
+from msgspec.structs import replace
+
+from ganger.domain.kube.resources import GPU_DEVICES
+from ganger.domain.log.events import HeldRoom
+from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.nodes.node_columns import Mask
+from ganger.domain.nodes.topology_counts import topology_counts
+from ganger.domain.scheduling.branches import branch_of, members_of
+from ganger.domain.scheduling.gang import Member
+from ganger.domain.scheduling.gpu.draining import (
+    HAS_ROOM,
+    Wanted,
+    by_count,
+    places_for_tree,
+    shares_for_shape,
+)
+from ganger.domain.scheduling.gpu.expected_ends import NEVER, Ending, Forecast
+from ganger.domain.scheduling.gpu.preparing import prepared
+from ganger.domain.scheduling.gpu.reservation import Share, reserve
+from ganger.domain.scheduling.group_to_try import GroupToTry
+from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
+from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
+from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+
+
+class Choice(NamedTuple):
+    """`room` is sorted by node, and expected to be free at `end_us`."""
+
+    room: tuple[HeldRoom, ...]
+    end_us: int
+
+
+NO_ROOM: Final = Choice((), NEVER)
+
+
+class Candidate:
+    """A refused `entity`, which must leave the `kept` room alone.
+
+    `eligible` are the nodes on which one of its Pods could be if they were empty.
+    """
+
+    def __init__(self, forecast: Forecast, entity: Entity, kept: Sequence[Share] = ()) -> None:
+        state = forecast.state
+        self._forecast, self._entity, self._kept = forecast, entity, kept
+        self._pods = members_of(state, entity) if len(state.nodes) else []
+        self._members = _by_count(state, self._pods)
+        self._shapes = {shape for _, shape in self._members}
+        usage = state.nodes.for_cycle(state.profile_for(self._pods))
+        self.eligible: Mask = np.zeros(len(usage), dtype=np.bool_)
+        for shape in {shape.without_claims for shape in self._shapes}:
+            ask = usage.ask(shape)
+            mask = eligibility(usage, shape).allowed & (not ask.unknown)
+            for column, amount in ask.columns:
+                mask &= usage.allocatable[column] >= amount
+            self.eligible |= mask
+
+    def soonest(self, among: Collection[str] | None = None) -> Choice:
+        """The room that is expected to be free first: on nodes `among` the given ones, or that have room."""
+        forecast, entity, pods, state = self._forecast, self._entity, self._pods, self._forecast.state
+        if not self.eligible.any() or (not entity.is_pod and _will_lack_pods(state, entity, pods)):
+            return NO_ROOM
+        usage = usage_with_nominated(state, entity.priority, pods)
+        reserve(usage, self._kept)
+        root = _to_try(state, entity, self._members)
+        plain, key = {replace(shape, peer=None) for shape in self._shapes}, root.group.topology_key
+        is_plain = root.is_leaf and len(plain) == 1 and not root.crews and not (key and root.bound)
+        # Where resources alone decide, counting is far faster than trying.
+        if is_plain and not any(
+            s.claimant or s.host_ports or topology_counts(usage, s) for s in self._shapes
+        ):
+            domains = None if key is None else usage.columns.domains(key)
+            rows = None if domains is None else map(domains.rows_of, range(len(domains)))
+            wanted = Wanted(entity.name, plain.pop(), root.group.min_count - root.bound, entity.timestamp)
+            shares, end = shares_for_shape(forecast, usage, wanted, rows, among)
+            counts, like = sorted((each.node, each.pods) for each in shares), min(pod.key for pod in pods)
+            return Choice(tuple(HeldRoom(node=node, pod=like, pods=count) for node, count in counts), end)
+        if usage.claims is not None and any(_is_counted(state, pod) for pod in pods):
+            usage.claims.ignore("DynamicResources")
+        rules = pod_rules_apply(state, pods)
+        if among is None:
+            among = usage.names if rules else [usage.names[row] for row in np.flatnonzero(self.eligible)]
+        placed, end = places_for_tree(forecast, usage, entity.name, root, among, rules=rules)
+        first = {state.shape_of(pod): pod.key for pod in sorted(pods, key=lambda pod: pod.key, reverse=True)}
+        # The stand-in for a follower has the key of its leader, and a number.
+        places = Counter(
+            (node, first[state.shape_of(pod)], False)
+            if pod.key in state.pods
+            else (node, pod.key.partition("+")[0], True)
+            for pod, _, node in placed
+        )
+        room = (
+            HeldRoom(node=n, pod=pod, followers=f, pods=count)
+            for (n, pod, f), count in sorted(places.items())
+        )
+        return Choice(tuple(room), end)
+
+    def is_as_good(self, held: Sequence[HeldRoom], choice: Choice) -> bool:
+        """Whether the room that is `held` serves as well as `choice`. If so, it does not change."""
+        forecast, name, rows = self._forecast, self._entity.name, self._forecast.state.nodes.arranged().row
+        return (
+            _totals(held) == _totals(choice.room)
+            and all(each.node in rows and self.eligible[rows[each.node]] for each in held)
+            and forecast.will_have_room(name, shares_of(forecast.state, held))
+            and end_of(forecast, name, held) <= choice.end_us
+        )
+
+
+def _totals(room: Iterable[HeldRoom]) -> Counter[tuple[str, bool]]:
+    return Counter((each.pod, each.followers) for each in room for _ in range(each.pods))
+
+
+def endings_before(forecast: Forecast, gang: str, room: Iterable[HeldRoom]) -> list[Ending]:
+    """All that is in the way of `room`."""
+    by_node = forecast.in_the_way(gang, shares_of(forecast.state, room))
+    return [each for endings in by_node.values() for each in endings]
+
+
+def end_of(forecast: Forecast, gang: str, room: Iterable[HeldRoom]) -> int:
+    ends = (each.expected_end(forecast.now) for each in endings_before(forecast, gang, room))
+    return max(ends, default=HAS_ROOM)
+
+
+def shares_of(state: State, room: Iterable[HeldRoom]) -> Iterator[Share]:
+    """Nodes and Pods that are gone are left out. The next decision then chooses the room again."""
+    for each in room:
+        if (pod := state.pods.get(each.pod)) is not None and each.node in state.nodes:
+            group = state.groups.get(pod.group or "") if each.followers else None
+            followers = None if group is None else group.followers_of(pod)
+            shape = followers.spec.shape if followers and followers.spec else state.shape_of(pod)
+            yield Share(each.node, shape if shape.peer is None else replace(shape, peer=None), each.pods)
+
+
+def _is_counted(state: State, pod: Pod) -> bool:
+    return GPU_DEVICES in state.shape_of(pod).from_devices and bool(state.nodes.gpu_devices)
+
+
+def _by_count(state: State, pods: Sequence[Pod]) -> list[Member]:
+    """`pods` with their shapes. Those that claim GPUs keep their claims only for the sake of volumes."""
+    return [
+        (
+            pod,
+            by_count(state, shape if pod.spec.volumes else shape.without_claims)
+            if shape.claimant and _is_counted(state, pod)
+            else shape,
+        )
+        for pod, shape in shaped(state, pods)
+    ]
+
+
+def _to_try(state: State, entity: Entity, members: Sequence[Member]) -> GroupToTry:
+    """The least with which `entity` starts. A lone Pod is a gang of one."""
+    if not entity.is_pod:
+        return branch_of(state, state.tree_of(entity), members, prepared).least()._replace(prefers=None)
+    alone = Group(entity.key, entity.uid, "gang", 1, entity.priority, PREEMPT_LOWER, None, None, 0, 0, 0, 0)
+    return GroupToTry(alone, members=tuple(members))
+
+
+def _will_lack_pods(state: State, entity: Entity, pending: Sequence[Pod]) -> bool:
+    """Whether the gang is complete only with members that are being deleted."""
+    root = state.tree_of(entity).group
+    bound = state.bound_below(root.kind, root.key)
+    leaving = Counter(str(pod.group) for pod in bound if pod.deletion is not None)
+    if not leaving:
+        return False
+    more = Counter(str(pod.group) for pod in pending)
+    more.subtract(leaving)
+    return not state.has_minimum(root, more)
