@@ -90,17 +90,24 @@ def _all_fit(usage: NodeUsage, placed: list[tuple[PodShape, int]]) -> bool:
 
 def measure() -> list[Row]:
     """The rows of this module."""
-    return [*map(_row, (1, 4)), *map(_with_rules, (GANG, 1)), *map(_fewest_victims, (1, 4, 8))]
+    return [*map(_row, (1, 4)), *map(_with_rules, (GANG, 1)), *map(_fewest_victims, (1, 8, 1), (1, 1, 10))]
 
 
-def full_gpu_cluster(policy: str, victims: int) -> State:
-    """Nodes of 8 GPUs that are full with `victims` lone Pods each, and a gang that needs 64 of the nodes."""
+def full_gpu_cluster(policy: str, victims: int, together: int) -> State:
+    """Nodes of 8 GPUs that are full with `victims` Pods each, and a gang that needs 64 of the nodes.
+
+    The running Pods are alone, or in gangs of `together` that go whole.
+    """
     cluster = MemoryCluster(*(manifests.node(f"node-{number:04}", gpu=8) for number in range(NODES)))
     cluster.configure(manifests.configuration(ganger={"policy": policy}))
-    low = (
-        manifests.pod(f"low-{number}", gpu=8 // victims, node=f"node-{number % NODES:04}")
-        for number in range(NODES * victims)
-    )
+    low = []
+    for number in range(NODES * victims):
+        gang = f"low-{number // together}" if together > 1 else None
+        if gang and number % together == 0:
+            low.append(manifests.group(gang, together, disruptionMode={"all": {}}))
+        low.append(
+            manifests.pod(f"low-{number}", gpu=8 // victims, group=gang, node=f"node-{number % NODES:04}")
+        )
     members = (
         manifests.pod(f"gang-{number}", gpu=8, group="gang", priorityClassName="high") for number in range(64)
     )
@@ -115,17 +122,21 @@ def full_gpu_cluster(policy: str, victims: int) -> State:
     return cluster.state
 
 
-def _fewest_victims(victims: int) -> Row:
+def _fewest_victims(victims: int, together: int) -> Row:
     def cpu_seconds(state: State) -> float:
         start = time.process_time()
         decision = decide(state, START)
         assert decision is not None
-        assert len(decision.victims) == 64 * victims
+        assert len(decision.victims) >= 64 * victims
         return time.process_time() - start
 
-    ours, theirs = full_gpu_cluster("gpu", victims), full_gpu_cluster("kube-scheduler", victims)
+    ours, theirs = (
+        full_gpu_cluster("gpu", victims, together),
+        full_gpu_cluster("kube-scheduler", victims, together),
+    )
     cost = statistics.median(cpu_seconds(ours) / cpu_seconds(theirs) for _ in range(15))
-    what = f"cpu: a gang of 64 × 8 GPUs preempts on {NODES:,} full nodes, policy gpu, Pods on each: {victims}"
+    running = f"gangs of {together}" if together > 1 else f"lone Pods, on each: {victims}"
+    what = f"cpu: a gang of 64 × 8 GPUs preempts on {NODES:,} full nodes, policy gpu; {running}"
     return Row("P22", what, "the policy kube-scheduler", cost, THE_COST)
 
 

@@ -19,7 +19,8 @@ from typing import ClassVar
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
 from ganger.domain.scheduling.gpu.victim_costs import Cost, VictimCosts
-from ganger.domain.scheduling.gpu.victim_plan import Free, Planner, Resources
+from ganger.domain.scheduling.gpu.victim_plan import Planner
+from ganger.domain.scheduling.gpu.victim_resources import Free, Resources
 from ganger.domain.scheduling.group_tree import Placed
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
 from ganger.domain.scheduling.policy import Policy, Units
@@ -141,9 +142,7 @@ class _Search:
         usage = self._new_usage()
         self.resources = Resources(usage, costs, self._goal)
         self._demands = list(self.resources.demands.values()) if usage.profile.checks_resources else []
-        self._room_now = [
-            sum(each.room(self.resources.free[row]) for row in each.rows) for each in self._demands
-        ]
+        self._room_now = [sum(self.resources.room_now(each).values()) for each in self._demands]
         self.victims: set[int] = set()
         self.placed = goal
         self._free: Free = {}
@@ -160,7 +159,7 @@ class _Search:
             return False
         self.victims, self.placed, self._free = whole, placed, self.resources.after({}, whole)
         self._surplus = [
-            room + self.resources.gain(demand, {}, self._free) - demand.count
+            room + self.resources.gain(demand, {}, self._free) - demand.pods
             for demand, room in zip(self._demands, self._room_now, strict=True)
         ]
         return True

@@ -5,12 +5,13 @@ A member above the minimum of its gang goes alone, but the next member takes the
 cost is always counted on top of a `Tally` of the victims that were chosen before.
 """
 
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Collection, Iterable
 from typing import NamedTuple, TypeAlias
 
 from ganger.domain.scheduling.victims import DisruptionUnit, allowances, charged_budgets
-from ganger.domain.state.objects import Group
+from ganger.domain.state.objects import Group, SchedulingSpec
 from ganger.domain.state.state import State
 
 Tally: TypeAlias = Counter[tuple[str, str]]
@@ -42,16 +43,17 @@ class VictimCosts:
     """The costs of `units`. A Pod that is terminating anyway becomes a unit of its own, and costs nothing."""
 
     def __init__(self, state: State, units: Iterable[DisruptionUnit], now: int) -> None:
-        self._state = state
-        rows = []
+        self.state = state
+        rows, gpus_of = [], dict[SchedulingSpec, int]()
         for unit in units:
             gpus = run_us = 0
             for pod in (pods := unit.pods):
                 if pod.deletion is None:
-                    gpus += state.gpus_of(pod)
-                    run_us += (
-                        now - started if (started := pod.started_us) is not None and started < now else 0
-                    )
+                    if (spec := pod.spec) not in gpus_of or spec.entries:  # claims differ from Pod to Pod
+                        gpus_of[spec] = state.gpus_of(pod)
+                    gpus += gpus_of[spec]
+                    if (started := pod.started_us) is not None and started < now:
+                        run_us += now - started
                 else:
                     rows.append((-1, 0, _LOWEST, pod.key, unit._replace(pods=(pod,))))
                     pods = tuple(other for other in pods if other is not pod)
@@ -60,9 +62,9 @@ class VictimCosts:
                 rows.append((gpus, run_us, unit.priority, pods[0].key, alive))
         rows.sort()
         self.units = [row[4] for row in rows]
-        self.terminating = range(sum(row[0] < 0 for row in rows))
-        self._gpus = [max(row[0], 0) for row in rows]
-        self._run_us = [row[1] for row in rows]
+        self.terminating = range(bisect_left(rows, (0,)))
+        self.gpus = [0] * len(self.terminating) + [row[0] for row in rows[len(self.terminating) :]]
+        self.run_us = [row[1] for row in rows]
         self._priorities = [row[2] for row in rows]
         self._allowed = {budget.key: allowed for budget, allowed in allowances(state)}
         self._budgets = list(state.budgets.values())
@@ -70,7 +72,7 @@ class VictimCosts:
 
     def _elastic_gangs(self) -> dict[int, ElasticGang]:
         """By member. A native group keeps its `disruptionMode`, and so is no such gang."""
-        state, by_leaf = self._state, dict[str, list[int]]()
+        state, by_leaf = self.state, dict[str, list[int]]()
         for number in range(len(self.terminating), len(self.units)):
             if len(pods := self.units[number].pods) == 1 and pods[0].group is not None:
                 by_leaf.setdefault(pods[0].group, []).append(number)
@@ -98,8 +100,8 @@ class VictimCosts:
         return Cost(
             0 if tally is None else sum(self.charge(each, tally) for each in sorted(victims)),
             max(map(self._priorities.__getitem__, victims), default=_LOWEST),
-            sum(map(self._gpus.__getitem__, victims)),
-            sum(map(self._run_us.__getitem__, victims)),
+            sum(map(self.gpus.__getitem__, victims)),
+            sum(map(self.run_us.__getitem__, victims)),
             sum([len(self.units[each].pods) for each in victims]),
         )
 
@@ -122,7 +124,7 @@ class VictimCosts:
         for victim in sorted(victims):
             broken, gang = self.charge(victim, tally), self._gangs.get(victim)
             lost = gang.members if gang is not None and self._falls(gang, tally) else [victim]
-            keys.append((broken, sum(map(self._gpus.__getitem__, lost)), len(lost) > 1, victim))
+            keys.append((broken, sum(map(self.gpus.__getitem__, lost)), len(lost) > 1, victim))
         return [key[-1] for key in sorted(keys, reverse=True)]
 
     def fallen_gangs(self, victims: Iterable[int], before: Tally | None = None) -> list[list[int]]:
@@ -140,7 +142,7 @@ class VictimCosts:
 
     def _falls(self, gang: ElasticGang, tally: Tally) -> bool:
         lost = {leaf: -tally["group", leaf] - count for leaf, count in gang.terminating.items()}
-        return not self._state.has_minimum(gang.root, lost)
+        return not self.state.has_minimum(gang.root, lost)
 
     def by_importance(self, victims: Iterable[int]) -> list[DisruptionUnit]:
         return sorted(map(self.units.__getitem__, victims), key=DisruptionUnit.importance)

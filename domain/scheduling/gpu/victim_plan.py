@@ -7,94 +7,24 @@ nodes gains on all of them. A group that needs one topology domain is planned in
 
 import heapq
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from itertools import compress
-from operator import add, sub
-from typing import NamedTuple, TypeAlias
+from operator import sub
+from typing import NamedTuple
 
 import numpy as np
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.resources import PODS
-from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.filter import feasible
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.victim_costs import Tally, VictimCosts
+from ganger.domain.scheduling.gpu.victim_resources import Demand, Free, Resources
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import Placed
 from ganger.domain.scheduling.placements import candidates
-from ganger.domain.state.objects import SchedulingSpec
-
-Amounts: TypeAlias = Sequence[int]
-"""Of each resource that the preemptor requests."""
-Free: TypeAlias = dict[int, Amounts]
-"""What is free, by row, on the nodes that have changed."""
 
 _PRECISION = 2**20
 """Prices are fractions with this denominator, since a decision may not depend on floats."""
-
-
-class Demand(NamedTuple):
-    """`count` Pods of one shape, each of which takes `amounts`, and may go to one of `rows`."""
-
-    count: int
-    amounts: Amounts
-    rows: frozenset[int]
-
-    def room(self, free: Amounts) -> int:
-        return max(
-            min([left // amount for left, amount in zip(free, self.amounts, strict=True) if amount]), 0
-        )
-
-
-class Resources:
-    """What is free in `usage` for the Pods that are `wanted`, and what each unit would give back."""
-
-    def __init__(self, usage: NodeUsage, costs: VictimCosts, wanted: Mapping[PodShape, int]) -> None:
-        pods = usage.columns.column[PODS]
-        asked = {shape: {pods: 1, **dict(usage.ask(shape).columns)} for shape in wanted}
-        columns = sorted(set().union(*asked.values()))
-        self.free: list[Amounts] = np.array([usage.free(column) for column in columns]).T.tolist()
-        self.demands = {
-            shape: Demand(
-                count,
-                [asked[shape].get(column, 0) for column in columns],
-                frozenset(np.flatnonzero(eligibility(usage, shape).allowed).tolist()),
-            )
-            for shape, count in wanted.items()
-        }
-        self.given_back: list[Free] = []
-        """By unit."""
-        self.units_on: list[list[int]] = [[] for _ in self.free]
-        rows, by_spec = usage.columns.row, dict[SchedulingSpec, Amounts]()
-        for number, unit in enumerate(costs.units):
-            back: Free = {}
-            for pod in unit.pods:
-                if (amounts := by_spec.get(pod.spec)) is None:
-                    amounts = by_spec[pod.spec] = [usage.ask(pod.spec.shape).amounts[at] for at in columns]
-                if (row := rows.get(pod.node or "")) in back:
-                    back[row] = list(map(add, back[row], amounts))
-                elif row is not None:
-                    back[row] = amounts
-                    self.units_on[row].append(number)
-            self.given_back.append(back)
-
-    def after(self, free: Free, units: Iterable[int], *, evicted: bool = True) -> Free:
-        """What is free on the nodes of `units` once they are evicted, or else once they are back."""
-        changed: Free = {}
-        for unit in units:
-            for row, amounts in self.given_back[unit].items():
-                before = changed.get(row) or free.get(row) or self.free[row]
-                changed[row] = list(map(add if evicted else sub, before, amounts))
-        return changed
-
-    def gain(self, demand: Demand, free: Free, changed: Free) -> int:
-        """How many more Pods of `demand` fit after the change."""
-        return sum(
-            demand.room(after) - demand.room(free.get(row) or self.free[row])
-            for row, after in changed.items()
-            if row in demand.rows
-        )
 
 
 class Plan(NamedTuple):
@@ -133,7 +63,7 @@ class Planner:
             if shape.host_ports or shape.peer is not None:
                 self._most[shape] = count
 
-    def victims(self, root: GroupToTry, pool: Collection[int]) -> set[int] | None:
+    def victims(self, root: GroupToTry, pool: Sequence[int]) -> set[int] | None:
         """Victims out of `pool` that make room for `root`; None if this search finds none."""
         ending = self._costs.terminating
         start = Plan(set(ending), Counter(), self._resources.after({}, ending))
@@ -172,7 +102,7 @@ class Planner:
     def _make_room(self, plan: Plan, demand: Demand, shape: PodShape, pool: frozenset[int]) -> bool:
         """Add victims and the Pods of `demand` to `plan`; whether there is room for all."""
         costs, resources, most = self._costs, self._resources, self._most[shape]
-        lacking, planned = demand.count, Counter[int]()
+        lacking, planned = demand.pods, Counter[int]()
 
         def fill(rows: Iterable[int]) -> None:
             nonlocal lacking
@@ -188,15 +118,23 @@ class Planner:
         def offer(row: int) -> Offer | None:
             return self._offer(plan, demand, row, pool, lacking) if lacking and planned[row] < most else None
 
-        fill(demand.rows)
-        offers = [each[:2] for each in map(offer, demand.rows) if each is not None]
+        fill(demand.rows.intersection(plan.free).union(resources.room_now(demand)))
+        # Offers are costly to make. So each node begins with a low estimate, and most never make an offer.
+        estimates = list(resources.estimates(demand, plan.free, pool, plan.victims) if lacking else ())
+        offers = [(_price(0, gpus, run_us, room), row) for row, room, gpus, run_us, _ in estimates]
+        dearest = {row: unit for row, *_, unit in estimates if unit >= 0}
         heapq.heapify(offers)
         while lacking and offers:
-            # An offer can have become dearer since it was made. Then it goes back into the heap.
             old_price, row = heapq.heappop(offers)
-            if (now := offer(row)) is None:
+            # A large victim becomes dear when few Pods are lacking, since it gains no more than these.
+            if (unit := dearest.get(row)) is not None and unit not in plan.victims:
+                least = _price(0, costs.gpus[unit], costs.run_us[unit], lacking)
+                if least > old_price:
+                    heapq.heappush(offers, (least, row))
+                    continue
+            if (made := offer(row)) is None:
                 continue
-            price, _, victims = now
+            price, _, victims = made
             if price > old_price:
                 heapq.heappush(offers, (price, row))
                 continue
@@ -214,24 +152,27 @@ class Planner:
         self, plan: Plan, demand: Demand, row: int, pool: frozenset[int], lacking: int
     ) -> Offer | None:
         costs, resources = self._costs, self._resources
-        units = [unit for unit in resources.units_on[row] if unit in pool and unit not in plan.victims]
-        back = [resources.given_back[unit][row] for unit in units]
+        units = [unit for unit in resources.units_on(row) if unit in pool and unit not in plan.victims]
+        back = [resources.given_back(unit)[row] for unit in units]
         all_free = map(sum, zip(plan.free.get(row) or resources.free[row], *back, strict=True))
         slack = list(map(sub, all_free, demand.amounts))
         if not units or min(compress(slack, demand.amounts)) < 0:
             return None
         needed = []
         for unit in costs.dearest_first(units, plan.tally):
-            left = list(map(sub, slack, resources.given_back[unit][row]))
+            left = list(map(sub, slack, resources.given_back(unit)[row]))
             if min(compress(left, demand.amounts)) < 0:
                 needed.append(unit)
             else:
                 slack = left
         victims = costs.with_whole_gangs(needed, plan.tally) - plan.victims
-        if any(len(resources.given_back[unit]) > 1 for unit in victims):
+        if any(len(resources.given_back(unit)) > 1 for unit in victims):
             gain = resources.gain(demand, plan.free, resources.after(plan.free, victims))
         else:
             gain = 1 + demand.room(slack)
-        gain = min(gain, lacking)
         broken, _, gpus, run_us, _ = costs.cost(victims, plan.tally)
-        return Offer((broken * _PRECISION // gain, gpus * _PRECISION // gain, run_us // gain), row, victims)
+        return Offer(_price(broken, gpus, run_us, min(gain, lacking)), row, victims)
+
+
+def _price(broken: int, gpus: int, run_us: int, gain: int) -> tuple[int, int, int]:
+    return broken * _PRECISION // gain, gpus * _PRECISION // gain, run_us // gain

@@ -37,6 +37,8 @@ def with_whole(
 ) -> list[DisruptionUnit]:
     """`units`, with those of `whole` that may be evicted in place of their parts."""
     allowed = [unit for unit in whole if all(map(state.may_evict, unit.pods))]
+    if not allowed:
+        return list(units)
     parts = {pod.key for unit in allowed for pod in unit.pods}
     return [*(unit for unit in units if unit.name not in parts), *allowed]
 

@@ -9,6 +9,7 @@ import ganger.queries.past.past_cluster
 from ganger.domain.explaining.figures import VerdictKind
 from ganger.queries.why.answer.explanation import Explanation
 from ganger.store.engine import Store
+from ganger.testing.manifests import configuration, priority_class
 from support.objects.build import Manifest, composite, group, node, pod
 from support.objects.trees import leaf, rack
 from support.running.live_cluster import Live
@@ -169,3 +170,19 @@ def test_who_preempted_a_pod_and_why_this_one(live: Live) -> None:
     assert gone.note.endswith(", preempted by PodGroup default/g")
     survivor = live.why("Pod/default/young" if key.endswith("old") else "Pod/default/old", level=2)
     assert survivor.evicted is None
+
+
+def test_the_candidates_under_the_policy_gpu_are_ranked_as_the_scheduler_chooses(live: Live) -> None:
+    live.cluster.configure(configuration(ganger={"policy": "gpu"}))
+    small = [pod(f"small-{number}", gpu=2, node="n2") for number in range(2)]
+    live.apply(node("n1", gpu=8), node("n2", gpu=8), pod("large", gpu=8, node="n1"), *small).settle()
+    live.apply(priority_class("high", 9), pod("vip", gpu=8, priorityClassName="high"))
+    while not live.cluster.state.evicted:
+        live.worker.step()
+    evicted = live.why("Pod/default/small-0", level=3).evicted
+    assert evicted is not None
+    assert evicted.preemption is not None
+    assert [(each.node, set(each.victims), each.worse_by) for each in evicted.preemption.candidates] == [
+        ("n2", set(live.cluster.state.evicted), None),
+        ("n1", {"default/large"}, "the victims have more GPUs"),
+    ]
