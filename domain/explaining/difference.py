@@ -12,6 +12,7 @@ import msgspec
 from ganger.domain.admission.configuration.write import configuration_of
 from ganger.domain.explaining.changed_fields import binding_fields
 from ganger.domain.explaining.figures import LogMoment
+from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.taints import written
 from ganger.domain.kube.times import rfc3339_micro
@@ -122,7 +123,7 @@ Told = Callable[[State, Any], Facets]
 def _object_change(subject: str, before: Side, after: Side, told: Told) -> ObjectChange | None:
     """The change of one object; None if there is none."""
     (then, old), (now, new) = before, after
-    if isinstance(old, Pod) and old == new:
+    if isinstance(old, Pod) and old == new and then.holds.get(subject) == now.holds.get(subject):
         return None
     fields = _changes({} if old is None else told(then, old), {} if new is None else told(now, new))
     if old is None or new is None:
@@ -147,13 +148,14 @@ def _changes(old: Facets, new: Facets) -> tuple[FieldChange, ...]:
     )
 
 
-def _pod_facets(_: State, pod: Pod) -> Facets:
+def _pod_facets(state: State, pod: Pod) -> Facets:
     spec = pod.spec
     return _present(
         {
             "node": pod.node,
             "phase": pod.phase,
             "nominated": pod.nominated,
+            "heldNodes": _held_nodes(state, pod.subject),
             "scheduled": _told(pod.condition),
             "evicted": _told(pod.disruption),
             "terminating": None if pod.deletion is None else rfc3339_micro(pod.deletion.at),
@@ -172,6 +174,7 @@ def _group_facets(state: State, group: Group) -> Facets:
             "policy": group.policy,
             least: str(group.min_count),
             "members": _members(state, group),
+            "heldNodes": _held_nodes(state, group.subject),
             "scheduled": _told(group.condition),
             "evicted": _told(group.disruption),
             "terminating": None if group.deletion is None else rfc3339_micro(group.deletion.at),
@@ -181,6 +184,11 @@ def _group_facets(state: State, group: Group) -> Facets:
             "manifest": _place(group.manifest),
         }
     )
+
+
+def _held_nodes(state: State, subject: str) -> str | None:
+    held = state.holds.get(subject)
+    return None if held is None else ", ".join(compressed(sorted({each.node for each in held.room})))
 
 
 def _members(state: State, group: Group) -> str:

@@ -56,11 +56,9 @@ def summary_of(
             return _named("Pod", payload.pod, subject, _pod_placed(payload))
         case ev.PodAssumed(node=node):
             return _named("Pod", payload.pod, subject, f"has room on {node}, and is not bound yet")
-        case ev.NodesHeld(room=room):
-            nodes = sorted({each.node for each in room})
-            return (
-                f"holds {so_many(len(nodes), 'node')}: {named(nodes)}" if room else "holds no nodes any more"
-            )
+        case ev.NodesHeld():
+            kind, _, key = payload.entity.partition("/")
+            return _named(kind, key, subject, _held(payload))
         case ev.VolumeChosen(node=node, volume=volume):
             gets = f"a new volume for {node}" if volume is None else f"the volume {volume}"
             return _named("PersistentVolumeClaim", payload.claim, subject, f"gets {gets}")
@@ -171,6 +169,14 @@ def _pod_placed(payload: ev.PodBound | ev.PodNominated | ev.PodEvicted | ev.Bind
             return f"preempted on {payload.node} by {payload.preemptor}: {payload.message}"
         case ev.BindingFailed():
             return f"binding to {payload.node} failed: {payload.message}"
+
+
+def _held(held: ev.NodesHeld) -> str:
+    nodes = sorted({each.node for each in held.room})
+    if not nodes:
+        return "holds no nodes any more"
+    end = "" if held.expected_end is None else f"; expected to have room at {rfc3339(held.expected_end)}"
+    return f"holds {so_many(len(nodes), 'node')}: {named(nodes)}{end}"
 
 
 def _claim_changed(payload: ev.DevicesAllocated | ev.ClaimReserved | ev.DevicesDeallocated) -> str:

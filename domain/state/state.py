@@ -140,14 +140,6 @@ class State:
         value: _T = found[1]
         return value
 
-    def seen_at(self, now: int) -> "State":
-        """The same, only to be read, for a question at `now`: holds begin and end without an event."""
-        if self.policy is None or now <= self.at:
-            return self
-        view = object.__new__(State)
-        view.__dict__.update(self.__dict__, at=now, _residents=self.residents)
-        return view
-
     @property
     def residents(self) -> Residents:
         if self._residents is None:

@@ -164,6 +164,8 @@ def _result(
             return ("attempt", payload.entity), (payload.entity, payload.outcome, messages)
         case ev.Advised():
             return ("advice", payload.entity), (payload.outcome, payload.agreement, finding_in(payload))
+        case ev.NodesHeld():
+            return None, payload.entity
         case ev.VerdictObserved():
             said = payload.condition, payload.status, payload.reason, payload.message
             return (payload.subject, payload.condition), said

@@ -82,9 +82,7 @@ class HopelessEntities:
         queue = self._state.queue
         while (entity := queue.first_due(now)) is not None and not queue.by_clock:
             unmet = self._unmet(entity)
-            if (
-                unmet is None or not unmet.waits_for_room or (queue.by_demand and entity.rejected)
-            ):  # it may hold nodes
+            if unmet is None or not unmet.waits_for_room:
                 break
             queue.set_aside(entity.name)
             self._aside.append((entity, now))

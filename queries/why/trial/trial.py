@@ -20,6 +20,7 @@ from ganger.domain.log.events import (
     Added,
     Event,
     GroupAttempted,
+    NodesHeld,
     Payload,
     PodAdded,
     PodEvicted,
@@ -163,7 +164,8 @@ class Trial:
                     self.now = max(self.now, due)
                     continue
                 batch.payloads += decided
-                if self.line is None and isinstance(attempt := decided[0], GroupAttempted) and decided[1:]:
+                takes_room = any(not isinstance(each, NodesHeld) for each in decided[1:])
+                if self.line is None and isinstance(attempt := decided[0], GroupAttempted) and takes_room:
                     entity = state.queue.entities[attempt.entity]
                     self.line = hopeless.line_before(
                         waiting_entity(state, goal.kind, goal.key) or entity, self.now
@@ -181,10 +183,9 @@ class Trial:
 
     def _next_batch(self, hopeless: HopelessEntities) -> Sequence[Payload]:
         """That of the next decision; empty if nothing is due."""
-        entity = hopeless.first_other(self.now)
-        if self.state.policy is not None:
+        if self.state.policy is not None:  # an entity without room may hold nodes, so none is set aside
             return () if (decision := decide(self.state, self.now)) is None else decision.payloads
-        if entity is None:
+        if (entity := hopeless.first_other(self.now)) is None:
             return ()
         refusal = hopeless.refusal(entity, self.now)
         return (refusal,) if refusal else decide_for(self.state, entity, self.now).payloads

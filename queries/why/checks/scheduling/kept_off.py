@@ -7,8 +7,9 @@ from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.node_names import compressed
-from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import named, number_of, so_many
+from ganger.domain.log.scheduler_version import has_earlier_rules
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
@@ -29,6 +30,8 @@ from ganger.queries.why.case.scheduling_unit import Standing
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.scheduling.placement_words import its_pods
 
+UNLOGGED = "the release of ganger that refused it did not log its holds"
+
 _SAID = 2
 _MANY = 2**31
 
@@ -39,11 +42,14 @@ class KeptOff(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         if not (taken := case.once(_taken)):
             yield from _as_reported(case)
+            yield from _in_an_earlier_log(case)
             return
         clauses = [_clause(case, *each) for each in taken[:_SAID]]
         if len(taken) > _SAID:
             clauses.append((f"room is held for {so_many(len(taken) - _SAID, 'more gang')}",))
         is_cause = case.once(is_kept_off)
+        if is_cause and (end := _end_of_holds(case)) is not None:
+            clauses.append((f"it could start now if its deadline were {rfc3339(end)} or earlier",))
         ends = all(each.until_us is not None for each, _ in taken)
         yield Finding(
             code=self.codes[0],
@@ -57,6 +63,33 @@ class KeptOff(Check):
 
 def _kept_off(case: Case) -> Phrase:
     return its_pods(case, len(case.job.pending), "is kept off held nodes", "are kept off held nodes")
+
+
+def _end_of_holds(case: Case) -> int | None:
+    """The latest deadline with which the job may use all the room that it is kept off; None: no deadline."""
+    ends = [each.expected_end_us or 0 for each, _ in case.once(_taken)]
+    return min(ends) if min(ends) > case.now + SECOND else None
+
+
+def has_unlogged_holds(case: Case) -> bool:
+    """Whether the job was last refused by a release that held nodes without logging that."""
+    state, unit = case.state, case.unit
+    if state.policy is None or state.policy.hold_after_us is None or state.holds or unit is None:
+        return False
+    return unit.analysis.attempt is not None and has_earlier_rules(unit.analysis.attempt.scheduler)
+
+
+def _in_an_earlier_log(case: Case) -> Iterator[Finding]:
+    state, entity = case.state, refused_entity(case)
+    if entity is None or not has_unlogged_holds(case):
+        return
+    if _fits(state, entity, usage_with_nominated(state, entity.priority, members_of(state, entity))):
+        yield Finding(
+            code=KeptOff.codes[0],
+            status=Effect.UNKNOWN,
+            summary=("there is free room, which may be held for another job",),
+            clauses=((UNLOGGED,),),
+        )
 
 
 def _as_reported(case: Case) -> Iterator[Finding]:

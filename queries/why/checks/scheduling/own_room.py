@@ -1,6 +1,6 @@
 """Under the policy `gpu`: the room that is held or kept for the job itself, or from when it may hold some."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Listed, Phrase
@@ -12,6 +12,7 @@ from ganger.domain.scheduling.gpu.followers import with_stand_ins
 from ganger.domain.scheduling.gpu.holds import begin_of_hold, fits_when_others_end
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.state.deadlines import latest_end
 from ganger.domain.state.objects import Pod
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
@@ -43,24 +44,39 @@ class OwnRoom(Check):
             where = f"for {expected(own)} on {named(compressed(own.nodes))}, {until(own)}"
             rules = [(facts.order.rule,) for _, facts in going_parts(case) if facts.order]
             why = rules[:1] if own.purpose is Purpose.FOLLOWERS else []
-            yield _finding("roomKept", "room is kept for it", (where,), *why, *_left(case, own)[1])
+            yield _finding(
+                "roomKept", "room is kept for it", (where,), *why, *_left(case, _in_the_way(case, own))
+            )
 
 
-def _left(case: Case, own: Reservation) -> tuple[int, list[Phrase]]:
-    """How many of its nodes have its room already, and which jobs are in the way on the others."""
-    left = {node: pods for node, pods in in_the_way(case.state, own.entity, own.shares).items() if pods}
-    jobs = jobs_of(case, (pod for pods in left.values() for pod in pods))
-    where = f" {number_of(len(jobs), 'is', 'are')} left on {named(compressed(sorted(left)))}"
-    return len(own.nodes) - len(left), [(Listed(tuple(jobs)), where)] if jobs else []
+def _in_the_way(case: Case, own: Reservation) -> dict[str, list[Pod]]:
+    """The Pods that must end first, for each of its nodes that does not have its room yet."""
+    return {node: pods for node, pods in in_the_way(case.state, own.entity, own.shares).items() if pods}
+
+
+def _left(case: Case, left: Mapping[str, list[Pod]]) -> Iterator[Phrase]:
+    """Which jobs are in the way, and by when they must have ended if all have deadlines."""
+    pods = [pod for on_node in left.values() for pod in on_node]
+    if jobs := jobs_of(case, pods):
+        yield (
+            Listed(tuple(jobs)),
+            f" {number_of(len(jobs), 'is', 'are')} left on {named(compressed(sorted(left)))}",
+        )
+    if (end := latest_end(case.state, pods, case.now)) is not None:
+        whose = number_of(len(jobs), "the deadline of that job is", "the last deadline of these jobs is")
+        yield (f"{whose} {rfc3339(end)}",)
 
 
 def _holds(case: Case, own: Reservation) -> Finding:
-    (ready, left), needed = _left(case, own), so_many(len(own.nodes), "node")
+    left, needed = _in_the_way(case, own), so_many(len(own.nodes), "node")
+    since = [] if own.held_since_us is None else [(f"it has held nodes since {rfc3339(own.held_since_us)}",)]
     if not left:
-        return _finding("holdsNodes", f"it holds {needed}", (named(compressed(own.nodes)),))
-    if not ready:
-        return _finding("holdsNodes", f"it holds {needed}, still in use", *left)
-    return _finding("holdsNodes", f"it holds {ready} of the {needed} that it needs", *left)
+        return _finding("holdsNodes", f"it holds {needed}", (named(compressed(own.nodes)),), *since)
+    ready = len(own.nodes) - len(left)
+    summary = (
+        f"it holds {ready} of the {needed} that it needs" if ready else f"it holds {needed}, still in use"
+    )
+    return _finding("holdsNodes", summary, *_left(case, left), *since)
 
 
 def _holds_later(case: Case) -> Iterator[Finding]:
