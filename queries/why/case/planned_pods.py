@@ -150,7 +150,7 @@ class _Planner:
         if label and group is not None:
             self._trial.assume([self._within(self._trial.state.groups[group], label)])
         self._trial.assume(self._released(gang))
-        self._trial.assume(self._made(sets, group, self._free_names(self._state.pods), {}))
+        self._trial.assume(self._made(sets, group, self._free_names(self._state.pods), self._owned()))
         for root in self._job.groups:
             if root.foreign:
                 from ganger.queries.why.trial.own_rules import resolve_aliases
@@ -164,14 +164,17 @@ class _Planner:
 
     def created(self, roles: Sequence[PodRole]) -> tuple[list[Payload], str]:
         sets, reason = self._sets_of(roles)
-        top = self._job.parts[0] if self._job.parts else None
         if reason:
             return [], reason
         group = self._leaves[0].key if len(self._leaves) == 1 else None
-        owned = {"ownerReferences": [owner_reference(top.manifest, top.uid)]} if top and top.manifest else {}
         payloads = list(self._released(None)) if self._placings else []
-        payloads += self._made(sets, group, self._free_names(self._state.pods, ""), owned)
+        payloads += self._made(sets, group, self._free_names(self._state.pods, ""), self._owned())
         return payloads, next(iter(self._left_out), "")
+
+    def _owned(self) -> Manifest:
+        """The metadata that makes a new Pod the job's own, so that it may use the room kept for the job."""
+        top = self._job.parts[0] if self._job.parts else None
+        return {"ownerReferences": [owner_reference(top.manifest, top.uid)]} if top and top.manifest else {}
 
     def _sets_of(self, roles: Sequence[PodRole]) -> tuple[list[tuple[PodRole, Manifest]], str]:
         """The Pods of each role as they are created, and why they cannot be planned."""

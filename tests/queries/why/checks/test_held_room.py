@@ -9,7 +9,7 @@ from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.explaining.event_summaries import summary_of
 from ganger.domain.explaining.node_map.mapping import node_map
 from ganger.domain.explaining.queue_listing import list_queue
-from ganger.domain.findings.phrase import Audience
+from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log import events as ev
@@ -18,7 +18,7 @@ from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.stored_manifests import FOLLOWERS
 from ganger.live.scheduling.new_reservations import NewReservations
 from ganger.queries.why.because import because
-from ganger.queries.why.question import why
+from ganger.queries.why.question import why, why_job
 from ganger.store.log import EventLog
 from ganger.testing.manifests import group, pod
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
@@ -117,6 +117,13 @@ def test_the_service_for_which_room_is_kept_is_named(ask):
     assert f"room on n0 is kept for {said}" in texts(ask(cluster, "Pod/other"))["heldForAnother"]
     ((about, what, note),) = NewReservations().notes(cluster.state, cluster.now)
     assert (about.name, what.reason, note) == ("new", "RoomKept", f"Keeping room on 1 node for {said}.")
+
+
+def test_the_pod_that_a_service_has_yet_to_make_has_the_kept_room(sqlite_store):
+    spec = {"replicas": 1, "template": {"spec": pod("web", gpu=8)["spec"]}}
+    cluster = observe(GpuCluster(*nodes(1)), "Deployment", spec).submit(replica("old")).end("old")
+    told = why_job(in_log(cluster, EventLog(sqlite_store, "a")), Ref.of("Deployment/default/web"))
+    assert texts(told)["room"].endswith("1 Pod fits on n0")
 
 
 def test_a_released_gang_was_not_preempted(ask):
