@@ -23,6 +23,7 @@ from ganger.domain.explaining.findings_by_group import found_in
 from ganger.domain.explaining.recorded_attempt import preemption_part, refused_shapes
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log.scheduler_version import has_earlier_rules
+from ganger.domain.scheduling.policies import policy_of
 
 
 def decided_again(analysis: Analysis, again: RepeatedAttempt, level: int) -> Analysis:
@@ -75,11 +76,13 @@ def eviction_in_detail(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
     if preemption is None:
         return analysis
     preemption = in_detail(again, preemption)
-    because = "" if analysis.evicted.released else _because(preemption)
+    because = (
+        "" if analysis.evicted.released else _because(preemption, reprieves=policy_of(again.state).reprieves)
+    )
     return replace(analysis, evicted=replace(analysis.evicted, because=because, preemption=preemption))
 
 
-def _because(preemption: Preemption) -> str:
+def _because(preemption: Preemption, *, reprieves: bool) -> str:
     """Why these Pods were evicted and no others, in a sentence."""
     if preemption.candidates:
         best, *others = preemption.candidates
@@ -88,10 +91,11 @@ def _because(preemption: Preemption) -> str:
         text = f"{best.node} was the best of {len(preemption.candidates)} candidate nodes"
         return f"{text}; on {others[0].node}, {others[0].worse_by}"
     gone = sum(unit.fate == "victim" for unit in preemption.units)
-    return (
-        f"{len(preemption.units)} candidates have a lower priority than the preemptor; "
-        f"the more important ones were kept where possible, {gone} preempted"
-    )
+    how = "the more important ones were kept where possible"
+    if not reprieves:
+        how = "they were compared by disruption budgets, priority, GPUs and time run"
+    count = len(preemption.units)
+    return f"{count} candidates have a lower priority than the preemptor; {how}, {gone} preempted"
 
 
 def _looks(analysis: Analysis, again: RepeatedAttempt, *, every_node: bool) -> Iterator[NodeOverview]:

@@ -14,6 +14,7 @@ step 3, so that `why` can list them.
 
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
+from functools import partial
 from typing import ClassVar
 
 from ganger.domain.nodes.node_usage import NodeUsage
@@ -135,7 +136,7 @@ class _Search:
         goal: Sequence[Placed],
     ) -> None:
         self._state, self._costs, self._attempt = policy.state, costs, attempt
-        self._new_usage = lambda: policy.room_for(entity, pods, now)
+        self._new_usage = partial(policy.room_for, entity, pods, now)
         self._rules = pod_rules_apply(policy.state, pods)
         self._goal = Counter(each.shape.without_claims for each in goal)
         self._attempts_left = _MOST_PLACEMENTS // len(goal)

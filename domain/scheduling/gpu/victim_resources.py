@@ -106,17 +106,21 @@ class Resources:
     def estimates(
         self, demand: Demand, free: Free, pool: frozenset[int], gone: set[int]
     ) -> Iterable[tuple[int, ...]]:
-        """For each row that has room without the units of `pool` that are not `gone` yet: the row and its room
-        then. Of the Pods that must go there in any case: their GPUs, their time run, and the dearest unit or -1.
+        """A tuple for each node that has room without those units of `pool` that are not `gone` yet.
+
+        It has the row and its room then. Three numbers follow, about the Pods that must go there in any case:
+        their GPUs, their time run, and their dearest unit, or -1.
         """
         rows = np.array(sorted(demand.rows), dtype=np.int64)
         pods = np.flatnonzero(np.isin(self._row, rows))
         pods = pods[[unit in pool and unit not in gone for unit in self._unit[pods].tolist()]]
-        on, back, cleared = self._row[pods], self._back[pods], self._free.astype(self._back.dtype)
+        on, back = self._row[pods], self._back[pods]
+        cleared: Whole = self._free.copy()
         for row in demand.rows.intersection(free):
             cleared[row] = free[row]
         np.add.at(cleared, on, back)
-        must_go = pods[demand.rooms(cleared[on] - back) == 0]
+        if_it_stays: Whole = cleared[on] - back
+        must_go = pods[demand.rooms(if_it_stays) == 0]
         sums = [np.zeros(len(cleared), dtype=shares.dtype) for shares in self._shares]
         for total, shares in zip(sums, self._shares, strict=True):
             np.add.at(total, self._row[must_go], shares[must_go])
