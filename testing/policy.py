@@ -58,6 +58,9 @@ def _may_pass(state: State, attempt: ev.GroupAttempted, hold: Reservation) -> bo
     if (entity.timestamp, entity.arrival) < (holder.timestamp, holder.arrival):
         return entity.priority == holder.priority
     pods = members_of(state, entity)
+    on_held_nodes = {pod.uid for pod in state.pods.values() if pod.node in hold.nodes}
+    if all(pod.owner in on_held_nodes for pod in pods):
+        return True
     end = latest_end(state, pods, attempt.at)
     return end is not None and end <= (hold.expected_end_us or 0)
 
@@ -99,7 +102,10 @@ def _assert_can_use(state: State, held: Reservation, now: int) -> None:
     if held.purpose is not Purpose.LONG_WAIT:
         assert any(pod.deletion is None for pod in state.bound_below(kind, key)), f"{key} does not run"
         return
-    shapes = [pod.spec.shape for pod in members_of(state, state.queue.entities[held.entity])]
+    pods = members_of(state, state.queue.entities[held.entity])
+    if state.has_claims(pods):
+        return  # devices are free only once a controller has released their claims
+    shapes = [pod.spec.shape for pod in pods]
     if state.has_terms or any(shape.peer for shape in shapes) or len(set(shapes)) > 1:
         return  # it may need some of the others, or another order
     later = state.fork(share_pods=False)

@@ -14,6 +14,7 @@ RULES = 3
    nodes at once. Only Pods whose events have a `wait` are concerned.
    Claimed GPUs count as GPUs, and the Pods of a gang that have the most are placed first.
    A gang that prefers a rack takes the fewest racks.
+   Holds are logged, run out, and allow backfill.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"

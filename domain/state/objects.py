@@ -128,6 +128,7 @@ class Exceptions(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like
     rack: Rack | None = None
     wait: Wait | None = None
     service: str | None = None
+    owner: str | None = None
 
 
 _NO_EXCEPTIONS = Exceptions()
@@ -241,6 +242,8 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
     rack = _InExceptions[Rack | None]("rack")
     service = _InExceptions[str | None]("service")
     """The subject of the Deployment, else of the ReplicaSet or StatefulSet, that controls it."""
+    owner = _InExceptions[str | None]("owner")
+    """The uid of the Pod that owns it, as a driver owns its executors."""
 
     @property
     def wait(self) -> Wait | None:

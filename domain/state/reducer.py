@@ -77,6 +77,7 @@ from ganger.domain.state.stored_manifests import (
     Metadata,
     ObservedStatus,
     moment,
+    owning_pod_in,
     rack_in,
     read_budget,
     read_group,
@@ -164,8 +165,8 @@ def _pod_added(state: State, added: ev.PodAdded, position: int, at: int) -> None
         pod.wait = added.wait
     if metadata.annotations is not None:
         pod.run_us, pod.rack = run_time(metadata), rack_in(metadata)
-    if (service := service_in(metadata)) is not None:
-        pod.service = service
+    if len(metadata.owner_references) > len(b"[]"):
+        pod.service, pod.owner = service_in(metadata), owning_pod_in(metadata)
     if status.resource_claim_statuses:
         pod.generated = status.generated
     if status.nominated_node_name is not None:
@@ -285,7 +286,7 @@ def _replace_pod(state: State, pod: Pod, updated: ev.PodUpdated, position: int, 
     pod.generation = manifest.metadata.generation
     pod.held_back = bool(manifest.metadata.finalizers)
     pod.run_us, pod.rack = run_time(manifest.metadata), rack_in(manifest.metadata)
-    pod.service = service_in(manifest.metadata)
+    pod.service, pod.owner = service_in(manifest.metadata), owning_pod_in(manifest.metadata)
     deletion = _deletion_in(manifest.metadata, at)
     is_news = state.observed is not None or not _is_known_deletion(manifest.metadata, pod.deletion)
     if deletion is not None and is_news:

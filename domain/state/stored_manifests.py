@@ -261,6 +261,22 @@ class _OwnerReference(msgspec.Struct, gc=False, rename="camel"):
     kind: str = ""
     name: str = ""
     controller: bool | None = None
+    uid: str = ""
+
+
+def _owners_in(metadata: Metadata, mark: bytes) -> list[_OwnerReference]:
+    """None are read unless they contain `mark`, which is far faster."""
+    references = bytes(metadata.owner_references)
+    try:
+        return msgspec.json.decode(references, type=list[_OwnerReference]) if mark in references else []
+    except msgspec.ValidationError:
+        return []  # releases have stored these without reading them
+
+
+def owning_pod_in(metadata: Metadata) -> str | None:
+    """`Pod.owner`."""
+    owners = _owners_in(metadata, b'"Pod"')
+    return next((each.uid for each in owners if (each.api_version, each.kind) == ("v1", "Pod")), None)
 
 
 def service_in(metadata: Metadata) -> str | None:
@@ -268,13 +284,7 @@ def service_in(metadata: Metadata) -> str | None:
 
     The Pods that `why` and `whatif` plan are owned by the Deployment itself.
     """
-    references = bytes(metadata.owner_references)
-    if b'"apps/v1"' not in references:
-        return None
-    try:
-        owners = msgspec.json.decode(references, type=list[_OwnerReference])
-    except msgspec.ValidationError:
-        return None  # releases have stored these without reading them
+    owners = _owners_in(metadata, b'"apps/v1"')
     owner = next((each for each in owners if each.controller and each.api_version == "apps/v1"), None)
     if owner is None or owner.kind not in ("Deployment", "ReplicaSet", "StatefulSet"):
         return None

@@ -15,7 +15,7 @@ the time of its last event, or at the last of the review's own timers that has p
 """
 
 import enum
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from fractions import Fraction
 from functools import cached_property
 from math import ceil
@@ -29,7 +29,7 @@ from ganger.domain.kube.times import LATEST
 from ganger.domain.log.events import NodesHeld
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.scheduling.gpu.draining import HAS_ROOM
+from ganger.domain.scheduling.gpu.draining import HAS_ROOM, in_the_way
 from ganger.domain.scheduling.gpu.expected_ends import NEVER, Ending, Forecast
 from ganger.domain.scheduling.gpu.hold_choice import Candidate, Choice, end_of, endings_before, shares_of
 from ganger.domain.scheduling.gpu.kept_room import ends_of_kept_room, kept_room
@@ -80,7 +80,7 @@ def is_exempt(state: State, entity: Entity, hold: Reservation, now: int) -> bool
     if _turn(entity) < _turn(state.queue.entities[hold.entity]) and _may_hold(state.policy, entity, now):
         return True  # it has only passed its turn on
     pods = [pod for pod in state.pending_of(entity) if pod.deletion is None]
-    return may_backfill(state, pods, hold, now)
+    return may_backfill(state, pods, hold, now) or _serve_the_way(state, pods, hold)
 
 
 def may_backfill(state: State, pods: Iterable[Pod], reservation: Reservation, now: int) -> bool:
@@ -88,6 +88,14 @@ def may_backfill(state: State, pods: Iterable[Pod], reservation: Reservation, no
     if reservation.expected_end_us is None or (end := latest_end(state, pods, now)) is None:
         return False
     return end <= reservation.expected_end_us
+
+
+def _serve_the_way(state: State, pods: Sequence[Pod], hold: Reservation) -> bool:
+    """Whether Pods in the way of `hold` own all `pods`. A driver would not end without its executors."""
+    if not pods or any(pod.owner is None for pod in pods):
+        return False
+    owners = {pod.uid for some in in_the_way(state, hold.entity, hold.shares).values() for pod in some}
+    return all(pod.owner in owners for pod in pods)
 
 
 # What should be held

@@ -16,8 +16,8 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.gpu.draining import Share, Wanted, soonest_for_shape
-from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation, reserve
+from ganger.domain.scheduling.gpu.draining import Wanted, soonest_for_shape
+from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation, Share, reserve
 from ganger.domain.scheduling.nominated_nodes import reserving
 from ganger.domain.state.objects import Group, Pod, Vacancy
 from ganger.domain.state.services import replicas_of

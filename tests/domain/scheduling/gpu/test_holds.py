@@ -3,10 +3,14 @@
 import pytest
 
 from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import NodesHeld
 from ganger.domain.scheduling.cycle import next_due
 from ganger.domain.scheduling.gpu.draining import in_the_way
+from ganger.domain.scheduling.gpu.holds import Obstacle, why_no_hold
 from ganger.domain.scheduling.gpu.reservations import reservations
-from ganger.testing.manifests import pod, within
+from ganger.testing.manifests import node, pod, within
+from support.objects.claiming import using
+from support.objects.devices import claim, gpus, pool, request, resource
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 
 
@@ -29,13 +33,16 @@ def test_a_large_gang_starts_although_small_jobs_keep_coming(policy, starts):
 
 
 @pytest.mark.parametrize("launcher", [[], [pod("launcher", group="big", restartPolicy="Never")]])
-def test_a_hold_does_not_follow_a_stream_of_similar_jobs_for_ever(launcher):
+def test_a_wait_under_a_stream_of_similar_jobs_does_not_grow_with_the_stream(launcher):
+    """The gang starts while the stream goes on, so a longer stream would change nothing."""
     cluster = GpuCluster(*nodes(8), holdAfter="10s")
-    for number in range(150):
+    for number in range(32 + 10 + 6 * 20):  # `holdAfter`, and `holdFactor` + 2 times the longest job
         big = [*job("big", 8, 4, minimum=4 + len(launcher)), *launcher] if number == 32 else []
         cluster.apply([*job(f"small-{number}", 4, runs=16 + number * 7 % 5), *big])
         cluster.let_nodes_act().decide()
         cluster.now += SECOND
+        if cluster.nodes_of("big"):
+            break
     assert cluster.nodes_of("big")
 
 
@@ -131,3 +138,70 @@ def test_a_gang_of_several_shapes_holds_where_it_would_be_placed():
     cluster = busy().submit([gang, launcher, *workers]).run(60)
     assert cluster.held() == {"mpi": ("n2", "n3")}
     assert len(cluster.end("on-2", "Succeeded").end("on-3", "Succeeded").nodes_of("mpi")) == 3
+
+
+def why_not(cluster, name):
+    return why_no_hold(cluster.state, cluster.state.queue.entities[f"PodGroup/default/{name}"], cluster.now)
+
+
+def test_a_hold_behind_an_endless_job_ends_and_the_turn_passes_on():
+    cluster = GpuCluster(*nodes(4), holdAfter="1m").submit(job("all", 8, 4, runs=300), job("big", 8, 4))
+    cluster.run(299).submit(job("endless", 1, node="n0")).run(1).submit(job("small", 8, runs=1000))
+    assert (cluster.held(), cluster.node_of("small")) == ({"big": ("n0", "n1", "n2", "n3")}, None)
+    # The gang has waited 299 + t seconds, and the job has run for t.
+    assert cluster.run(98).held() != {}
+    assert (cluster.run(1).held(), cluster.node_of("small")) == ({}, "n1")
+    assert why_not(cluster, "big").reason is Obstacle.TOO_LONG
+    cluster.submit(job("three", 8, 3)).run(60).submit(job("young", 1, node="n2")).end("small", "Succeeded")
+    assert cluster.held() == {"three": ("n1", "n2", "n3")}
+    assert len(cluster.end("young", "Succeeded").nodes_of("three")) == 3
+
+
+def test_a_cluster_at_rest_writes_nothing_more():
+    cluster = (
+        busy(holdFactor=4).submit(job("big", 8, 2)).run(600).end("on-3").submit(job("new", 1, node="n2"))
+    )
+    cluster.end("on-2").run(10**6)
+    assert [len(each.room) for each in cluster.told(NodesHeld)][-2:] == [2, 0]
+    assert next_due(cluster.state, cluster.now) is None
+
+
+@pytest.mark.parametrize(("kind", "starts"), [("Pod", True), ("Job", False)])
+def test_a_pod_is_not_kept_off_if_a_pod_in_the_way_owns_it(kind, starts):
+    cluster = busy(2).submit(job("big", 8, 2)).run(60)
+    owner = {"apiVersion": "v1", "kind": kind, "name": "on-0", "uid": cluster.state.pods["default/on-0"].uid}
+    (executor,) = job("executor", 1)
+    executor["metadata"]["ownerReferences"] = [owner]
+    cluster.submit(job("other", 1), [executor])
+    assert (cluster.node_of("other"), bool(cluster.node_of("executor"))) == (None, starts)
+
+
+def test_a_deadline_lets_a_hold_begin_and_shorter_jobs_backfill():
+    cluster = GpuCluster(*nodes(2), holdAfter="1m").submit(job("a", 1, node="n0", activeDeadlineSeconds=1000))
+    began = cluster.now
+    assert why_not(cluster.submit(job("big", 8, 2)), "big") == (
+        Obstacle.TOO_YOUNG,
+        began + 60 * SECOND,
+        None,
+        None,
+    )
+    assert why_not(cluster.run(799), "big")[:2] == (Obstacle.TOO_LONG, began + 800 * SECOND)
+    assert cluster.run(1).held() == {"big": ("n0", "n1")}
+    cluster.submit(*(job(f"for-{limit}", 1, runs=9, activeDeadlineSeconds=limit) for limit in (201, 200)))
+    assert (cluster.node_of("for-201"), cluster.node_of("for-200")) == (None, "n0")
+    assert cluster.run(200).nodes_of("big") == ["n0", "n1"]
+
+
+@pytest.mark.parametrize("sizes", [(8, 8), (8, 7)])
+def test_a_gang_holds_the_gpus_of_a_dra_driver(sizes):
+    def claiming(manifest, count):
+        name = manifest["metadata"]["name"]
+        manifest["spec"]["resourceClaims"] = using(name)
+        return [claim(name, request(count=count)), manifest]
+
+    machines = [each for name in ("n0", "n1") for each in (node(name, cpu="64"), pool(gpus(8), name))]
+    cluster = GpuCluster(resource("DeviceClass", "gpu"), *machines, holdAfter="1m", holdFactor=0)
+    gang, *members = job("big", 0, 2)
+    cluster.submit(claiming(*job("a", 0), 2), [gang], *map(claiming, members, sizes)).run(60)
+    cluster.submit(claiming(*job("small", 0), 2))
+    assert (cluster.held(), cluster.node_of("small")) == ({"big": ("n0", "n1")}, None)
