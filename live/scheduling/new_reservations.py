@@ -1,6 +1,6 @@
 """Finds the holds and the kept room that have begun, and words them for the Pods of their gangs.
 
-A hold begins by time alone, without an event in the log. So each turn looks, which is cheap while nothing
+Kept room has no event in the log. So each turn looks at all reservations, which is cheap while nothing
 changes. The words name no node and no other job.
 """
 
@@ -46,7 +46,8 @@ def _told(state: State, reservation: Reservation) -> tuple[What, str]:
     if reservation.purpose is Purpose.LONG_WAIT:
         return _HELD, (
             f"Holding {nodes} for this job, which has waited since {rfc3339(reservation.since_us)}. "
-            "Other jobs of its priority or less cannot take the room that it needs there."
+            "Other jobs of its priority or less cannot take the room that it needs there, "
+            "unless their deadline comes before that room is expected to be free."
         )
     is_lost = reservation.purpose is Purpose.LOST_MEMBER
     whom = "the gang to replace what it has lost" if is_lost else "the Pods that follow their leader"

@@ -160,7 +160,7 @@ def _taken(case: Case) -> list[tuple[Reservation, list[str]]]:
 def _clause(case: Case, held: Reservation, nodes: list[str]) -> Phrase:
     state, where = case.state, named(compressed(nodes))
     if held.purpose is Purpose.LONG_WAIT:
-        (job,) = jobs_of(case, [next(state.pending_of(state.queue.entities[held.entity]))])
+        job = waiting_job(case, held.entity)
         verb, waited = number_of(len(nodes), "is", "are"), duration(case.now - held.since_us)
         return (f"{where} {verb} held for ", job, f", which has waited {waited}")
     if held.entity in state.lost_replicas:
@@ -178,6 +178,10 @@ def expected(kept: Reservation) -> str:
 
 def until(kept: Reservation) -> str:
     return "until the gang is whole" if kept.until_us is None else f"until {rfc3339(kept.until_us)}"
+
+
+def waiting_job(case: Case, entity: str) -> Ref:
+    return jobs_of(case, [next(case.state.pending_of(case.state.queue.entities[entity]))])[0]
 
 
 def jobs_of(case: Case, pods: Iterable[Pod]) -> list[Ref]:

@@ -1,24 +1,34 @@
-"""Under the policy `gpu`: the room that is held or kept for the job itself, or from when it may hold some."""
+"""Under the policy `gpu`: the room that is held or kept for the job itself, or why it holds none."""
 
 from collections.abc import Iterator, Mapping
 
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Listed, Phrase
+from ganger.domain.kube.ages import duration
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.scheduling.gpu.draining import in_the_way
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
-from ganger.domain.scheduling.gpu.holds import begin_of_hold, fits_when_others_end
+from ganger.domain.scheduling.gpu.holds import NoHold, Obstacle, why_no_hold
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.deadlines import latest_end
 from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.controller.parts import going_parts
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
-from ganger.queries.why.checks.scheduling.kept_off import expected, jobs_of, refused_entity, until
+from ganger.queries.why.checks.scheduling.kept_off import (
+    UNLOGGED,
+    expected,
+    has_unlogged_holds,
+    jobs_of,
+    refused_entity,
+    until,
+    waiting_job,
+)
 
 
 class OwnRoom(Check):
@@ -82,7 +92,7 @@ def _holds(case: Case, own: Reservation) -> Finding:
 def _holds_later(case: Case) -> Iterator[Finding]:
     """Only of a gang for which empty nodes would have room."""
     state, entity = case.state, refused_entity(case)
-    if state.policy is None or entity is None or (begins := begin_of_hold(state.policy, entity)) is None:
+    if state.policy is None or state.policy.hold_after_us is None or entity is None:
         return
     root, pods = state.group_of(entity.name), list(state.pending_of(entity))
     if root is not None and state.has_minimum(root):
@@ -91,11 +101,23 @@ def _holds_later(case: Case) -> Iterator[Finding]:
     needed = 1 if root is None or root.kind != "PodGroup" else root.min_count
     if FreeRoom(state, is_empty=True).places(pods) < min(needed, len(pods)):
         return
-    if not fits_when_others_end(state, entity):
-        when = "it would not fit if the other jobs ended"
-    else:
-        when = "another gang is first" if begins <= case.now else f"it may hold some from {rfc3339(begins)}"
-    yield _finding("holdsLater", "it holds no nodes", (when,))
+    found = why_no_hold(state, entity, case.now)
+    if has_unlogged_holds(case) and (found is None or found.reason is not Obstacle.TOO_YOUNG):
+        yield _finding("holdsLater", "cannot tell whether it holds nodes", (UNLOGGED,))
+    elif found is not None:
+        yield _finding("holdsLater", "it holds no nodes", *_why_not(case, entity, found))
+
+
+def _why_not(case: Case, entity: Entity, found: NoHold) -> Iterator[Phrase]:
+    if found.holder is not None:
+        yield waiting_job(case, found.holder), " comes first, and needs the same nodes"
+    elif found.reason is Obstacle.TOO_LONG:
+        waited = duration(case.now - entity.timestamp)
+        yield (f"the jobs in its way are expected to run too long, compared with its wait of {waited}",)
+    elif found.reason is Obstacle.NEVER_FITS:
+        yield ("it would not fit if the other jobs ended",)
+    if found.until_us is not None:
+        yield (f"ganger can reserve nodes for it from {rfc3339(found.until_us)} at the earliest",)
 
 
 def _finding(cause: str, summary: str, *clauses: Phrase) -> Finding:

@@ -45,7 +45,7 @@ def texts(told):
 
 
 def holding():
-    """`big` holds both nodes. The job on n0 has ended since its only attempt."""
+    """`big` holds both nodes. The job on n0 has ended since its first attempt."""
     cluster = GpuCluster(*nodes(2), holdAfter="1h", holdFactor=0).submit(
         job("a", 1, node="n0"), job("b", 1, node="n1")
     )
@@ -55,11 +55,11 @@ def holding():
 def test_a_job_that_is_kept_off_is_told_for_whom(ask, sqlite_store):
     cluster = holding().submit(job("small", 1))
     told = ask(cluster, "Pod/small", level=3, budget=SearchBudget(200))
-    assert told.findings[0].text == (
-        "it is kept off held nodes: n[0-1] are held for PodGroup big, which has waited 13h"
+    assert told.findings[0].text.startswith(
+        "it is kept off held nodes: n[0-1] are held for PodGroup big, which has waited 13h; it could start"
     )
     assert list(texts(told)) == ["heldForAnother", "holdsLater"]
-    assert texts(told)["holdsLater"].endswith("from 2026-01-01T14:00:00Z")
+    assert texts(told)["holdsLater"].endswith("from 2026-01-01T14:00:00Z at the earliest")
     assert told.shapes[0].resources[0].free_in_cluster == "0"
     assert "the whole cluster has 0 free" in told.proof_by
     assert {"addNodes", "raisePriority"} <= {each.kind for each in told.would_help if each.proved}
@@ -79,8 +79,9 @@ def test_a_tenant_is_not_told_the_name_of_the_holder(ask):
 def test_a_holder_is_told_what_is_left_by_the_figures_of_now(ask):
     cluster = holding()
     told = ask(cluster, "PodGroup/big", level=2)
-    assert cluster.attempts("big") == 1
-    assert texts(told)["holdsNodes"] == "it holds 1 of the 2 nodes that it needs: Pod default/b is left on n1"
+    assert texts(told)["holdsNodes"].startswith(
+        "it holds 1 of the 2 nodes that it needs: Pod default/b is left on n1;"
+    )
     assert "it needs 2 nodes with 8 nvidia.com/gpu free, 1 has that" in told.findings[0].text
     assert told.note == "retried as soon as it can start; it holds 2 nodes"
 
@@ -91,7 +92,7 @@ def test_the_holder_is_first_in_the_queue():
     assert [each.entity for each in waiters] == ["PodGroup/default/big", "Pod/default/small"]
 
 
-def test_the_map_has_a_hold_that_began_without_an_event(ask):
+def test_the_map_has_the_held_nodes(ask):
     def mapped(subject):
         (domain,) = node_map(cluster.state, ask(cluster, subject)).domains
         return [(each.finding, each.held_for) for each in domain.nodes]
@@ -232,5 +233,7 @@ def test_under_ganger_schedule_the_jobs_are_named(sqlite_store):
     def told(name):
         return texts(why(world.cluster, kind_named("Pod"), f"ns/{name}-0", budget=SearchBudget(20)))
 
-    assert told("big")["holdsNodes"] == "it holds 1 of the 2 nodes that it needs: Job ns/old is left on a"
+    assert told("big")["holdsNodes"].startswith(
+        "it holds 1 of the 2 nodes that it needs: Job ns/old is left on a;"
+    )
     assert "b is held for Job big, which has waited" in told("small")["heldForAnother"]

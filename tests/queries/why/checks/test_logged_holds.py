@@ -1,0 +1,136 @@
+"""Holds are in the log, so the scheduler, `why`, the page, `diff` and the history tell the same."""
+
+import re
+from contextlib import closing
+
+import pytest
+
+from ganger.domain.explaining.difference import difference
+from ganger.domain.explaining.node_map.mapping import node_map
+from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log import events as ev
+from ganger.domain.scheduling.policies import policy_of
+from ganger.queries.story.excerpt import Excerpt
+from ganger.queries.story.story import story_of
+from ganger.queries.why.question import why
+from ganger.store.engine import open_store
+from ganger.store.log import EventLog
+from ganger.testing.manifests import pod
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from support.objects.gpu_cluster import GpuCluster, job, nodes
+from support.questions.asking import in_log
+from tests.queries.why.checks.test_held_room import texts
+from tests.releases.test_folding import unpacked
+
+BIG = "PodGroup/default/big"
+
+
+@pytest.fixture
+def stored(sqlite_store):
+    streams = iter("abcd")
+    return lambda memory: in_log(memory, EventLog(sqlite_store, next(streams)))
+
+
+def ask(cluster, subject, **how):
+    kind, key = subject.split("/", 1)
+    return why(cluster, kind_named(kind), key, **how)
+
+
+def behind(*, waited_s, **spec):
+    """`big` needs both nodes. The job `a` has run on n0 for an hour longer than `big` has waited."""
+    cluster = GpuCluster(*nodes(2), holdAfter="1m").submit(job("a", 1, **spec)).run(3600)
+    return cluster.submit(job("big", 8, 2)).run(waited_s)
+
+
+def test_the_page_and_why_have_the_reservations_of_the_scheduler_at_every_moment(stored):
+    memory = GpuCluster(*nodes(4), holdAfter="20s", holdForLostMember="15s", holdFactor=2)
+    memory.submit(job("g", 8, 2), job("a", 5, runs=55), job("b", 5, runs=75), job("never", 9))
+    moments = []
+    for step in range(32):
+        if step in (1, 9):
+            memory.submit(job(f"big{step}", 8, 3 if step == 1 else 2, runs=20))
+        elif step == 3:
+            memory.end("g-1")
+        elif step % 4 == 2:
+            memory.submit(job(f"s{step}", 5, runs=25 + step))
+        memory.run(7)
+        reserved = {each.entity: each for each in policy_of(memory.state).reservations(memory.now)}
+        moments.append((memory.state.position, memory.now, reserved, list(memory.state.queue.entities)))
+    cluster = stored(memory)
+    for position, now, reserved, waiting in moments:
+        state = cluster.state_at(position)
+        for name in sorted({*reserved, *waiting}):
+            told = ask(cluster, name, position=position, now=now)
+            mapped = [node for domain in node_map(state, told).domains for node in domain.nodes]
+            marked = {(gang, node.name) for node in mapped for gang in node.held_for or ()}
+            assert marked == {(gang, node) for gang, each in reserved.items() for node in each.nodes}
+            said, own = texts(told), reserved.get(name)
+            assert ("roomKept" in said) == (own is not None and own.purpose != "longWait")
+            assert ("holdsNodes" in said) == (own is not None and own.purpose == "longWait")
+            if "holdsNodes" in said:
+                assert re.search(r"(\d+) nodes?", said["holdsNodes"])[1] == str(len(own.nodes))
+            kept_off = {node.name for node in mapped if node.finding == "held"}
+            assert not kept_off or "heldForAnother" in said
+    seen = {(each.purpose, each.nodes) for *_, reserved, _ in moments for each in reserved.values()}
+    assert len(seen) > 2, "the run has kept room and holds on several sets of nodes"
+
+
+def test_a_holder_is_told_since_when_and_until_when(stored):
+    cluster = stored(behind(waited_s=3000, activeDeadlineSeconds=7200))
+    assert texts(ask(cluster, BIG))["holdsNodes"] == (
+        "it holds 1 of the 2 nodes that it needs: Pod default/a is left on n0; "
+        "the deadline of that job is 2026-01-01T02:00:00Z; it has held nodes since 2026-01-01T01:48:00Z"
+    )
+
+
+def test_a_gang_is_told_that_its_hold_would_take_too_long_and_when_that_changes(stored):
+    said = (
+        "it holds no nodes: the jobs in its way are expected to run too long, compared with its wait of 10m"
+    )
+    assert texts(ask(stored(behind(waited_s=600)), BIG))["holdsLater"] == said
+    assert texts(ask(stored(behind(waited_s=600, activeDeadlineSeconds=7200)), BIG))["holdsLater"] == (
+        f"{said}; ganger can reserve nodes for it from 2026-01-01T01:48:00Z at the earliest"
+    )
+
+
+@pytest.mark.parametrize(("deadline_s", "starts"), [(600, True), (601, False)])
+def test_the_deadline_that_why_names_is_the_latest_that_starts_the_job(stored, deadline_s, starts):
+    memory = behind(waited_s=3000, activeDeadlineSeconds=7200).submit(job("small", 1))
+    said = texts(ask(stored(memory), "Pod/default/small"))["heldForAnother"]
+    assert said.endswith("it could start now if its deadline were 2026-01-01T02:00:00Z or earlier")
+    memory.submit(job("brief", 1, activeDeadlineSeconds=deadline_s))
+    assert bool(memory.node_of("brief")) is starts
+
+
+def test_a_tenant_is_not_told_which_gang_comes_first(stored):
+    memory = behind(waited_s=3000, activeDeadlineSeconds=7200)
+    cluster = stored(memory.submit([pod("p", gpu=8, namespace="team")]).run(60))
+    told = ask(cluster, "Pod/team/p", sees=Audience.tenant("team").sees)
+    assert "a PodGroup in another namespace comes first" in texts(told)["holdsLater"]
+    assert "big" not in str(texts(told))
+
+
+def test_diff_and_the_story_tell_of_a_hold(stored):
+    memory = behind(waited_s=600, activeDeadlineSeconds=7200)
+    before, then = memory.state.copy(), memory.now
+    changes = difference(before, memory.run(2400).state, then=then, now=memory.now).objects
+    assert [(each.object, [(one.field, one.after) for one in each.fields]) for each in changes] == [
+        (BIG, [("heldNodes", "n[0-1]")])
+    ]
+    story = story_of(Excerpt(stored(memory), Ref.of(BIG)), types=[ev.NodesHeld.__name__])
+    assert [each.text for each in story.items] == [
+        "holds 2 nodes: n0, n1; expected to have room at 2026-01-01T02:00:00Z"
+    ]
+
+
+def test_of_a_release_that_did_not_log_holds_why_cannot_tell(tmp_path):
+    """In this log `big` held all nodes, and so `late` was refused although there was room."""
+    with closing(open_store(unpacked("4db36eea/gpu-simulated", tmp_path), create=False)) as store:
+        cluster = Cluster.open(store, "default", clock=VirtualClock(0))
+        position = cluster.log.position_at(cluster.state_at(1).at + 76 * SECOND)
+        big, late = (texts(ask(cluster, each, position=position)) for each in (BIG, "Pod/default/late"))
+    assert big["holdsLater"].startswith("cannot tell whether it holds nodes")
+    assert late["heldForAnother"].startswith("there is free room, which may be held for another job")
