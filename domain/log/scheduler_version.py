@@ -12,6 +12,7 @@ RULES = 3
 2: a preemption takes no Pod for a victim only because another program has given it a DisruptionTarget.
 3: under the policy `gpu`, a wait counts from the cluster's times, and a gang that Kueue has admitted may hold
    nodes at once. Only Pods whose events have a `wait` are concerned.
+   The order is fair among namespaces.
    Claimed GPUs count as GPUs, and the Pods of a gang that have the most are placed first.
    A gang that prefers a rack takes the fewest racks.
    Holds are logged, run out, and allow backfill.

@@ -96,9 +96,5 @@ class GpuOrder:
         return max(ages[before - 1], _age(key)) if before else _age(key)
 
 
-def turn_at(state: State, now: int) -> GpuOrder:
-    return GpuOrder(state, now)
-
-
 def _age(key: SortKey) -> _Age:
     return key[0], key[1], key[3], key[4]

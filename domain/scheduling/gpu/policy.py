@@ -8,7 +8,7 @@ from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.gpu.fewest_victims import nodes_for_pod, victims_for_group
 from ganger.domain.scheduling.gpu.holds import change_of_hold, next_review
-from ganger.domain.scheduling.gpu.order import turn_at
+from ganger.domain.scheduling.gpu.order import GpuOrder
 from ganger.domain.scheduling.gpu.preparing import prepared
 from ganger.domain.scheduling.gpu.release import is_released
 from ganger.domain.scheduling.gpu.reservation import Reservation
@@ -32,7 +32,7 @@ class GpuRules(Policy):
         self.state = state
 
     def order(self, now: int) -> Order:
-        return turn_at(self.state, now)
+        return GpuOrder(self.state, now)
 
     def next_decision(self, now: int, attempt: Attempt) -> Decision | None:
         return change_of_hold(self.state, now, attempt) or next_decision(self.state, now, attempt)

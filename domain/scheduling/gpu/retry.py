@@ -124,9 +124,16 @@ def _has_exemption(state: State, entity: Entity, now: int) -> bool:
 
 
 def _last_change(state: State, now: int) -> object:
-    """A value that differs after each change that an attempt can notice, also of the deadline of a Job."""
-    read = state.position if state.read_objects and state.holds else 0
-    return tuple(state.queue.last_changes), len(state.listed), state.observed, read, _timed_rules(state, now)
+    """A value that differs after each change that an attempt can notice."""
+    queue = state.queue
+    # What may start on held nodes depends on the deadlines of Jobs and Workloads, too. And a gang that Kueue
+    # has admitted holds early, so an older gang can become exempt from its hold by time alone.
+    deadlines = state.position if state.holds and state.read_objects else None
+    is_early = any(
+        queue.entities[name].admitted_us is not None for name in state.holds if name in queue.entities
+    )
+    rules = _timed_rules(state, now), deadlines, now if is_early else None
+    return tuple(queue.last_changes), len(state.listed), state.observed, rules
 
 
 def _timed_rules(state: State, now: int) -> object:

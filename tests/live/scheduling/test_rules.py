@@ -9,6 +9,7 @@ from ganger.cli.text.why import render_why
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import Forbidden
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import decide
@@ -29,6 +30,8 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects import build
 from support.objects.build import START
+from support.objects.claiming import using
+from support.objects.devices import claim, request, resource
 
 DENIED = 'admission webhook "no.example.com" denied the request'
 
@@ -144,6 +147,20 @@ def test_a_manifest_with_the_node_completes_the_binding():
     world.run()
     world.see(pod("a", on="n", labels={"new": "label"}))
     assert (world.pod("a").bound_to, world.state.assumed) == ("n", {})
+
+
+def test_a_takeover_counts_the_gpus_that_running_pods_request_and_claim():
+    world = Scheduled(schedules=())
+    world.add(ev.SchedulerConfigured(gpu=GpuPolicy()))
+    claiming = pod("claims", on="n")
+    claiming["spec"]["resourceClaims"] = using("three")
+    three = claim("three", request(count=3))
+    three["metadata"] |= {"namespace": "default", "uid": "claim"}
+    of_gpus = resource("DeviceClass", "gpu")
+    of_gpus["metadata"]["uid"] = "class"
+    world.see(of_gpus, three, claiming, pod("requests", on="n"))
+    world.add(*world.state.observed.handed_to(("ganger",)))
+    assert world.state.gpus_in_use == world.state.copy().gpus_in_use == {"default": 5}
 
 
 def test_the_queue_follows_a_takeover_and_its_end():

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.explaining.next_try import line_of
 from ganger.domain.explaining.queue_listing import list_queue
+from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.scheduling.gpu.reservation import Purpose
 from ganger.domain.scheduling.gpu.retry import has_effect, next_decision
@@ -96,6 +97,14 @@ def by_trying_every_gang(state, now, entities):
 class CheckedCluster(GpuCluster):
     """Compares each search for the next attempt with the plain one."""
 
+    def run(self, seconds):
+        """Without the other checks, which are slow."""
+        end = self.now + seconds * SECOND
+        while (due := self.let_nodes_act().decide().kubelet.next_due(self.state)) is not None and due <= end:
+            self.now = max(self.now, due)
+        self.now = end
+        return self.decide()
+
     def decide(self):
         while self.cycle():
             pass
@@ -120,7 +129,7 @@ _JOBS = st.tuples(
 )
 
 
-@settings(max_examples=15)
+@settings(max_examples=20)
 @given(st.lists(_JOBS, min_size=6, max_size=14), st.sampled_from(["fair", "fair", "smallest"]))
 def test_the_next_attempt_is_the_one_that_trying_every_gang_finds(jobs, order):
     cluster = CheckedCluster(*nodes(2), order=order, holdAfter="10s", holdFactor=0)
