@@ -118,5 +118,9 @@ def _assert_can_use(state: State, held: Reservation, now: int) -> None:
     idle = replace(later.policy, hold_after_us=None, hold_for_lost_member_us=None)
     payloads.append(replace(later.config, gpu=idle))
     fold(later, [ev.Event(at, now, each) for at, each in enumerate(payloads, later.position + 1)])
+    ended = {pod.uid for pod in ending}
+    for claim in list(later.devices.claims.values()):
+        if claim.reserved_for and all(user.uid in ended for user in claim.reserved_for):
+            later.devices.remove("ResourceClaim", claim.key)
     decision = decide_for(later, later.queue.entities[held.entity], now)
     assert decision.bindings, f"{key} holds {held.nodes}, but would not start if the others ended"

@@ -194,10 +194,6 @@ class ClaimUsage:
             pod for pod, all_ in self._reserved.items() if any(one.waits for one in all_.values())
         )
 
-    def forget_answers(self, plugin: str) -> None:
-        """To be called after a change in the cycle of `plugin` that can concern any node."""
-        self._answers[plugin].clear()
-
     def _demands(self, pod: str) -> dict[str, Hashable] | PluginText:
         demands = {}
         for plugin, cycle in self._cycles.items():
@@ -225,7 +221,7 @@ class ClaimUsage:
     def _forget_other_nodes(self, reservations: Mapping[str, Reservation]) -> None:
         for plugin, reservation in reservations.items():
             if not reservation.local:
-                self.forget_answers(plugin)
+                self._answers[plugin].clear()
             elif reservation.changed is not None:
                 nodes = reservation.changed(self._columns)
                 for answers in self._answers[plugin].values():

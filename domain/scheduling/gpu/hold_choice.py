@@ -24,6 +24,7 @@ from ganger.domain.scheduling.gpu.draining import (
 from ganger.domain.scheduling.gpu.expected_ends import NEVER, Ending, Forecast
 from ganger.domain.scheduling.gpu.preparing import prepared
 from ganger.domain.scheduling.gpu.reservation import Share, reserve
+from ganger.domain.scheduling.gpu.suitable_devices import leave_out_gpus, with_wrong_gpus
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
@@ -55,13 +56,14 @@ class Candidate:
         self._members = _by_count(state, self._pods)
         self._shapes = {shape for _, shape in self._members}
         usage = state.nodes.for_cycle(state.profile_for(self._pods))
+        self._wrong_gpus = with_wrong_gpus(state, usage, self._pods)
         self.eligible: Mask = np.zeros(len(usage), dtype=np.bool_)
         for shape in {shape.without_claims for shape in self._shapes}:
             ask = usage.ask(shape)
             mask = eligibility(usage, shape).allowed & (not ask.unknown)
             for column, amount in ask.columns:
                 mask &= usage.allocatable[column] >= amount
-            self.eligible |= mask
+            self.eligible |= mask & ~self._wrong_gpus if shape.requested(GPU_DEVICES) else mask
 
     def soonest(self, among: Collection[str] | None = None) -> Choice:
         """The room that is expected to be free first: on nodes `among` the given ones, or that have room."""
@@ -70,6 +72,7 @@ class Candidate:
             return NO_ROOM
         usage = usage_with_nominated(state, entity.priority, pods)
         reserve(usage, self._kept)
+        leave_out_gpus(usage, self._wrong_gpus)
         root = _to_try(state, entity, self._members)
         plain, key = {replace(shape, peer=None) for shape in self._shapes}, root.group.topology_key
         is_plain = root.is_leaf and len(plain) == 1 and not root.crews and not (key and root.bound)

@@ -92,10 +92,6 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
         copied._searches = self._searches
         return copied
 
-    @property
-    def usage(self) -> DeviceUsage:
-        return self._usage
-
     def pre_filter(self, pod: Claimant) -> DeviceDemand | None:
         unallocated, allocated = [], []
         for used in used_claims(pod, self.claims):

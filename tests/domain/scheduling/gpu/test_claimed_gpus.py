@@ -95,6 +95,31 @@ def test_the_devices_of_a_lost_member_are_kept():
     assert cluster.run(30).node_of("other") == "n1"
 
 
+@pytest.mark.parametrize(("whole", "hold_after"), [(8, "1m"), (None, "1m"), (8, "never")])
+def test_a_gang_holds_whole_nodes_against_a_stream_of_small_claims(whole, hold_after):
+    cluster = GpuCluster(CLASS, *with_devices(2), holdAfter=hold_after)
+    cluster.submit(claiming("first", 1, runs=100)).submit(claiming("gang", whole, 2))
+    for number in range(15):
+        cluster.submit(claiming(f"small-{number}", 1, runs=100)).run(60)
+    assert bool(cluster.nodes_of("gang")) is (hold_after != "never")
+
+
+@pytest.mark.parametrize(("model", "held"), [("new", {"big": ("n1",)}), ("other", {})])
+def test_only_nodes_with_the_claimed_model_are_held(model, held):
+    models = {"n0": "old", "n1": "new"}
+    slices = [pool([device(f"d{n}", each) for n in range(8)], name) for name, each in models.items()]
+    cluster = GpuCluster(CLASS, *map(node, models), *slices, holdAfter="1m", holdFactor=0)
+    cluster.submit(claiming("running", 1, asks={"model": "new"}))
+    assert cluster.submit(claiming("big", 8, asks={"model": model})).run(120).held() == held
+
+
+def test_the_namespace_that_claims_fewer_gpus_goes_first():
+    cluster = GpuCluster(CLASS, *with_devices(2), order="fair")
+    cluster.submit(claiming("long", 8), claiming("short", 8, runs=60)).submit(claiming("next", 8)).run(5)
+    other = [{**each, "metadata": {**each["metadata"], "namespace": "other"}} for each in claiming("a", 8)]
+    assert cluster.submit(other).run(70).state.pods["other/a"].node == "n1"
+
+
 def test_the_counts_follow_objects_that_come_and_go_in_any_order():
     a_claim, a_pod = claiming("a", None, nodeName="n0")
     cluster = GpuCluster(node("n0"), a_pod)
