@@ -720,6 +720,7 @@ def _hand_over(state: State, observed: ev.ClusterObserved, position: int, at: in
         state.add_pod(pod)
         _mark_absence(state, node, position, at)
     state.recount_gpus()
+    state.recount_gpus()
     state.recount_gpus_in_use()
     for pod in pods:
         update_entity(state, pod, position, at)

@@ -261,7 +261,7 @@ class State:
         index, devices = self.gpu_claims, self.devices
         had_classes, most = bool(index.classes), index.most_on_a_node
         index.find_classes(() if self.policy is None else devices.classes.values())
-        if not (had_classes or index.classes):
+        if not (had_classes or index.classes or index.pods):
             return False
         for node in filter(None, devices.pools.nodes() if nodes is None else nodes):
             self.nodes.put_gpu_devices(node, index.on_node(devices, node))

@@ -115,7 +115,11 @@ def _why_not(case: Case, entity: Entity, found: NoHold) -> Iterator[Phrase]:
         waited = duration(case.now - entity.timestamp)
         yield (f"the jobs in its way are expected to run too long, compared with its wait of {waited}",)
     elif found.reason is Obstacle.NEVER_FITS:
-        yield ("it would not fit if the other jobs ended",)
+        if len(set(map(case.state.shape_of, case.state.pending_of(entity)))) == 1:
+            yield ("it would not fit if the other jobs ended",)
+        else:  # Pods are placed one by one and never moved, which can miss a placement
+            yield ("ganger would find no room for it even if the other jobs ended",)
+            yield ("its Pods differ, so a placement may exist",)
     if found.until_us is not None:
         yield (f"ganger can reserve nodes for it from {rfc3339(found.until_us)} at the earliest",)
 

@@ -1,0 +1,32 @@
+"""The largest Pods first can miss a placement. Then `why` must not say that there is none."""
+
+from itertools import combinations_with_replacement, product
+
+from ganger.domain.kube.kinds import POD_GROUP
+from ganger.queries.why.question import why
+from ganger.store.log import EventLog
+from ganger.testing.manifests import group, pod
+from support.objects.gpu_cluster import GpuCluster, nodes
+from support.questions.asking import in_log
+
+
+def fits_two_nodes(sizes):
+    first_node = (sum(some) for some in product(*((0, size) for size in sizes)))
+    return any(max(gpus, sum(sizes) - gpus) <= 8 for gpus in first_node)
+
+
+def test_why_agrees_with_brute_force(sqlite_store):
+    gangs = (each for count in range(3, 7) for each in combinations_with_replacement(range(2, 7), count))
+    missed = 0
+    for number, sizes in enumerate(each for each in gangs if 15 <= sum(each) <= 16 and len(set(each)) > 1):
+        members = [pod(f"g-{n}", gpu=size, group="g") for n, size in enumerate(sizes)]
+        cluster = GpuCluster(*nodes(2)).submit([group("g", len(sizes)), *members])
+        if not cluster.nodes_of("g"):
+            told = why(in_log(cluster, EventLog(sqlite_store, f"s{number}")), POD_GROUP, "default/g")
+            assert (told.proof != "infeasible") is fits_two_nodes(sizes), sizes
+            if fits_two_nodes(sizes):
+                missed += 1
+                assert told.outlook != "stuck"
+                assert "its Pods differ, so a placement may exist" in told.findings[-1].text
+                assert not any("would not fit" in each.text for each in told.findings)
+    assert missed
