@@ -8,6 +8,7 @@ from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.gpu.fewest_victims import nodes_for_pod, victims_for_group
 from ganger.domain.scheduling.gpu.holds import change_of_hold, next_review
+from ganger.domain.scheduling.gpu.nominated_domains import in_nominated_domains
 from ganger.domain.scheduling.gpu.order import GpuOrder
 from ganger.domain.scheduling.gpu.preparing import prepared
 from ganger.domain.scheduling.gpu.release import is_released
@@ -47,7 +48,7 @@ class GpuRules(Policy):
         return min((at for at in timers if at is not None), default=None)
 
     def to_try(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
-        return branch_of(self.state, tree, members, prepared)
+        return in_nominated_domains(self.state, branch_of(self.state, tree, members, prepared))
 
     def reservations(self, now: int) -> Sequence[Reservation]:
         return reservations(self.state, now)

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu import fewest_victims
-from ganger.testing.manifests import budget, node, priority_class
+from ganger.testing.manifests import budget, composite, node, priority_class, within
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 
 HOST = "kubernetes.io/hostname"
@@ -89,6 +89,19 @@ def test_a_search_without_attempts_left_spares_around_the_preemptor(monkeypatch)
     hosts = [node(f"n{n}", gpu=8, labels={HOST: f"n{n}"}) for n in range(4)]
     cluster = GpuCluster(*hosts).submit(*(running(f"j{n}", 1, [n], labels={"app": "a"}) for n in range(4)))
     assert len(victims_of(cluster, job("vip", 5, 2, affinity=apart_from("a"), **HIGH))) == 2
+
+
+def test_a_group_of_a_tree_leaves_alone_the_rack_that_is_cleared_for_another():
+    cluster = GpuCluster(*nodes(4, per_rack=2))
+    for place, grace in enumerate([50, 50, 5, 5]):
+        cluster.submit(running(f"j{place}", 8, [place], terminationGracePeriodSeconds=grace))
+    below = {
+        **within("rack"),
+        "parentCompositePodGroupName": "t",
+        "workloadRef": {"workloadName": "job", "templateName": "t"},
+    }
+    groups = [each for name in "xy" for each in job(name, 8, 2, of_group=below, **HIGH)]
+    assert len(victims_of(cluster, [composite("t", 1, **HIGH), *groups])) == 4
 
 
 class Job(NamedTuple):
