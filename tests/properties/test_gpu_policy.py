@@ -1,13 +1,24 @@
 """The policy gpu on crowded clusters: the state machine, with jobs that compete for a few nodes."""
 
 from itertools import count
+from math import inf
 
+import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
-from hypothesis.stateful import initialize, rule, run_state_machine_as_test
+from hypothesis.stateful import initialize, precondition, rule, run_state_machine_as_test
+from msgspec.structs import replace
 
 from ganger.domain.admission.configuration.write import configuration_of
-from ganger.domain.log.events import SchedulerConfigured
+from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.kube.readable_amounts import gpus_in
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import PodBound, SchedulerConfigured
+from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.scheduling.gpu.reservation import Purpose
+from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.state import State
 from ganger.replay.replay import StoredLog
 from ganger.testing.actions import ChangeField
 from ganger.testing.determinism import assert_decides_alike
@@ -27,6 +38,9 @@ JOBS = st.fixed_dictionaries(
         "restartPolicy": st.just("Always"),
         "priorityClassName": st.just(HIGH["priorityClassName"]),
     },
+)
+SHORT_JOBS = st.fixed_dictionaries(
+    {"gpus": st.integers(1, 3), "pods": st.integers(1, 2), "activeDeadlineSeconds": st.integers(1, 12)}
 )
 
 
@@ -64,12 +78,85 @@ class Crowded(ClusterMachine):
         key = data.draw(st.sampled_from(sorted(self.state.pods) or ["default/none"]))
         self.act([ChangeField("Pod", key, "deadline", seconds)])
 
+    @precondition(lambda self: self.state.holds)
+    @rule(asked=SHORT_JOBS, namespace=TEAMS)
+    def a_short_job_comes_during_a_hold(self, asked, namespace):
+        self.submit(asked, 0, namespace)
+
     def teardown(self):
         super().teardown()
+        self.backfilled = backfilled(CURRENT.event(each.type, each.line) for each in self.cluster.log.read())
         assert_decides_alike(StoredLog(self.cluster.log))
 
 
-def test_the_policy_keeps_its_promises(sqlite_store):
-    examples = max(4, settings().max_examples // 3)
+class Draining(Crowded):
+    """It begins with a gang that holds nodes which have free GPUs, so that short jobs can backfill."""
+
+    @initialize(
+        policy=gpu_policies(), age=st.integers(2, 9), jobs=st.lists(SHORT_JOBS, min_size=1, max_size=3)
+    )
+    def begin(self, policy, age, jobs):
+        first = {"gpus": 6, "pods": 2, "activeDeadlineSeconds": 30}
+        super().begin(replace(policy, hold_after_us=2 * SECOND), [(first, "default")])
+        self.work_until(age)
+        self.submit({"gpus": 8, "pods": 4}, 2, "default")
+        for _ in range(30):
+            self.work_until(0 if self.state.holds else 1)
+        for asked in jobs:
+            self.submit(asked, 0, "other")
+
+
+def backfilled(events):
+    """The Pods that took held GPUs because they end in time. Checks that without the engine's estimates."""
+    state, found = State(), []
+    for each in events:
+        if isinstance(bound := each.payload, PodBound) and state.holds:
+            pod, now = state.pods[bound.pod], each.at
+            for hold in reservations(state, now):
+                if hold.purpose is Purpose.LONG_WAIT and jumps_the_line(state, pod, bound.node, hold):
+                    last = max(
+                        (expected_end(other, now) for other in pods_on(state, hold.nodes)), default=now
+                    )
+                    assert now + (pod.spec.deadline_s or inf) * SECOND <= last, f"{pod.key} may end too late"
+                    found.append(pod.key)
+        fold(state, [each])
+    return found
+
+
+def jumps_the_line(state, pod, node, hold):
+    """Whether `pod` takes GPUs of `hold`, although it came later and has no other right to them."""
+    own = state.queue.entities.get(state.entity_name(pod))
+    if own is None or own.priority > hold.priority or own.timestamp <= hold.since_us:
+        return False
+    held = sum(gpus_in(each.shape.requests) * each.pods for each in hold.shares if each.node == node)
+    left = 8 - sum(map(state.gpus_of, (pod, *pods_on(state, [node]))))
+    return held > max(left, 0) and state.gpus_of(pod) > 0 and own.name not in state.vacancies
+
+
+def pods_on(state, names):
+    return [each for each in state.pods.values() if each.node in names and not each.terminal]
+
+
+def expected_end(pod, now):
+    """It runs as long again as it has run, but not past its deadline."""
+    since = now if pod.started_us is None else pod.started_us
+    deadline = since + (pod.spec.deadline_s or inf) * SECOND
+    return min(2 * now - since, deadline if deadline >= now else inf)
+
+
+def test_the_machine_sees_backfill(sqlite_store):
+    machine = Draining(sqlite_store)
+    jobs = [{"gpus": 1, "activeDeadlineSeconds": limit} for limit in (10, 8)]
+    machine.begin(GpuPolicy(hold_factor_millionths=0), 6, jobs)  # the hold is expected to take 9 seconds
+    machine.teardown()
+    assert machine.backfilled == [
+        "other/job-3",
+        "other/job-2",
+    ]  # the longer job only once the estimate has grown
+
+
+@pytest.mark.parametrize("machine", [Crowded, Draining])
+def test_the_policy_keeps_its_promises(machine, sqlite_store):
+    examples = max(4, settings().max_examples // 5)
     quick = settings(max_examples=examples, stateful_step_count=15, suppress_health_check=list(HealthCheck))
-    run_state_machine_as_test(lambda: Crowded(sqlite_store), settings=quick)
+    run_state_machine_as_test(lambda: machine(sqlite_store), settings=quick)
