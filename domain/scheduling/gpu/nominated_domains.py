@@ -10,15 +10,12 @@ from ganger.domain.state.state import State
 
 
 def in_nominated_domains(state: State, root: GroupToTry) -> GroupToTry:
-    if not state.evicted or all(
-        each.group.min_count >= len(each.children) for each in root.each() if each.children
-    ):
+    if all(each.group.min_count >= len(each.children) for each in root.each() if each.children):
         return root
-    nominated = {pod.nominated for pod, _ in root.all_members()}
-    victims = map(state.pods.__getitem__, state.evicted)
-    if not any(pod.deletion is not None and pod.node in nominated for pod in victims):
-        return root
-    return _pinned(state, root)
+    nominated = {pod.nominated for pod, _ in root.all_members() if pod.nominated is not None}
+    if nominated and any(pod.deletion is not None and pod.node in nominated for pod in state.pods.values()):
+        return _pinned(state, root)
+    return root
 
 
 def _pinned(state: State, group: GroupToTry) -> GroupToTry:
