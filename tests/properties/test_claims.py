@@ -7,6 +7,7 @@ from unittest.mock import patch
 import pytest
 
 from ganger.domain.kube.kinds import KINDS, POD
+from ganger.domain.kube.policy import GPU, POLICIES
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.nodes.claim_usage import ClaimUsage, NodeAnswers
@@ -19,8 +20,9 @@ from ganger.queries.why.question import why
 from ganger.replay.exporting.retention import prune
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
-from ganger.testing.actions import Apply, perform
+from ganger.testing.actions import Apply, ConfigureScheduler, perform
 from ganger.testing.machine import ClusterMachine
+from ganger.testing.manifests import configuration
 from ganger.testing.memory_cluster import MemoryCluster, missed_retries
 from ganger.worker.cluster import Cluster
 from support.objects.claiming import random_changes
@@ -31,9 +33,12 @@ PAUSES = (0, 11, 11, 11, 601)
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(rounds(3, ci=12)))
-def test_every_decision_is_whole_and_takes_nothing_twice(seed: int) -> None:
+@pytest.mark.parametrize("policy", POLICIES)
+def test_every_decision_is_whole_and_takes_nothing_twice(seed: int, policy: str) -> None:
     random, cluster = Random(seed), MemoryCluster()
     for action in random_changes(random, 14):
+        if policy == GPU and isinstance(action, ConfigureScheduler):
+            action = ConfigureScheduler(configuration(ganger={"policy": GPU, "holdAfter": "10s"}))
         restored = decode_state(encode_state(cluster.state))
         assert perform(action, cluster) or not isinstance(action, Apply) or len(action.manifests) == 1
         cluster.wait(random.choice(PAUSES))
