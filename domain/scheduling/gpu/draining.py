@@ -129,7 +129,7 @@ def _ready(forecast: Forecast, usage: NodeUsage, wanted: Wanted) -> tuple[Number
         node = columns.names[row]
         share, last = _share_of(forecast.endings(node, gang), named, free[:, row].tolist(), most)
         times = (0, HAS_ROOM) if last is None else (last.since_us, last.deadline_us)
-        table[:, row] = share, *times, *forecast.of_node(node)[1:]
+        table[:, row] = share, *times, *forecast.of_node(node)[1:3]
     changed.clear()
     known["free"] = free
     return pods, np.minimum(2 * now - since, deadline)

@@ -36,6 +36,7 @@ class NodeForecast(NamedTuple):
     endings: list[Ending]
     from_us: int
     until_us: int
+    free: dict[str, int]
 
 
 def ends_by_itself(pod: Pod) -> bool:
@@ -82,7 +83,7 @@ class Forecast:
         return all(self._drain(node, gang, asked)[1] for node, asked in _asked(shares).items())
 
     def _drain(self, node: str, gang: str, asked: dict[str, int]) -> tuple[list[Ending], bool]:
-        free = self.state.nodes.free(node)
+        free = self.of_node(node).free
         lacks = {name: amount - free[name] for name, amount in asked.items() if name in free}
         found = []
         for each in self.endings(node, gang):
@@ -105,7 +106,7 @@ class Forecast:
             until = min(until, deadline, *(at for at in reached if at >= now))
         # Between equal estimates, the order is the one that they have a moment later.
         endings.sort(key=lambda each: (each.expected_end(now), each.expected_end(now + 1), each.pod.arrival))
-        return NodeForecast(endings, now, until)
+        return NodeForecast(endings, now, until, state.nodes.free(node))
 
 
 def _asked(shares: Iterable[Share]) -> dict[str, dict[str, int]]:

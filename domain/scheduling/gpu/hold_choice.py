@@ -52,6 +52,7 @@ class Candidate:
     def __init__(self, forecast: Forecast, entity: Entity, kept: Sequence[Share] = ()) -> None:
         state = forecast.state
         self._forecast, self._entity, self._kept = forecast, entity, kept
+        self._choices: dict[tuple[str, ...] | None, Choice] = {}
         self._pods = members_of(state, entity) if len(state.nodes) else []
         self._members = _by_count(state, self._pods)
         self._shapes = {shape for _, shape in self._members}
@@ -65,8 +66,13 @@ class Candidate:
                 mask &= usage.allocatable[column] >= amount
             self.eligible |= mask & ~self._wrong_gpus if shape.requested(GPU_DEVICES) else mask
 
-    def soonest(self, among: Collection[str] | None = None) -> Choice:
+    def soonest(self, among: tuple[str, ...] | None = None) -> Choice:
         """The room that is expected to be free first: on nodes `among` the given ones, or that have room."""
+        if among not in self._choices:
+            self._choices[among] = self._choose(among)
+        return self._choices[among]
+
+    def _choose(self, among: Collection[str] | None) -> Choice:
         forecast, entity, pods, state = self._forecast, self._entity, self._pods, self._forecast.state
         if not self.eligible.any() or (not entity.is_pod and _will_lack_pods(state, entity, pods)):
             return NO_ROOM

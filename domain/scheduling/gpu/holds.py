@@ -24,14 +24,14 @@ from typing import NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
-from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.kube.policy import MILLION, GpuPolicy
 from ganger.domain.kube.times import LATEST
 from ganger.domain.log.events import NodesHeld
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.draining import HAS_ROOM, in_the_way
-from ganger.domain.scheduling.gpu.expected_ends import NEVER, Ending, Forecast
-from ganger.domain.scheduling.gpu.hold_choice import Candidate, Choice, end_of, endings_before, shares_of
+from ganger.domain.scheduling.gpu.expected_ends import NEVER, Ending, Forecast, cache_by_node
+from ganger.domain.scheduling.gpu.hold_choice import Candidate, Choice, endings_before, shares_of
 from ganger.domain.scheduling.gpu.kept_room import ends_of_kept_room, kept_room
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.policy import Attempt
@@ -69,7 +69,8 @@ def logged_holds(state: State) -> Iterator[Reservation]:
     for entity in sorted((state.queue.entities[name] for name in state.holds), key=_turn):
         held = state.holds[entity.name]
         if shares := tuple(shares_of(state, held.room)):
-            end = max(end_of(Forecast(state, state.at), entity.name, held.room), state.at)
+            way = Forecast(state, state.at).in_the_way(entity.name, shares).values()
+            end = max((each.expected_end(state.at) for some in way for each in some), default=state.at)
             hold = Reservation(entity.name, entity.priority, Purpose.LONG_WAIT, shares, entity.timestamp)
             yield hold._replace(held_since_us=held.since_us, expected_end_us=end)
 
@@ -185,13 +186,13 @@ class _Review:
         self._holders: list[tuple[Entity, Mask]] = []
         """With the nodes that are eligible for each."""
         for entity in sorted((each for each in self._first if _may_hold(self._policy, each, now)), key=_turn):
-            if self._holders and np.any([nodes for _, nodes in self._holders], axis=0).all():
-                break
             if self.needs_hold(entity):
                 candidate = self._candidate(entity)
                 found = self._outcomes[entity.name] = self._decide(entity, candidate)
                 if isinstance(found, Choice) and found.end_us != HAS_ROOM:
                     self._holders.append((entity, candidate.eligible))
+                    if np.any([nodes for _, nodes in self._holders], axis=0).all():
+                        break
 
     @cached_property
     def _kept(self) -> list[Reservation]:
@@ -220,15 +221,25 @@ class _Review:
                 yield name, each
 
     def _candidate(self, entity: Entity) -> Candidate:
-        kept = [share for each in self._kept for share in each.shares]
-        return Candidate(Forecast(self._state, self.now), entity, kept)
+        """The same one again while only other waiting gangs change, which is half of all events."""
+        state, kept = self._state, [share for each in self._kept for share in each.shares]
+        known, changed = cache_by_node(state, Candidate)
+        nominated = [(key, state.pods[key].revision) for key in state.nominated]
+        stamp = self.now, kept, nominated, tuple(state.queue.last_changes), len(state.listed), state.observed
+        if changed or known.get("stamp") != stamp:
+            known.update(stamp=stamp, candidates={})
+            changed.clear()
+        candidates: dict[tuple[str, int], Candidate] = known["candidates"]
+        if (key := (entity.name, entity.changed)) not in candidates:
+            candidates[key] = Candidate(Forecast(state, self.now), entity, kept)
+        return candidates[key]
 
     def _decide(self, entity: Entity, candidate: Candidate) -> Choice | NoHold:
         for holder, nodes in self._holders:
             if _turn(holder) < _turn(entity) and (nodes & candidate.eligible).any():
                 return NoHold(Obstacle.OTHER_HOLDS, holder=holder.name)
         if (held := self._state.holds.get(entity.name)) is not None:
-            choice = candidate.soonest(sorted({each.node for each in held.room}))
+            choice = candidate.soonest(tuple(sorted({each.node for each in held.room})))
             if choice.room and self._is_in_time(choice.end_us, self._stays_since(entity)):
                 stays = choice.room == held.room or candidate.is_as_good(held.room, choice)
                 return choice._replace(room=held.room) if stays else choice
@@ -240,7 +251,7 @@ class _Review:
         return NoHold(Obstacle.TOO_LONG, expected_end_us=choice.end_us)
 
     def _is_in_time(self, end: int, since: int) -> bool:
-        return end == HAS_ROOM or self._policy.hold_factor * (end - self.now) <= max(self.now - since, 0)
+        return self._policy.hold_factor_millionths * (end - self.now) <= MILLION * max(self.now - since, 0)
 
     def _stays_since(self, entity: Entity) -> int:
         """Kueue's evictions do not move the `timestamp`, so they take no credit from a gang."""
