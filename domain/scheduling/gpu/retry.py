@@ -12,10 +12,11 @@ To try every refused entity after every event would be slow. Two shortcuts leave
 - If the capacity is there but a filter refuses the Pods, the attempt is not repeated until something changes.
 """
 
-from collections.abc import Hashable, Iterator
+from collections.abc import Hashable, Iterable, Iterator
 from heapq import merge
 
 from ganger.domain.scheduling.decision import Decision
+from ganger.domain.scheduling.gpu.holds import is_exempt
 from ganger.domain.scheduling.gpu.order import GpuOrder, namespaces_compete
 from ganger.domain.scheduling.gpu.release import releasable
 from ganger.domain.scheduling.gpu.reservation import Purpose
@@ -23,7 +24,7 @@ from ganger.domain.scheduling.gpu.reservations import for_others, reservations
 from ganger.domain.scheduling.places import Places
 from ganger.domain.scheduling.policy import Attempt
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
-from ganger.domain.state.refused import Demand
+from ganger.domain.state.refused import Demand, Line
 from ganger.domain.state.state import State
 
 
@@ -75,25 +76,39 @@ def _candidates(state: State, now: int, due: Entity | None) -> Iterator[Entity]:
     }
     singles = sorted((queue.entities[name] for name in alone if name in queue.entities), key=order)
     # The other entities come from the lines. Under None are those that do not simply wait for room.
-    demands = [
-        demand for demand in queue.candidates.lines if capacity.may_fit(demand, backfills=bool(holders))
-    ]
-    blocked = {demand for demand in demands if holders and not capacity.may_fit(demand)}
-    kept_off: set[tuple[str, int]] = state.remembered(_candidates, _last_change(state, now), set)
+    lines: list[Line] = []
+    for demand, by_namespace in queue.candidates.lines.items():
+        if capacity.may_fit(demand):
+            lines += by_namespace.values()
+        elif holders and capacity.may_fit(demand, backfills=True):
+            lines += filter(None, _exempt_from_a_hold(state, by_namespace.values(), now))
 
     def is_candidate(entity: Entity) -> bool:
-        if entity.name in with_room or entity.name in holders or (entity.name, entity.changed) in kept_off:
+        if entity.name in with_room or entity.name in holders:
             return False
-        if (demand := queue.refused.demand_of(entity.name)) is None:
-            is_due = entity is due or queue.lane(entity, now) is Lane.ACTIVE
-            return is_due or entity.verdict is LastOutcome.WAITING
-        if demand in blocked and not _has_exemption(state, entity, now):
-            kept_off.add((entity.name, entity.changed))
-            return False
-        return True
+        if queue.refused.demand_of(entity.name) is not None or entity.verdict is LastOutcome.WAITING:
+            return True
+        return entity is due or queue.lane(entity, now) is Lane.ACTIVE
 
-    lines = (line for demand in demands for line in queue.candidates.lines[demand].values())
     yield from merge(singles, filter(is_candidate, order.merged(lines)), key=order)
+
+
+def _exempt_from_a_hold(state: State, lines: Iterable[Line], now: int) -> Iterator[Line]:
+    """Of each line, the entities that may start on held nodes. The others are remembered."""
+    entities = state.queue.entities
+    holds = [each for each in reservations(state, now) if each.purpose is Purpose.LONG_WAIT]
+    kept_off: dict[str, int] = state.remembered(_exempt_from_a_hold, _exemptions(state, now), dict)
+    for line in lines:
+        exempt = []
+        for entry in line:
+            entity = entities[entry[1]]
+            if kept_off.get(entity.name) == entity.changed:
+                continue
+            if any(is_exempt(state, entity, hold, now) for hold in holds):
+                exempt.append(entry)
+            elif not any(pod.owner for pod in state.pending_of(entity)):  # an owner can start there later
+                kept_off[entity.name] = entity.changed
+        yield exempt
 
 
 class _Capacity:
@@ -117,23 +132,18 @@ class _Capacity:
         return False
 
 
-def _has_exemption(state: State, entity: Entity, now: int) -> bool:
-    """Whether `entity` may use reserved room that others of its priority may not, as by backfill."""
-    binding = [each for each in reservations(state, now) if each.priority >= entity.priority]
-    return for_others(state, entity, now) != binding
-
-
 def _last_change(state: State, now: int) -> object:
     """A value that differs after each change that an attempt can notice."""
-    queue = state.queue
-    # What may start on held nodes depends on the deadlines of Jobs and Workloads, too. And a gang that Kueue
-    # has admitted holds early, so an older gang can become exempt from its hold by time alone.
-    deadlines = state.position if state.holds and state.read_objects else None
-    is_early = any(
-        queue.entities[name].admitted_us is not None for name in state.holds if name in queue.entities
-    )
-    rules = _timed_rules(state, now), deadlines, now if is_early else None
-    return tuple(queue.last_changes), len(state.listed), state.observed, rules
+    return tuple(state.queue.last_changes), len(state.listed), state.observed, _exemptions(state, now)
+
+
+def _exemptions(state: State, now: int) -> object:
+    """A value that differs whenever an unchanged entity may have become exempt from a reservation."""
+    deadlines = state.position if state.holds and state.read_objects else None  # of Jobs and Workloads
+    # A gang that Kueue has admitted holds early, so an older gang can become exempt by time alone.
+    holders = (state.queue.entities[name] for name in state.holds if name in state.queue.entities)
+    moment = now if any(each.admitted_us is not None for each in holders) else None
+    return _timed_rules(state, now), state.policy, deadlines, moment
 
 
 def _timed_rules(state: State, now: int) -> object:
@@ -145,6 +155,7 @@ def _attempt_key(state: State, entity: Entity, now: int) -> Hashable:
     """A value that is equal for entities whose attempts have the same result."""
     if entity.is_pod:
         pod = state.pods[entity.key]
-        if not pod.nominated and not state.has_claims([pod]) and not _has_exemption(state, entity, now):
+        binding = [each for each in reservations(state, now) if each.priority >= entity.priority]
+        if not pod.nominated and not state.has_claims([pod]) and for_others(state, entity, now) == binding:
             return pod.spec
     return entity.name, entity.changed
