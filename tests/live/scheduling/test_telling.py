@@ -399,11 +399,13 @@ def test_a_hold_is_told_when_its_time_has_come_and_not_again_when_it_moves(world
     world.settle()
     assert (world.notes("g0", "NodesHeld"), measured("ganger_held_nodes", purpose="longWait")) == ([], 0)
     world.now += 60 * SECOND
+    world.decide()
     world.settle()
     (note,) = world.notes("g0", "NodesHeld")
     assert note.startswith("Holding 1 node for this job, which has waited since ")
     (before,) = reservations(world.cluster.state, world.now)
     world.put({**{"n": NODE, "m": other}[before.nodes[0]], "spec": {"unschedulable": True}})
+    world.decide()
     world.settle()
     assert reservations(world.cluster.state, world.now)[0].nodes != before.nodes
     assert ["series" in each for each in world.server.events.values() if each["reason"] == "NodesHeld"] == [
@@ -419,6 +421,7 @@ def test_a_pod_that_is_refused_beside_held_room_says_so(world):
     _under_gpu(world, hold_after_us=0, hold_factor_millionths=0)
     for pods in (
         [_pod("secret/on-n", 5, nodeName="n", restartPolicy="Never"), *_gang(1, 8)],
+        [],  # the hold is a decision of its own
         [_pod("ml/p", 1)],
     ):
         world.put(*pods)
