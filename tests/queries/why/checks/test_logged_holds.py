@@ -2,9 +2,12 @@
 
 import re
 from contextlib import closing
+from io import BytesIO
 
 import pytest
 
+from ganger.domain.counterfactuals.goal import Goal
+from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.explaining.difference import difference
 from ganger.domain.explaining.node_map.mapping import node_map
 from ganger.domain.findings.phrase import Audience, Ref
@@ -15,7 +18,11 @@ from ganger.domain.scheduling.policies import policy_of
 from ganger.queries.story.excerpt import Excerpt
 from ganger.queries.story.story import story_of
 from ganger.queries.why.question import why
+from ganger.queries.why.trial.trial import Trial
+from ganger.replay.exporting.redact import redact_log
+from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import open_store
+from ganger.store.files.importing import import_log
 from ganger.store.log import EventLog
 from ganger.testing.manifests import pod
 from ganger.worker.clocks import VirtualClock
@@ -134,3 +141,22 @@ def test_of_a_release_that_did_not_log_holds_why_cannot_tell(tmp_path):
         big, late = (texts(ask(cluster, each, position=position)) for each in (BIG, "Pod/default/late"))
     assert big["holdsLater"].startswith("cannot tell whether it holds nodes")
     assert late["heldForAnother"].startswith("there is free room, which may be held for another job")
+
+
+def test_a_redacted_log_has_the_holds_without_names(stored, sqlite_store):
+    memory = GpuCluster(*nodes(2, prefix="secret"), holdAfter="0s", holdFactor=0)
+    memory.submit(job("a", 1)).submit(job("secret", 8, 2))
+    redact_log(stored(memory).log, file := BytesIO(), codes={}, spool=BytesIO)
+    assert b"secret" not in file.getvalue()
+    import_log(sqlite_store, "shared", BytesIO(file.getvalue()))
+    shared = Cluster.open(sqlite_store, "shared", clock=VirtualClock(memory.now))
+    assert [len(each.room) for each in shared.state.holds.values()] == [2]
+    assert replay(StoredLog(shared.log)).same
+
+
+def test_a_trial_lets_a_gang_hold_that_was_not_tried_yet(stored):
+    memory = GpuCluster(*nodes(2), holdAfter="0s", holdFactor=0, order="oldest").submit(job("a", 1))
+    memory.apply([*job("big", 8, 2), *job("small", 1)])
+    trial = Trial(stored(memory), memory.state, memory.now)
+    assert trial.run(Goal("Pod", "default/small", 0, False), SearchBudget(50)) is None
+    assert trial.state.holds == memory.run(0).state.holds != {}
