@@ -25,6 +25,9 @@ def unpacked(log, folder):
 @pytest.mark.parametrize("log", LOGS)
 def test_each_event_leads_to_the_same_state(log, tmp_path):
     folded = json.loads(lzma.decompress((HERE / f"{log}.states.xz").read_bytes()))
+    for settings in filter(None, (each["config"]["gpu"] for each in folded)):
+        if settings["order"] == "smallest":  # the default, which no event names; it is now `fair`
+            settings["order"] = "fair"
     with closing(open_store(unpacked(log, tmp_path), create=False)) as store:
         cluster = Cluster.open(store, "default", clock=VirtualClock(0), verify=True)
         for then, state in zip(folded, states(cluster), strict=True):
