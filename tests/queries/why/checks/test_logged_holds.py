@@ -53,15 +53,16 @@ def behind(*, waited_s, **spec):
 
 
 def test_the_page_and_why_have_the_reservations_of_the_scheduler_at_every_moment(stored):
-    memory = GpuCluster(*nodes(4), holdAfter="20s", holdForLostMember="15s", holdFactor=2)
-    memory.submit(job("g", 8, 2), job("a", 5, runs=55), job("b", 5, runs=75), job("never", 9))
+    memory = GpuCluster(*nodes(5), holdAfter="20s", holdForLostMember="15s", holdFactor=2)
+    memory.submit(job("g", 8, 3), job("a", 5, runs=75), job("b", 5, runs=95), job("never", 9))
+    memory.end("g-2")  # its room is kept until the third step, and then lapses without an event
     moments = []
     for step in range(32):
-        if step in (1, 9):
-            memory.submit(job(f"big{step}", 8, 3 if step == 1 else 2, runs=20))
-        elif step == 3:
+        if step in (3, 11):
+            memory.submit(job(f"big{step}", 8, 4 if step == 3 else 3, runs=20))
+        elif step == 5:
             memory.end("g-1")
-        elif step % 4 == 2:
+        elif step % 4 == 2 and step > 3:
             memory.submit(job(f"s{step}", 5, runs=25 + step))
         memory.run(7)
         reserved = {each.entity: each for each in policy_of(memory.state).reservations(memory.now)}
