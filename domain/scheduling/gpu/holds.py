@@ -15,7 +15,7 @@ the time of its last event, or at the last of the review's own timers that has p
 """
 
 import enum
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from fractions import Fraction
 from functools import cached_property
 from math import ceil
@@ -308,8 +308,21 @@ def _runs_out(ending: Ending, since: int, factor: Fraction) -> int:
 
 
 def _first_in_lines(state: State) -> list[Entity]:
-    """The holders, and of the refused entities with one demand the first: no other of them could hold."""
+    """The holders, and of the refused entities that ask for the same the first: no other could hold."""
     names = dict.fromkeys(state.holds)
     for demand, line in state.queue.refused.lines.items():
-        names.update((name, None) for _, name in (line if demand is None else line[:1]))
+        if demand is None or not state.gpu_claims.pods:
+            names.update((name, None) for _, name in (line if demand is None else line[:1]))
+            continue
+        firsts: dict[Hashable, str] = {}
+        for _, name in line:
+            firsts.setdefault(_claimed_by(state, state.queue.entities[name]), name)
+        names.update(dict.fromkeys(firsts.values()))
     return [state.queue.entities[name] for name in names]
+
+
+def _claimed_by(state: State, entity: Entity) -> Hashable:
+    """What each Pod of `entity` asks for in its ResourceClaims. A demand leaves that out."""
+    claims, counted = state.devices.claims, state.gpu_claims.pods
+    keys = (sorted(counted[pod.key].claims) for pod in state.pending_of(entity) if pod.key in counted)
+    return tuple(tuple(claims[key].spec if key in claims else None for key in of_pod) for of_pod in keys)

@@ -142,3 +142,11 @@ def test_the_counts_follow_objects_that_come_and_go_in_any_order():
         assert counts() == expected
     cluster.delete("DeviceClass", "gpu")
     assert counts() == (0, None)
+
+
+@pytest.mark.parametrize("older", [claiming("older", 9), claiming("older", 8, asks={"model": "other"})])
+def test_a_gang_holds_behind_one_that_differs_only_in_an_impossible_claim(older):
+    slices = pool([device(f"d{n}", "new") for n in range(8)], "n0")
+    cluster = GpuCluster(CLASS, node("n0"), slices, holdAfter="1m", holdFactor=0)
+    cluster.submit(claiming("running", 1)).submit(older).run(5)
+    assert cluster.submit(claiming("big", 8)).run(120).held() == {"big": ("n0",)}
