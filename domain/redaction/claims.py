@@ -14,8 +14,10 @@ import msgspec
 from ganger.domain.devices.claim_entries import ENTRY_ANNOTATION
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
 from ganger.domain.devices.resource_claims import DELETE_PROTECTION, EXTENDED_RESOURCE_ANNOTATION
+from ganger.domain.kube.kinds import DEVICE_CLASS
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
 from ganger.domain.log import events as ev
+from ganger.domain.state.claims.gpu_claims import is_named_for_gpus
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, NO_PROVISIONER, SELECTED_NODE
 
 SWITCHES: Final = frozenset(
@@ -84,6 +86,13 @@ def selector_words(payload: ev.Payload) -> Iterator[str]:
         yield from map(bytes.decode, _CLASS_RESOURCE.findall(bytes(payload.object)))
         for expression in _EXPRESSION.findall(bytes(payload.object)):
             yield from re.findall(r"\w+", msgspec.json.decode(expression))
+
+
+def gpu_classes(payload: ev.Payload) -> list[str]:
+    """The name of the DeviceClass in `payload`, if that name tells that it is for GPUs."""
+    if isinstance(payload, ev.Added | ev.Updated) and ev.kind_of(payload) == DEVICE_CLASS.name:
+        return [payload.key] if is_named_for_gpus(payload.key) else []
+    return []
 
 
 def derived_names(payload: ev.Payload) -> list[str]:

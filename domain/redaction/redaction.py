@@ -6,7 +6,7 @@ no answer, such as commands and environments, are removed.
 """
 
 import re
-from collections.abc import Container, Mapping
+from collections.abc import Collection, Container, Mapping
 from typing import Any, TypeVar
 
 import msgspec
@@ -67,6 +67,7 @@ _WELL_KNOWN = frozenset(
         "node.kubernetes.io/pid-pressure",
         "node.kubernetes.io/unreachable",
         "node.kubernetes.io/unschedulable",
+        "pod-template-hash",
     }
 )
 """Keys of labels, taints, annotations and finalizers that have the same meaning in every cluster."""
@@ -174,10 +175,18 @@ class Redactor:
     """Replaces names in facts by pseudonyms.
 
     `numeric` are the keys of labels that are compared as numbers somewhere. Their whole numbers are amounts,
-    and remain. `selected` are the `selector_words` of the log. What they name remains.
+    and remain. `selected` are the `selector_words` of the log. What they name remains. `gpu_classes` are
+    the DeviceClasses that are for GPUs by their names. Their pseudonyms are added to `gpuResources`.
     """
 
-    def __init__(self, names: Pseudonyms, numeric: Mapping[str, None], selected: Container[str] = ()) -> None:
+    def __init__(
+        self,
+        names: Pseudonyms,
+        numeric: Mapping[str, None],
+        selected: Container[str] = (),
+        gpu_classes: Collection[str] = (),
+    ) -> None:
+        self._gpu_classes = gpu_classes
         self._names = names
         self._numeric = numeric
         self._selected = selected
@@ -304,9 +313,8 @@ class Redactor:
         replace = msgspec.structs.replace
         if (gpu := payload.gpu) is not None:
             # Names of resources remain everywhere. DeviceClasses have pseudonyms.
-            named = (
-                each if "/" in each else self._key(DEVICE_CLASS.name, each) for each in gpu.gpu_resources
-            )
+            gpus = dict.fromkeys((*gpu.gpu_resources, *sorted(self._gpu_classes)))
+            named = (each if "/" in each else self._key(DEVICE_CLASS.name, each) for each in gpus)
             gpu = replace(gpu, gpu_resources=tuple(named))
         return replace(
             payload,

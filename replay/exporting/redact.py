@@ -18,7 +18,7 @@ from ganger.domain.log.events import ALL_ADVICE, Advised, Event, GroupAttempted,
 from ganger.domain.log.hash_chain import chain
 from ganger.domain.log.scheduler_version import has_earlier_rules, is_decided_again
 from ganger.domain.log.upcasters import CURRENT, draft
-from ganger.domain.redaction.claims import derived_names, selector_words
+from ganger.domain.redaction.claims import derived_names, gpu_classes, selector_words
 from ganger.domain.redaction.pseudonyms import Collector, Pseudonyms, with_codes
 from ganger.domain.redaction.rebuilt_state import can_be_rebuilt, not_carried, rebuilt_state
 from ganger.domain.redaction.redaction import Redactor, numeric_keys, without_texts
@@ -81,6 +81,7 @@ def redact_log(
     collector = Collector()
     numeric: dict[str, None] = {}
     selected: set[str] = set()
+    for_gpus: set[str] = set()
     collecting = ReadRedactor(collector, numeric)
     for payload in not_carried(saved):
         collecting.payload(payload)
@@ -92,10 +93,10 @@ def redact_log(
         collector.text(decode_line(stored.line).actor)
         numeric.update(numeric_keys(payload))
         selected.update(selector_words(payload))
+        for_gpus.update(gpu_classes(payload))
     codes = with_codes(codes, collector.pieces)
-    writing = _RedactedLog(
-        log, saved, ReadRedactor(Pseudonyms(codes), numeric, selected), after, frozenset(carried), last
-    )
+    redactor = ReadRedactor(Pseudonyms(codes), numeric, selected, for_gpus)
+    writing = _RedactedLog(log, saved, redactor, after, frozenset(carried), last)
     with spool() as rows:
         for row in writing.rows(progress):
             rows.write(row)

@@ -56,7 +56,7 @@ class GpuClaims:
         self.classes = {
             each.name: each
             for each in classes
-            if each.name.startswith("mig.")
+            if is_named_for_gpus(each.name)
             or any(is_gpu(name, self.named) for name in (each.name, each.extended_resource or ""))
         }
 
@@ -107,6 +107,10 @@ class GpuClaims:
             self.users[claim].remove(pod)
             if not self.users[claim]:
                 del self.users[claim]
+
+
+def is_named_for_gpus(device_class: str) -> bool:
+    return device_class.startswith("mig.") or is_gpu(device_class)
 
 
 @lru_cache(maxsize=1024)
