@@ -46,6 +46,18 @@ class Outlook(enum.StrEnum):
     UNKNOWN = "unknown"
 
 
+class Topic(enum.StrEnum):
+    """What a finding is, where views treat it unlike a cause. Views go by this, and never by a code."""
+
+    NOTE = "note"
+    """It still matters when the job has started."""
+    SUCCEEDED = "succeeded"
+    FINISHED = "finished"
+    """Its queue says that it has ended, well or not."""
+    NO_CAUSE = "noCause"
+    PODS_NOT_READ = "podsNotRead"
+
+
 class Quoted(msgspec.Struct, frozen=True, kw_only=True):
     """What the program `by` said. It said so first at `since` and last at `last`, in microseconds."""
 
@@ -145,6 +157,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     results_from: tuple[str, ...] = ()
     repeats: tuple[str, ...] = ()
     held_by_others: bool | None = False
+    topic: Topic | None = None
 
     @property
     def stage(self) -> Stage:

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from ganger.domain.findings.finding import Coded, Effect, Finding, Quoted, Stage
+from ganger.domain.findings.finding import Coded, Effect, Finding, Quoted, Stage, Topic
 from ganger.domain.findings.phrase import Audience, refs_in
 from ganger.domain.kube.times import rfc3339
 
@@ -32,6 +32,7 @@ class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     said: ShownQuote | None
     agrees: bool | None
     repeats: bool = False
+    topic: Topic | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def details(self) -> str:
@@ -82,6 +83,7 @@ def shown_finding(finding: Finding, audience: Audience) -> ShownFinding:
         said=None if finding.said is None else _shown_quote(finding.said),
         agrees=finding.agrees,
         repeats=bool(finding.repeats),
+        topic=finding.topic or msgspec.UNSET,
     )
 
 

@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.explaining.figures import VerdictKind
-from ganger.domain.findings.finding import Effect, Stage
+from ganger.domain.findings.finding import Effect, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding, ShownQuote
 from ganger.queries.why.answer.explanation import Brief, Explanation, HelpfulChange
@@ -18,14 +18,7 @@ _LABELS: Final = {
     Effect.UNKNOWN: "Not checked",
 }
 
-_AFTER_START: Final = {
-    "controller.finished": "Ended",
-    "queue.finished": "Ended",
-    "controller.note": "Note",
-    "scheduling.roomKept": "Note",
-    "controller.scaledToZero": "Note",
-    "controller.ownerUnknown": "Not checked",
-}
+_AFTER_START: Final = (Topic.NOTE, Topic.SUCCEEDED, Topic.FINISHED)
 """The findings that still matter for a job that has started."""
 
 
@@ -86,8 +79,14 @@ def findings_to_tell(answer: Brief) -> tuple[ShownFinding, ...]:
 def other_findings(answer: Brief) -> list[tuple[str, ShownFinding]]:
     """The findings below the headline, each with its label, without those that repeat another."""
     if answer.job is not None and answer.started:
-        return [(_AFTER_START[each.code], each) for each in answer.findings if each.code in _AFTER_START]
+        return [(_label_after_start(each), each) for each in answer.findings if each.topic in _AFTER_START]
     return [(_LABELS[each.status], each) for each in findings_to_tell(answer)[1:] if not each.repeats]
+
+
+def _label_after_start(finding: ShownFinding) -> str:
+    if finding.topic is not Topic.NOTE:
+        return "Ended"
+    return _LABELS[Effect.UNKNOWN] if finding.status is Effect.UNKNOWN else "Note"
 
 
 def _reason_without_findings(answer: Brief) -> str:
@@ -114,7 +113,7 @@ def state_of_job(answer: Brief) -> str:
     """What follows the name of a job: `has not started`."""
     if answer.verdict is VerdictKind.DELETED and not answer.started:
         return "is deleted"
-    if answer.started and any(each.code == "queue.finished" for each in answer.findings):
+    if answer.started and any(each.topic is Topic.FINISHED for each in answer.findings):
         return "has finished"
     return {True: "has started", False: "has not started", None: "may not have started"}[answer.started]
 
@@ -124,9 +123,7 @@ def _state_of_object(answer: Brief) -> str:
     state = f"is {answer.verdict.value}"
     if answer.verdict is VerdictKind.DELETED and findings_to_tell(answer):
         return f"{state}, and could not start"
-    is_on_node = any(
-        each.stage is Stage.STARTUP or each.code.endswith(".nothingFound") for each in answer.findings
-    )
+    is_on_node = any(each.stage is Stage.STARTUP or each.topic is Topic.NO_CAUSE for each in answer.findings)
     if not answer.placed or answer.started or not is_on_node:
         return state
     return state + ("; cannot tell whether it runs" if answer.started is None else ", but does not run")
@@ -135,7 +132,7 @@ def _state_of_object(answer: Brief) -> str:
 def pod_counts(answer: Brief) -> str:
     """`4 wanted, 2 created, 2 bound, 2 running`; empty if it is no job, or if no Pod was read."""
     job = answer.job
-    if job is None or any(each.code == "controller.podsNotRead" for each in answer.findings):
+    if job is None or any(each.topic is Topic.PODS_NOT_READ for each in answer.findings):
         return ""
     wanted = "" if job.wanted is None else f"{job.wanted} wanted, "
     return f"{wanted}{job.created} created, {job.bound} bound, {job.running} running"

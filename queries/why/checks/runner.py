@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Effect, Finding, Stage
+from ganger.domain.findings.finding import Effect, Finding, Stage, Topic
 from ganger.domain.findings.headline import headline_first
 from ganger.domain.kube.wording import plural
 from ganger.live.advising.unread_kinds import how_to_get
@@ -18,6 +18,7 @@ from ganger.queries.why.checks.started import has_started
 _PODS_NOT_READ: Final = Finding(
     code="controller.podsNotRead",
     status=Effect.UNKNOWN,
+    topic=Topic.PODS_NOT_READ,
     summary=("cannot tell whether it has Pods",),
     clauses=((NO_PODS,), ("save them with `kubectl get pods -A -o yaml`, and give that file, too",)),
 )
@@ -81,6 +82,7 @@ def _nothing_found(case: Case) -> Finding:
     return Finding(
         code=f"{Stage.SCHEDULING if case.job.pending else Stage.CONTROLLER}.nothingFound",
         status=Effect.UNKNOWN,
+        topic=Topic.NO_CAUSE,
         summary=("ganger found no cause",),
         clauses=((stands,),),
     )

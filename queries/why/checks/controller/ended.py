@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 
 from ganger.domain.findings.commands import kubectl, kubectl_on
-from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage
+from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import so_many
@@ -32,6 +32,7 @@ class EndedCheck(Check):
             yield Finding(
                 code="controller.finished",
                 status=Effect.CLEARED,
+                topic=Topic.SUCCEEDED,
                 summary=("it has succeeded",),
                 clauses=(
                     (job.parts[0].ref, f" has succeeded{_when(top.succeeded)}, and wants no more Pods"),

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Topic
 from ganger.domain.findings.phrase import Phrase
 from ganger.live.advising.unread_kinds import how_to_get, refused_kind
 from ganger.live.jobs.owners import kind_word
@@ -39,6 +39,7 @@ class NotUnderstoodCheck(Check):
             yield Finding(
                 code="controller.ownerUnknown",
                 status=Effect.UNKNOWN,
+                topic=Topic.NOTE,
                 summary=("it is not known how many Pods it wants",),
                 clauses=tuple(clauses),
                 said=None if case.job.pods else next(iter(case.said(top.uid)), None),

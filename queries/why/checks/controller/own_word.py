@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from ganger.domain.findings.commands import kubectl_on
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.live.creation.refusals import creation_refusal
 from ganger.live.jobs.reader import Order, OwnWord, Progress, is_active
@@ -92,7 +92,9 @@ def _not_ready(case: Case, word: OwnWord) -> Finding:
 
 
 def _note(summary: Phrase, *clauses: Phrase) -> Finding:
-    return Finding(code="controller.note", status=Effect.CLEARED, summary=summary, clauses=clauses)
+    return Finding(
+        code="controller.note", status=Effect.CLEARED, topic=Topic.NOTE, summary=summary, clauses=clauses
+    )
 
 
 CHECK = OwnWordCheck()

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Topic
 from ganger.live.jobs.manifests import dotted
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
@@ -22,6 +22,7 @@ class ScaledToZeroCheck(Check):
         yield Finding(
             code="controller.scaledToZero",
             status=Effect.BLOCKS if facts.zero[-1] == "parallelism" else Effect.CLEARED,
+            topic=Topic.NOTE,
             summary=("it is scaled to zero",),
             clauses=((f"{field} of ", top.ref, " is 0, so it wants no Pod"),),
             remedies=(

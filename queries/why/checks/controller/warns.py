@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.findings.finding import Effect, Finding, Quoted, Stage
+from ganger.domain.findings.finding import Effect, Finding, Quoted, Stage, Topic
 from ganger.domain.kube.times import rfc3339
 from ganger.live.creation.refusals import creation_refusal
 from ganger.live.jobs.reader import JobPart
@@ -33,6 +33,7 @@ class WarnsCheck(Check):
             yield Finding(
                 code="controller.note",
                 status=Effect.CLEARED,
+                topic=Topic.NOTE,
                 summary=("its controller could not create something that it may need",),
                 clauses=((part.ref, f" had the warning {said.reason} at {rfc3339(said.last)}"),),
                 said=said,

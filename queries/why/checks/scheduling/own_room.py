@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Topic
 from ganger.domain.findings.phrase import Listed, Phrase
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.node_names import compressed
@@ -132,6 +132,7 @@ def _finding(cause: str, summary: str, *clauses: Phrase) -> Finding:
         clauses=clauses,
         results_from=("binding.failed", "binding.short"),
         held_by_others=True,
+        topic=Topic.NOTE if cause == "roomKept" else None,
     )
 
 

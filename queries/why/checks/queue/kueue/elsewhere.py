@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Topic
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.stored import (
     condition_of,
@@ -27,6 +27,7 @@ class WorkloadElsewhereCheck(Check):
             yield Finding(
                 code="queue.finished",
                 status=Effect.CLEARED if end.get("reason") == "Succeeded" else Effect.BLOCKS,
+                topic=Topic.FINISHED,
                 summary=("it has ended",),
                 clauses=((f"its Workload finished{when} ({end.get('reason') or 'no reason is given'})",),),
             )
