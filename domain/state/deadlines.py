@@ -76,7 +76,8 @@ def _sets_limit(body: bytes) -> bool:
 
 def _limits(state: State, pod: Pod, now: int) -> Iterator[_Limit]:
     if pod.spec.deadline_s is not None:
-        yield _Limit(now if pod.started_us is None else pod.started_us, pod.spec.deadline_s)
+        started = None if pod.node is None else pod.started_us  # a failed binding leaves the old start
+        yield _Limit(now if started is None else started, pod.spec.deadline_s)
     if not state.read_objects:
         return
     name = dict(pod.labels).get(_JOB_NAME)

@@ -37,6 +37,8 @@ class NodeForecast(NamedTuple):
     from_us: int
     until_us: int
     free: dict[str, int]
+    drained: dict[Hashable, tuple[list[Ending], bool]]
+    """The answers of `Forecast._drain` for this node."""
 
 
 def ends_by_itself(pod: Pod) -> bool:
@@ -83,14 +85,18 @@ class Forecast:
         return all(self._drain(node, gang, asked)[1] for node, asked in _asked(shares).items())
 
     def _drain(self, node: str, gang: str, asked: dict[str, int]) -> tuple[list[Ending], bool]:
-        free = self.of_node(node).free
+        *_, free, drained = self.of_node(node)
+        if (key := (gang, *asked.items())) in drained:
+            return drained[key]
         lacks = {name: amount - free[name] for name, amount in asked.items() if name in free}
         found = []
         for each in self.endings(node, gang):
             if any(amount > 0 and name in each.takes for name, amount in lacks.items()):
                 found.append(each)
                 lacks = {name: amount - each.takes.get(name, 0) for name, amount in lacks.items()}
-        return found, all(amount <= 0 for amount in lacks.values())
+        drained.clear()  # a node can outlast many gangs
+        drained[key] = found, all(amount <= 0 for amount in lacks.values())
+        return drained[key]
 
     def _make(self, node: str) -> NodeForecast:
         state, now, endings, until = self.state, self.now, [], NEVER
@@ -106,7 +112,7 @@ class Forecast:
             until = min(until, deadline, *(at for at in reached if at >= now))
         # Between equal estimates, the order is the one that they have a moment later.
         endings.sort(key=lambda each: (each.expected_end(now), each.expected_end(now + 1), each.pod.arrival))
-        return NodeForecast(endings, now, until, state.nodes.free(node))
+        return NodeForecast(endings, now, until, state.nodes.free(node), {})
 
 
 def _asked(shares: Iterable[Share]) -> dict[str, dict[str, int]]:

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from copy import copy
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -57,6 +58,7 @@ class Candidate:
         self._members = _by_count(state, self._pods)
         self._shapes = {shape for _, shape in self._members}
         usage = state.nodes.for_cycle(state.profile_for(self._pods))
+        self._config = state.config if self._is_plain() else None
         self._wrong_gpus = with_wrong_gpus(state, usage, self._pods)
         self.eligible: Mask = np.zeros(len(usage), dtype=np.bool_)
         for shape in {shape.without_claims for shape in self._shapes}:
@@ -65,6 +67,18 @@ class Candidate:
             for column, amount in ask.columns:
                 mask &= usage.allocatable[column] >= amount
             self.eligible |= mask & ~self._wrong_gpus if shape.requested(GPU_DEVICES) else mask
+
+    def again(self, forecast: Forecast, kept: Sequence[Share]) -> "Candidate | None":
+        """This entity with another forecast for the same nodes. None if its shapes may have changed."""
+        if self._config is not forecast.state.config or not self._is_plain():
+            return None
+        other = copy(self)
+        other._forecast, other._kept, other._choices = forecast, kept, {}
+        return other
+
+    def _is_plain(self) -> bool:
+        state = self._forecast.state
+        return not (state.has_claims(self._pods) or pod_rules_apply(state, self._pods))
 
     def soonest(self, among: tuple[str, ...] | None = None) -> Choice:
         """The room that is expected to be free first: on nodes `among` the given ones, or that have room."""

@@ -16,12 +16,11 @@ the time of its last event, or at the last of the review's own timers that has p
 
 import enum
 from collections.abc import Hashable, Iterable, Iterator, Sequence
-from fractions import Fraction
-from functools import cached_property
+from functools import cached_property, reduce
 from math import ceil
+from operator import or_
 from typing import NamedTuple
 
-import numpy as np
 from msgspec.structs import replace
 
 from ganger.domain.kube.policy import MILLION, GpuPolicy
@@ -191,7 +190,7 @@ class _Review:
                 found = self._outcomes[entity.name] = self._decide(entity, candidate)
                 if isinstance(found, Choice) and found.end_us != HAS_ROOM:
                     self._holders.append((entity, candidate.eligible))
-                    if np.any([nodes for _, nodes in self._holders], axis=0).all():
+                    if reduce(or_, (nodes for _, nodes in self._holders)).all():
                         break
 
     @cached_property
@@ -227,11 +226,12 @@ class _Review:
         nominated = [(key, state.pods[key].revision) for key in state.nominated]
         stamp = self.now, kept, nominated, tuple(state.queue.last_changes), len(state.listed), state.observed
         if changed or known.get("stamp") != stamp:
-            known.update(stamp=stamp, candidates={})
+            known.update(stamp=stamp, earlier=known.get("candidates", {}), candidates={})
             changed.clear()
         candidates: dict[tuple[str, int], Candidate] = known["candidates"]
         if (key := (entity.name, entity.changed)) not in candidates:
-            candidates[key] = Candidate(Forecast(state, self.now), entity, kept)
+            forecast, earlier = Forecast(state, self.now), known["earlier"].get(key)
+            candidates[key] = (earlier and earlier.again(forecast, kept)) or Candidate(forecast, entity, kept)
         return candidates[key]
 
     def _decide(self, entity: Entity, candidate: Candidate) -> Choice | NoHold:
@@ -277,7 +277,7 @@ class _Review:
                 way = endings_before(Forecast(self._state, self.now), name, found.room)
                 moments.append(self._unlimited_until(entity))
                 for since in (self._stays_since(entity), entity.timestamp):
-                    moments += (_runs_out(each, since, self._policy.hold_factor) for each in way)
+                    moments += (_runs_out(each, since, self._policy.hold_factor_millionths) for each in way)
             elif found.expected_end_us is not None:
                 moments.append(self.next_chance(entity, found.expected_end_us))
         return min((at for at in moments if at is not None and self.now < at <= LATEST), default=None)
@@ -298,13 +298,13 @@ class _Review:
         return ceil(min(moments)) if moments else None
 
 
-def _runs_out(ending: Ending, since: int, factor: Fraction) -> int:
+def _runs_out(ending: Ending, since: int, millionths: int) -> int:
     """When a gang that has had credit from `since` on will no longer wait for `ending`."""
     outlived = ending.deadline_us + 1
-    if factor <= 1:
+    if millionths <= MILLION:
         return outlived
-    too_old = (factor * ending.since_us - since) // (factor - 1) + 1
-    return outlived if factor * (ending.deadline_us - too_old) <= too_old - since else too_old
+    too_old = (millionths * ending.since_us - MILLION * since) // (millionths - MILLION) + 1
+    return outlived if millionths * (ending.deadline_us - too_old) <= MILLION * (too_old - since) else too_old
 
 
 def _first_in_lines(state: State) -> list[Entity]:

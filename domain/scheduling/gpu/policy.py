@@ -36,16 +36,23 @@ class GpuRules(Policy):
         return GpuOrder(self.state, now)
 
     def next_decision(self, now: int, attempt: Attempt) -> Decision | None:
-        return change_of_hold(self.state, now, attempt) or next_decision(self.state, now, attempt)
+        decision = change_of_hold(self.state, now, attempt) or next_decision(self.state, now, attempt)
+        if decision is None:
+            self._idle_moments()[:] = [now]
+        return decision
 
     def next_due(self, now: int, attempt: Attempt) -> int | None:
         due = self.state.queue.next_due()
         if not self.state.queue.refused.lines or (due is not None and due <= now):
             return due
-        if self.next_decision(now, attempt) is not None:
+        if now not in self._idle_moments() and self.next_decision(now, attempt) is not None:
             return 0
         timers = due, next_timer(self.state, now), next_review(self.state, now)
         return min((at for at in timers if at is not None), default=None)
+
+    def _idle_moments(self) -> list[int]:
+        """The last moment at which this State had no decision. A worker asks for the next one right then."""
+        return self.state.remembered(GpuRules, self.state.position, list)
 
     def to_try(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
         return in_nominated_domains(self.state, branch_of(self.state, tree, members, prepared))

@@ -12,14 +12,14 @@ To try every refused entity after every event would be slow. Two shortcuts leave
 - If the capacity is there but a filter refuses the Pods, the attempt is not repeated until something changes.
 """
 
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from heapq import merge
 
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.holds import is_exempt
 from ganger.domain.scheduling.gpu.order import GpuOrder, namespaces_compete
 from ganger.domain.scheduling.gpu.release import releasable
-from ganger.domain.scheduling.gpu.reservation import Purpose
+from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import for_others, reservations
 from ganger.domain.scheduling.places import Places
 from ganger.domain.scheduling.policy import Attempt
@@ -115,7 +115,9 @@ class _Capacity:
     """`Places`, with a memory of the demands that cannot be met until capacity is freed."""
 
     def __init__(self, state: State, now: int) -> None:
-        stamp = state.queue.last_changes[ChangeKind.FREED], _timed_rules(state, now)
+        reserved, released = _timed_rules(state, now)
+        room = [(each.entities, each.priority, each.purpose, each.shares) for each in reserved]
+        stamp = state.queue.last_changes[ChangeKind.FREED], room, released
         self._unmet: set[tuple[Demand, str | None, bool]] = state.remembered(_Capacity, stamp, set)
         self._state, self._now = state, now
         self._places: dict[tuple[str | None, bool], Places] = {}
@@ -146,7 +148,7 @@ def _exemptions(state: State, now: int) -> object:
     return _timed_rules(state, now), state.policy, deadlines, moment
 
 
-def _timed_rules(state: State, now: int) -> object:
+def _timed_rules(state: State, now: int) -> tuple[Sequence[Reservation], list[str]]:
     """What an attempt depends on that can change by time alone."""
     return reservations(state, now), [root.subject for root in releasable(state, now)]
 

@@ -18,7 +18,8 @@ def evictable_units(
 ) -> list[DisruptionUnit]:
     """What the entity `name` of `priority` may evict, in any order."""
     units = units_below(state, priority) if may_preempt else []
-    return with_whole(state, without_spare_members(state, units), released_for(state, name, priority, now))
+    released = released_for(state, name, priority, now) if state.vacancies else []
+    return with_whole(state, without_spare_members(state, units), released) if units or released else []
 
 
 def without_spare_members(state: State, units: Sequence[DisruptionUnit]) -> list[DisruptionUnit]:

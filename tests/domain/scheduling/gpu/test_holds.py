@@ -3,11 +3,12 @@
 import pytest
 
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import NodesHeld
+from ganger.domain.log.events import BindingFailed, NodesHeld
 from ganger.domain.scheduling.cycle import next_due
 from ganger.domain.scheduling.gpu.draining import in_the_way
 from ganger.domain.scheduling.gpu.holds import Obstacle, why_no_hold
 from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.state.deadlines import deadline_of
 from ganger.testing.manifests import node, pod, within
 from support.objects.claiming import using
 from support.objects.devices import claim, gpus, pool, request, resource
@@ -190,6 +191,14 @@ def test_a_deadline_lets_a_hold_begin_and_shorter_jobs_backfill():
     cluster.submit(*(job(f"for-{limit}", 1, runs=9, activeDeadlineSeconds=limit) for limit in (201, 200)))
     assert (cluster.node_of("for-201"), cluster.node_of("for-200")) == (None, "n0")
     assert cluster.run(200).nodes_of("big") == ["n0", "n1"]
+
+
+def test_the_deadline_of_a_pod_whose_binding_has_failed_counts_from_its_next_start():
+    cluster = GpuCluster(*nodes(1)).submit(job("a", 1, activeDeadlineSeconds=100)).run(30)
+    uid = cluster.state.pods["default/a"].uid
+    cluster.append(BindingFailed(pod="default/a", uid=uid, node="n0", message="refused"))
+    ends = deadline_of(cluster.state, cluster.state.pods["default/a"], cluster.now)
+    assert ends == cluster.now + 100 * SECOND
 
 
 @pytest.mark.parametrize("sizes", [(8, 8), (8, 7)])
