@@ -10,6 +10,7 @@ from ganger.queries.quota.listing import FEW_JOBS, QuotaJob, QuotaListing, Quota
 from ganger.queries.tables.unsafe_characters import visible
 
 _FIGURES: Final = ("NAME", "FLAVOR", "RESOURCE", "QUOTA", "LIMIT", "USED", "BORROWED", "LENT", "WAITING")
+_SHARE: Final = "FAIR SHARE"
 _JOBS: Final = ("QUEUE", "JOB", "STATE", "SINCE", "AMOUNTS")
 _BLANK: Final = " "
 """A cell which stays empty: `align` fills one without any text."""
@@ -18,7 +19,8 @@ _BLANK: Final = " "
 def quota_lines(listing: QuotaListing, *, all_jobs: bool) -> Iterator[str]:
     """Without `all_jobs`, only the first few holders and waiters of each queue are named."""
     rows = [row for depth, queue in with_depths(listing.queues) for row in _figure_rows(queue, depth)]
-    yield from align([_FIGURES, *rows])
+    width = len(_FIGURES) + any(each.fair_share for queue in listing.queues for each in queue.figures)
+    yield from align([row[:width] for row in ((*_FIGURES, _SHARE), *rows)])
     most = None if all_jobs else FEW_JOBS
     jobs = [
         row
@@ -35,9 +37,9 @@ def quota_lines(listing: QuotaListing, *, all_jobs: bool) -> Iterator[str]:
 def _figure_rows(queue: QuotaQueue, depth: int) -> Iterator[Sequence[str]]:
     name = f"{'  ' * depth}{queue.kind} {queue.name}"
     if not queue.figures:
-        yield name, *("-" for _ in _FIGURES[1:])
+        yield name, *("-" for _ in _FIGURES)
     for each in queue.figures:
-        amounts = each.quota, each.limit, each.used, each.borrowed, each.lent, each.waiting
+        amounts = each.quota, each.limit, each.used, each.borrowed, each.lent, each.waiting, each.fair_share
         cells = ("-" if amount is None else readable_quantity(each.resource, amount) for amount in amounts)
         yield name, each.flavor or "-", each.resource, *cells
         name = _BLANK

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from fractions import Fraction
 from functools import cached_property
 from types import MappingProxyType
 from typing import Final, NamedTuple, TypeAlias
@@ -14,7 +15,8 @@ _NOTHING: Final[ByResource] = MappingProxyType({})
 class GangQueue(NamedTuple):
     """A Queue. A resource that `limit` or `quota` lacks is not bounded by it.
 
-    `reported` is the use in its status. It is set only if some Pods were not read.
+    `reported` is the use in its status. It is set only if some Pods were not read. The fields from
+    `pool` on are KAI's. `preempt_after` and `reclaim_after` are its minimum runtimes, in microseconds.
     """
 
     name: str
@@ -26,6 +28,11 @@ class GangQueue(NamedTuple):
     state: str = "Open"
     reported: ByResource = _NOTHING
     pool: str = ""
+    weights: Mapping[str, Fraction] = MappingProxyType({})
+    priority: int = 100
+    created: str = ""
+    preempt_after: int | None = None
+    reclaim_after: int | None = None
 
 
 class QueuedGang(NamedTuple):
@@ -35,6 +42,10 @@ class QueuedGang(NamedTuple):
     go on. `minimum` is Volcano's `minResources`. `since` is when its first Pod began to run, or else when it
     was created, in microseconds. `gated` is the part of `pending` that Pods with scheduling gates request.
     `pool` is KAI's node pool, as that of a queue is. It `is_abandoned` if it has neither Pods nor an owner.
+
+    `needed` are the keys of the Pods of `step`. `bound` has its Pods on nodes, of which the first `surplus`
+    are above its minimum. KAI last `started` it then, and evicts nothing for it before `delayed_until`. It
+    `is_uncounted` if it has GPUs that these amounts lack.
     """
 
     uid: str
@@ -51,6 +62,12 @@ class QueuedGang(NamedTuple):
     gated: ByResource = _NOTHING
     pool: str = ""
     is_abandoned: bool = False
+    needed: tuple[str, ...] = ()
+    bound: tuple[tuple[str, ByResource], ...] = ()
+    surplus: int = 0
+    started: int = 0
+    delayed_until: int = 0
+    is_uncounted: bool = False
 
 
 class Overrun(NamedTuple):

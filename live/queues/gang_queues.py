@@ -40,9 +40,11 @@ class GangQueueReader(ABC):
     def assumed(self, tree: GangQueues) -> str:
         """What is assumed of the configuration of its scheduler."""
 
-    def requests(self, pods: Sequence[Pod], manifests_at: ManifestsAt) -> dict[str, ByResource]:
-        """What a queue counts of each Pod, by its key."""
-        return {pod.key: {name: int(amount) for name, amount in pod.spec.shape.requests} for pod in pods}
+    def requests(
+        self, state: State, pods: Sequence[Pod], manifests_at: ManifestsAt
+    ) -> tuple[dict[str, ByResource], bool]:
+        """What a queue counts of each Pod, by its key, and whether it counts more that is not known."""
+        return {pod.key: {name: int(n) for name, n in pod.spec.shape.requests} for pod in pods}, False
 
     def _read(self, state: State, manifests_at: ManifestsAt) -> GangQueues:
         queues, problems, is_partial = {}, {}, lacks_other_namespaces(state)
@@ -73,7 +75,7 @@ class GangQueueReader(ABC):
         leaves = state.leaves_of(root.kind, root.key)
         bound = state.bound_below(root.kind, root.key)
         pending = [pod for key in leaves for pod in pending_in(state, key)]
-        requests = self.requests([*bound, *pending], manifests_at)
+        requests, is_uncounted = self.requests(state, [*bound, *pending], manifests_at)
         step = list(_needed(state, state.forest.tree(root))) or pending[:1]
         metadata = manifest["metadata"]
         owner = next(iter(metadata.get("ownerReferences") or ()), {"kind": "PodGroup", **metadata})
@@ -88,6 +90,10 @@ class GangQueueReader(ABC):
             step=summed(requests[pod.key] for pod in step),
             gated=summed(requests[pod.key] for pod in pending if pod.spec.gates not in ((), self.own_gates)),
             is_abandoned=not (bound or pending or metadata.get("ownerReferences")),
+            needed=tuple(pod.key for pod in step),
+            bound=tuple((key, requests[key]) for key in sorted((pod.key for pod in bound), reverse=True)),
+            surplus=max(len(bound) - root.min_count, 0) if leaves == [root.key] else 0,
+            is_uncounted=is_uncounted,
         )
 
 

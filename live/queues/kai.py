@@ -3,12 +3,15 @@
 import re
 from collections.abc import Mapping, Sequence
 from decimal import Decimal
+from fractions import Fraction
 from typing import Any, Final
 
 import msgspec
 
+from ganger.domain.kube.durations import nanoseconds_in
 from ganger.domain.kube.quantities import milli
 from ganger.domain.kube.resources import CPU, MEMORY, amounts_of
+from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, QueuedGang
 from ganger.domain.quota.kai import GPU, is_preemptible
 from ganger.domain.state.objects import Pod
@@ -16,7 +19,7 @@ from ganger.domain.state.state import State
 from ganger.live.jobs.makers import ManifestsAt
 from ganger.live.kept_objects import Kept, Quantity
 from ganger.live.queues.gang_queues import GangQueueReader
-from ganger.live.read_kinds.gang_queues import KAI_POD_GROUP, KAI_QUEUE
+from ganger.live.read_kinds.gang_queues import KAI_LAST_EVICTION, KAI_LAST_START, KAI_POD_GROUP, KAI_QUEUE
 
 GPUS: Final = ("nvidia.com/gpu", "amd.com/gpu")
 UNITS: Final = {GPU: 1000, CPU: 1, MEMORY: 10**6}
@@ -25,6 +28,8 @@ UNITS: Final = {GPU: 1000, CPU: 1, MEMORY: 10**6}
 NODE_POOL: Final = "kai.scheduler/node-pool"
 """A shard of KAI's scheduler sees only the objects that have its value in this label."""
 NO_QUEUE: Final = "QueueDoesNotExist"
+BATCH_MINIMUM: Final = "kai.scheduler/batch-min-member"
+NO_PAST_USE: Final = "KAI has its default configuration, without time-based fair share"
 
 _UNLIMITED: Final = -1
 _MIG: Final = re.compile(r"nvidia\.com/mig-([0-9]+)g\.[0-9]+gb")
@@ -33,11 +38,15 @@ _FRACTION: Final = re.compile(r"0?\.[0-9]{1,9}")
 
 class _KaiBounds(Kept):
     limit: Decimal = Decimal(0)
+    over_quota_weight: Decimal = Decimal(0)
     quota: Decimal = Decimal(0)
 
 
 class _KaiQueueSpec(Kept):
     parent_queue: str = ""
+    preempt_min_runtime: str | None = None
+    priority: int = 100
+    reclaim_min_runtime: str | None = None
     resources: dict[str, _KaiBounds] = msgspec.field(default_factory=dict)
 
 
@@ -69,6 +78,11 @@ class KaiQueueReader(GangQueueReader):
                 amounts_of(allocated), _gpus({name: milli(each) for name, each in allocated.items()})
             ),
             pool=_pool(manifest),
+            weights={name: _weight(name, each.over_quota_weight) for name, each in bounds.items()},
+            priority=queue.spec.priority,
+            created=manifest["metadata"].get("creationTimestamp") or "",
+            preempt_after=_runtime("preemptMinRuntime", queue.spec.preempt_min_runtime),
+            reclaim_after=_runtime("reclaimMinRuntime", queue.spec.reclaim_min_runtime),
         )
 
     def completed(self, state: State, gang: QueuedGang, manifest: Mapping[str, Any]) -> QueuedGang:
@@ -77,20 +91,51 @@ class KaiQueueReader(GangQueueReader):
         named = state.priority_classes.get(spec.get("priorityClassName", ""))
         priority = gang.priority if named is None else named.value
         preemptible = is_preemptible(spec.get("preemptibility", ""), priority)
-        return gang._replace(priority=priority, preemptible=preemptible, pool=_pool(manifest))
+        metadata, delay = manifest["metadata"], nanoseconds_in(str(spec.get("preemptionDelay"))) or 0
+        notes = metadata.get("annotations") or {}
+        waits_since = max(_time(metadata.get("creationTimestamp")), _time(notes.get(KAI_LAST_EVICTION)))
+        return gang._replace(
+            priority=priority,
+            preemptible=preemptible,
+            pool=_pool(manifest),
+            started=_time(notes.get(KAI_LAST_START)),
+            delayed_until=waits_since + delay // 1000 if delay > 0 else 0,
+        )
 
     def assumed(self, tree: GangQueues) -> str:
         return "KAI has its default configuration, with one pool of nodes"
 
-    def requests(self, pods: Sequence[Pod], manifests_at: ManifestsAt) -> dict[str, ByResource]:
-        plain = super().requests(pods, manifests_at)
-        whole = {key: _gpus(each) * UNITS[GPU] for key, each in plain.items()}
-        others = [pod.manifest for pod in pods if not whole[pod.key]]
-        manifests = manifests_at(others) if others else {}
-        return {
-            pod.key: _counted(plain[pod.key], whole[pod.key] or gpu_fraction(manifests[pod.manifest]))
-            for pod in pods
-        }
+    def requests(
+        self, state: State, pods: Sequence[Pod], manifests_at: ManifestsAt
+    ) -> tuple[dict[str, ByResource], bool]:
+        plain, _ = super().requests(state, pods, manifests_at)
+        claimed = {pod.key: _claimed_gpus(state, pod) for pod in pods if pod.spec.entries}
+        gpus = {key: (_gpus(each) + (claimed.get(key) or 0)) * UNITS[GPU] for key, each in plain.items()}
+        others = {pod.key: pod.manifest for pod in pods if not gpus[pod.key]}
+        manifests = manifests_at(list(others.values())) if others else {}
+        gpus |= {key: gpu_fraction(manifests[at]) for key, at in others.items()}
+        by_memory = any("gpu-memory" in (m["metadata"].get("annotations") or ()) for m in manifests.values())
+        return {key: _counted(plain[key], gpus[key]) for key in plain}, by_memory or None in claimed.values()
+
+
+def _claimed_gpus(state: State, pod: Pod) -> int | None:
+    """The devices of classes with `gpu` in their name; all devices count as 1. None if a claim is missing."""
+    names = filter(None, state.claimant(pod).claim_names().values())
+    claims = [state.devices.claims.get(f"{pod.namespace}/{name}") for name in names]
+    requests = (each[0] for claim in claims if claim is not None for each in claim.spec.requests)
+    gpus = (each for each in requests if not each.is_alternative and "gpu" in each.device_class.lower())
+    return None if None in claims else sum(each.count or 1 for each in gpus)
+
+
+def counted(amounts: ByResource) -> dict[str, int]:
+    """Requests, or what a node has, as a Queue counts them."""
+    return _counted(amounts, _gpus(amounts) * UNITS[GPU])
+
+
+def in_spec(resource: str, amount: int) -> float:
+    """An amount as the spec of a Queue has it, rounded up."""
+    unit = UNITS[resource]
+    return amount / unit if resource == GPU and amount % unit else -(-amount // unit)
 
 
 def gpu_fraction(pod: Mapping[str, Any]) -> int:
@@ -119,6 +164,29 @@ def _bounded(field: str, figures: Mapping[str, Decimal]) -> dict[str, int]:
         if not figure.is_finite() or not (figure == _UNLIMITED or 0 <= figure < 2**63):
             raise ValueError(f"spec.resources.{name}.{field}: Invalid value: {figure}: must be -1, 0 or more")
     return {name: int(figure * UNITS[name]) for name, figure in figures.items() if figure != _UNLIMITED}
+
+
+def _weight(resource: str, weight: Decimal) -> Fraction:
+    if not weight.is_finite() or not (weight == 0 or 2**-63 < weight < 2**63):
+        field = f"spec.resources.{resource}.overQuotaWeight"
+        raise ValueError(f"{field}: Invalid value: {weight}: must be 0 or more")
+    return Fraction(weight)
+
+
+def _runtime(field: str, text: str | None) -> int | None:
+    if text is None:
+        return None
+    if (nanos := nanoseconds_in(text)) is None:
+        raise ValueError(f"spec.{field}: Invalid value: {text[:40]!r}: must be a duration, such as 10m")
+    return nanos // 1000
+
+
+def _time(text: object) -> int:
+    """0 if it is absent or no time: KAI ignores it then."""
+    try:
+        return parse_rfc3339(str(text))
+    except ValueError:
+        return 0
 
 
 KAI_QUEUES: Final = KaiQueueReader()

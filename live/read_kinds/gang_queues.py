@@ -7,6 +7,8 @@ from ganger.live.read_kinds.declaration import ReadKind, Value, fields
 
 _VOLCANO: Final = "scheduling.volcano.sh"
 _KAI: Final = "scheduling.run.ai"
+KAI_LAST_START: Final = "kai.scheduler/last-start-timestamp"
+KAI_LAST_EVICTION: Final = "kai.scheduler/last-eviction-timestamp"
 
 VOLCANO_QUEUE: Final = ReadKind(
     Kind(name="Queue", group=_VOLCANO, versions=("v1beta1",), plural="queues", namespaced=False),
@@ -64,7 +66,9 @@ KAI_QUEUE: Final = ReadKind(
     Kind(name="Queue", group=_KAI, versions=("v2",), plural="queues", namespaced=False),
     fields(
         spec=fields(
-            names="parentQueue", resources=dict.fromkeys(("gpu", "cpu", "memory"), fields("quota limit"))
+            "priority preemptMinRuntime reclaimMinRuntime",
+            "parentQueue",
+            resources=dict.fromkeys(("gpu", "cpu", "memory"), fields("quota limit overQuotaWeight")),
         ),
         status=fields(allocated=Value.AMOUNTS),
     ),
@@ -74,12 +78,13 @@ KAI_POD_GROUP: Final = ReadKind(
     Kind(name="PodGroup", group=_KAI, versions=("v2alpha2",), plural="podgroups"),
     fields(
         spec=fields(
-            "preemptibility",
+            "preemptibility preemptionDelay",
             "queue priorityClassName",
             topologyConstraint=fields(names="topology"),
             subGroups=fields(topologyConstraint=fields(names="topology")),
         )
     ),
+    annotations=(KAI_LAST_START, KAI_LAST_EVICTION),
 )
 
 KAI_TOPOLOGY: Final = ReadKind(

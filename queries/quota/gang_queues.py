@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from msgspec.structs import replace
 
 from ganger.domain.kube.readable_amounts import scarce_first
-from ganger.domain.kube.resources import CPU
+from ganger.domain.kube.resources import CPU, quantity_of
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, QueuedGang, summed
 from ganger.domain.quota.kai import GPU
@@ -13,7 +13,8 @@ from ganger.domain.quota.volcano import ceiling
 from ganger.domain.state.state import State
 from ganger.live.jobs.makers import ManifestsAt
 from ganger.live.queues.gang_queues import GangQueueReader
-from ganger.live.queues.kai import KAI_QUEUES
+from ganger.live.queues.kai import KAI_QUEUES, NO_PAST_USE
+from ganger.live.queues.kai_shares import shares_in
 from ganger.live.queues.volcano import VOLCANO_QUEUES
 from ganger.queries.quota.listing import (
     QueuesOfSystem,
@@ -31,7 +32,20 @@ def volcano_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
 
 
 def kai_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
-    return _listed(KAI_QUEUES, state, manifests_at, lambda _, queue: queue.limit)
+    listed = _listed(KAI_QUEUES, state, manifests_at, lambda _, queue: queue.limit)
+    if not listed.queues:
+        return listed
+    shares = shares_in(state, manifests_at)
+    notes = [f"Cannot tell the fair share: {each}" for each in shares.doubts]
+    notes += [f"Assumed for the fair share: {NO_PAST_USE}"] if shares.of else []
+    queues = tuple(_with_share(each, shares.of.get(each.name, {})) for each in listed.queues)
+    return QueuesOfSystem(queues, (*listed.notes, *notes))
+
+
+def _with_share(queue: QuotaQueue, share: ByResource) -> QuotaQueue:
+    text = {name: quantity_of(_counted_like(name), amount) for name, amount in share.items()}
+    figures = (replace(each, fair_share=text.get(each.resource)) for each in queue.figures)
+    return replace(queue, figures=tuple(figures))
 
 
 def _listed(

@@ -19,7 +19,8 @@ class QuotaFigures(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     `quota` is what it is entitled to, and `limit` the most that it can get by borrowing. `borrowed` is the
     use above its quota. `lent` is its idle quota that it cannot get now, since others use it. `waiting` is
     what its waiting jobs request. A figure is None if there is none, or if it is not known. `flavor` is empty
-    in a system without flavors, and for requests that can get one of several.
+    in a system without flavors, and for requests that can get one of several. Only a Queue of KAI has a
+    `fair_share`.
     """
 
     flavor: str
@@ -30,6 +31,7 @@ class QuotaFigures(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     borrowed: str | None
     lent: str | None
     waiting: str | None
+    fair_share: str | None = None
 
 
 class QuotaAmount(msgspec.Struct, frozen=True, kw_only=True):

@@ -1,6 +1,8 @@
 """Whether the objects show that a Queue of Volcano or KAI holds a job. Guesses at that are left out then."""
 
+from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.findings.phrase import Phrase
+from ganger.live.advising.same_cause import causes_in
 from ganger.queries.why.case.case import Case
 
 
@@ -10,6 +12,18 @@ def is_held_by_gang_queue(case: Case) -> bool:
     from ganger.queries.why.checks.queue import kai, volcano
 
     return volcano.CHECK.holds(case) or kai.CHECK.holds(case)
+
+
+def passes_gang_queue(case: Case) -> bool:
+    """Whether, on a copy, the Queues of KAI let the job pass, and explained what KAI had said of quota."""
+    before = case.original
+    if before is None or before.unit is None or not case.state.read_objects:
+        return False
+    from ganger.queries.why.checks.queue.kai import CHECK
+
+    if not CHECK.applies(case) or CHECK.gang_of(case) is None or CHECK.run(case):
+        return False
+    return CHECK.holds(before) or CauseKind.QUOTA not in causes_in(before.unit.reported.messages)
 
 
 def borrowed_by_other_queues(case: Case) -> tuple[Phrase, ...]:

@@ -1,7 +1,7 @@
 """A gang that a Queue of Volcano or KAI holds, judged by the objects.
 
-The configuration of their schedulers is not in the objects. So a finding says what it assumes, and its
-remedies have no edits: they are never called tested.
+The configuration of their schedulers is not in the objects. So a finding says what it assumes. The
+remedies for Volcano have no edits: they are never called tested.
 """
 
 from abc import abstractmethod
@@ -82,11 +82,12 @@ class GangQueueCheck(Check):
         if name is None:
             return
         if name in tree.problems or name in tree.queues:
+            cycle = f"it is its own ancestor ({', '.join(each.name for each in tree.chain(name))})"
             yield Finding(
                 code=UNREADABLE,
                 status=Effect.UNKNOWN,
                 summary=("ganger cannot judge its queue",),
-                clauses=((queue_ref(name), f": {tree.problems.get(name, 'it is its own ancestor')}"),),
+                clauses=((queue_ref(name), f": {tree.problems.get(name, cycle)}"),),
                 not_judged=("Queue",),
             )
         elif not name:
@@ -114,7 +115,7 @@ class GangQueueCheck(Check):
             yield self.unusable(why, ("use a queue below it: ", *few_of((each,) for each in children)))
 
     def over_limit(
-        self, tree: GangQueues, gang: QueuedGang, overruns: Sequence[Overrun]
+        self, case: Case, tree: GangQueues, gang: QueuedGang, overruns: Sequence[Overrun]
     ) -> Iterator[Finding]:
         """One finding for each limit, that of the scarcest resource first."""
         for over in sorted(overruns, key=lambda each: scarce_first(each.resource)):
@@ -125,7 +126,7 @@ class GangQueueCheck(Check):
                 (*whose, f"{above} ", *self.limit_text(tree, gang, over)),
                 (f"{used} in use, it needs {asked} more" if over.used else f"it needs {asked}",),
             ]
-            remedies = list(self.remedies(tree, gang, over))
+            remedies = list(self.remedies(case, tree, gang, over))
             if others := [(each, amount) for each, amount in over.holders if each.uid != gang.uid]:
                 others.sort(key=lambda pair: -pair[1])
                 clauses.append(("held by ", *few_of(_holder(*each, over.resource) for each in others)))
@@ -165,7 +166,7 @@ class GangQueueCheck(Check):
         """What follows the name of the queue: `may use 4 gpu (spec.resources.gpu.limit)`."""
 
     @abstractmethod
-    def remedies(self, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Iterator[Remedy]:
+    def remedies(self, case: Case, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Iterator[Remedy]:
         """The changes that lift one limit."""
 
     def raised(self, over: Overrun, path: Sequence[str], before: object, after: object) -> Remedy:

@@ -13,7 +13,11 @@ from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit
 from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.queue.by_objects import borrowed_by_other_queues, is_held_by_gang_queue
+from ganger.queries.why.checks.queue.by_objects import (
+    borrowed_by_other_queues,
+    is_held_by_gang_queue,
+    passes_gang_queue,
+)
 
 
 class HeldByQueue(Check):
@@ -21,7 +25,7 @@ class HeldByQueue(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         unit = case.unit
-        if unit is None or unit.is_logged or is_held_by_gang_queue(case):
+        if unit is None or unit.is_logged or is_held_by_gang_queue(case) or passes_gang_queue(case):
             return
         if (queued := queued_workload(case)) is not None and queued.explains_hold:
             return

@@ -5,13 +5,16 @@ from collections.abc import Iterator
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
-from ganger.domain.quota.kai import GPU, NOT_PREEMPTIBLE_FROM, QUOTA, kai_overruns
-from ganger.live.queues.kai import KAI_QUEUES, NO_QUEUE, NODE_POOL, UNITS
+from ganger.domain.quota.kai import NOT_PREEMPTIBLE_FROM, QUOTA, kai_overruns
+from ganger.live.queues.kai import KAI_QUEUES, NO_QUEUE, NODE_POOL
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.scheduling_unit import Standing
 from ganger.queries.why.checks.queue.gang_queues import GangQueueCheck, amount_text, queue_ref
+from ganger.queries.why.checks.queue.kai_reclaim import NO_RECLAIM, Reclaim
 
 
 class KaiQueueCheck(GangQueueCheck):
+    codes = (*GangQueueCheck.codes, NO_RECLAIM)
     reader = KAI_QUEUES
     reads = (KAI_QUEUES.queue_kind,)
 
@@ -20,7 +23,10 @@ class KaiQueueCheck(GangQueueCheck):
         if refusal and NO_QUEUE in refusal.words.reason:  # without shards, the label means nothing
             yield from self._in_other_pool(tree, gang)
         yield from self.not_a_leaf(tree, gang)
-        yield from self.over_limit(tree, gang, kai_overruns(tree, gang))
+        if overruns := kai_overruns(tree, gang):
+            yield from self.over_limit(case, tree, gang, overruns)
+        elif case.unit and case.unit.standing is Standing.REFUSED and not tree.children(gang.queue):
+            yield from Reclaim(case, tree, gang).findings()
 
     def _in_other_pool(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         other = next((each for each in tree.chain(gang.queue) if each.pool != gang.pool), None)
@@ -39,9 +45,11 @@ class KaiQueueCheck(GangQueueCheck):
         most = f"{amount_text(over.resource, over.limit)} {over.resource}"
         return (f"may use {most} (spec.resources.{over.resource}.{over.rule}){only}",)
 
-    def remedies(self, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Iterator[Remedy]:
-        before, after = (_in_spec(over.resource, each) for each in (over.limit, over.used + over.asked))
-        yield self.raised(over, ("spec", "resources", over.resource, over.rule), before, after)
+    def remedies(self, case: Case, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Iterator[Remedy]:
+        reclaim = Reclaim(case, tree, gang)
+        alike = (each for each in kai_overruns(tree, gang) if each.rule == over.rule)
+        yield reclaim.raising(over.rule, [(o.queue, o.resource, o.used + o.asked) for o in alike])
+        yield from reclaim.smaller()
         if over.rule == QUOTA:
             how = f"set preemptibility, or leave it out and use a priority below {NOT_PREEMPTIBLE_FROM}"
             yield Remedy(kind="makePreemptible", phrase=(f"make it preemptible: {how}",))
@@ -49,11 +57,6 @@ class KaiQueueCheck(GangQueueCheck):
 
 def _label(pool: str) -> str:
     return f"the label {NODE_POOL}={pool}" if pool else f"no label {NODE_POOL}"
-
-
-def _in_spec(resource: str, amount: int) -> float:
-    unit = UNITS[resource]
-    return amount / unit if resource == GPU and amount % unit else -(-amount // unit)
 
 
 CHECK = KaiQueueCheck()

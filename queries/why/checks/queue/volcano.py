@@ -45,7 +45,7 @@ class VolcanoQueueCheck(GangQueueCheck):
             overruns = sorted(overcommit_overruns(tree, gang), key=lambda each: scarce_first(each.resource))[
                 :1
             ]
-        yield from self.over_limit(tree, gang, overruns)
+        yield from self.over_limit(case, tree, gang, overruns)
 
     def borrowed(self, case: Case) -> Iterator[Phrase]:
         """Which queues have more than their share of the scarcest resource that a gang waits for."""
@@ -77,7 +77,7 @@ class VolcanoQueueCheck(GangQueueCheck):
         names = few_of((queue_ref(name),) for name in sorted(rivals - {over.queue}))
         return (f"{most}, its share by spec.weight", *((" beside ", *names) if names else ()))
 
-    def remedies(self, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Iterator[Remedy]:
+    def remedies(self, case: Case, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Iterator[Remedy]:
         if over.rule == CAPABILITY:
             before, after = (
                 quantity_of(over.resource, each) for each in (over.limit, over.used + over.asked)
