@@ -56,7 +56,7 @@ rules:
   resources: [compositepodgroups, podgroups, priorityclasses, workloads]
   verbs: [list]
 - apiGroups: [scheduling.run.ai]
-  resources: [podgroups, queues]
+  resources: [bindrequests, podgroups, queues]
   verbs: [list]
 - apiGroups: [scheduling.volcano.sh]
   resources: [podgroups, queues]

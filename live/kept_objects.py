@@ -22,6 +22,7 @@ from ganger.domain.state.stored_manifests import (
     PREFERRED_TOPOLOGY,
 )
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE
+from ganger.live.reporters.kai import EVICTION_ANNOTATIONS
 from ganger.live.required_topologies import REQUIRING
 
 Quantity: TypeAlias = str | int | float
@@ -44,6 +45,7 @@ COUNTED_ANNOTATIONS: Final = frozenset(
         CLASS_ANNOTATION,
         *DEFAULT_CLASS_ANNOTATIONS,
         ENTRY_ANNOTATION,
+        *EVICTION_ANNOTATIONS,
         EXTENDED_RESOURCE_ANNOTATION,
         INFER_GANG,
         KAI_PREFERRED,
@@ -54,7 +56,8 @@ COUNTED_ANNOTATIONS: Final = frozenset(
         SELECTED_NODE,
     }
 )
-"""The annotations that name the group of a Pod, its size or its topology, or say how a claim is bound."""
+"""The annotations that name the group of a Pod, its size or its topology, or say how a claim is bound, or
+for whom a gang was evicted."""
 
 # Kubernetes does not limit these in an Event of `v1`.
 _LONGEST_EVENT_TEXT: Final = 4096

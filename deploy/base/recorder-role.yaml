@@ -61,7 +61,7 @@ rules:
     resources: [compositepodgroups, podgroups, priorityclasses, workloads]
     verbs: [list, watch]
   - apiGroups: [scheduling.run.ai]
-    resources: [podgroups, queues]
+    resources: [bindrequests, podgroups, queues]
     verbs: [list, watch]
   - apiGroups: [scheduling.volcano.sh]
     resources: [podgroups, queues]

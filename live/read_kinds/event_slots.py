@@ -12,6 +12,7 @@ from ganger.live.kept_objects import KeptEvent, Reference
 from ganger.live.observed_manifests import check_name, digest_of
 from ganger.live.read_kinds.events import KUBE_EVENT, SLOTS, slot_key
 from ganger.live.read_kinds.keeping import bounded, kept_text
+from ganger.live.reporters.kai import EVICT, EVICTION_ANNOTATIONS
 from ganger.live.reporters.karpenter import CLAIM_EVENTS, is_failed_launch
 from ganger.live.reporters.kubelet import PULLED, PULLING
 
@@ -51,6 +52,8 @@ def is_kept(event: KeptEvent) -> bool:
     if not about.name or not about.namespace or event.metadata.namespace not in (None, about.namespace):
         return False
     if about.kind == "Pod" and (event.reason in _OF_AUTOSCALERS or event.reporter.startswith(_AUTOSCALERS)):
+        return True
+    if (about.kind, event.reason) == ("PodGroup", EVICT):
         return True
     if event.type != "Warning" or event.reason == "FailedScheduling":
         return False
@@ -115,10 +118,13 @@ class EventSlots:
         if number is None:
             return
         key = slot_key(*place, number)
+        notes = event.metadata.annotations or {}
+        eviction = {field: notes[each][:253] for each, field in EVICTION_ANNOTATIONS.items() if each in notes}
         body = bounded(
             {
                 "about": {"kind": about.kind, "name": about.name, "uid": place[1]},
                 "by": event.reporter,
+                **({"eviction": eviction} if eviction else {}),
                 "last": last,
                 "message": message,
                 "metadata": {"name": key.partition("/")[2], "namespace": about.namespace, "uid": new.uid},

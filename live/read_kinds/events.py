@@ -4,7 +4,7 @@ An object has a few slots for Events. The key of a kept Event is made of the obj
 Events about an object are found without a search, and there cannot be more.
 """
 
-from typing import Final
+from typing import Any, Final
 
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.kinds import Kind
@@ -13,7 +13,13 @@ from ganger.live.read_kinds.declaration import ReadKind, Value, fields
 
 KUBE_EVENT: Final = ReadKind(
     Kind(name="Event", versions=("v1",), plural="events"),
-    fields("reason since last", "by", about=fields("kind", "name uid"), message=Value.TEXT),
+    fields(
+        "reason since last",
+        "by",
+        about=fields("kind", "name uid"),
+        eviction=fields("action", "name namespace"),
+        message=Value.TEXT,
+    ),
 )
 """Kept in one form, whichever API it comes from. Its times are in microseconds."""
 
@@ -25,9 +31,14 @@ def slot_key(namespace: str, uid: str, slot: int) -> str:
     return f"{namespace}/{uid.replace('/', '_')}.{slot}"
 
 
+def kept_events(state: State, namespace: str, uid: str) -> list[dict[str, Any]]:
+    """The fields of the kept Events about an object."""
+    kept = state.read_objects.get(KUBE_EVENT.name, {})
+    return [kept[key].manifest for slot in SLOTS if (key := slot_key(namespace, uid, slot)) in kept]
+
+
 def events_about(state: State, namespace: str, uid: str) -> list[Quoted]:
     """The kept Events about an object, the newest first."""
-    kept = state.read_objects.get(KUBE_EVENT.name, {})
-    found = [kept[key].manifest for slot in SLOTS if (key := slot_key(namespace, uid, slot)) in kept]
+    found = kept_events(state, namespace, uid)
     said = (Quoted(**{name: each[name] for name in Quoted.__struct_fields__}) for each in found)
     return sorted(said, key=lambda each: (-each.last, -each.since, each.reason, each.message))

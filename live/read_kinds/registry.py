@@ -5,6 +5,7 @@ from typing import Final
 from ganger.live.jobs.registry import READERS
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.gang_queues import GANG_QUEUE_KINDS
+from ganger.live.read_kinds.kai_binder import BIND_REQUEST
 from ganger.live.read_kinds.kueue import KUEUE_KINDS
 from ganger.live.read_kinds.policies import POLICY_KINDS
 
@@ -12,5 +13,6 @@ READ_KINDS: Final[tuple[ReadKind, ...]] = (
     *(reader.declared for reader in READERS),
     *POLICY_KINDS,
     *GANG_QUEUE_KINDS,
+    BIND_REQUEST,
     *KUEUE_KINDS,
 )

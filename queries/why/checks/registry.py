@@ -53,6 +53,8 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         "scheduler_name",
         "deadlock",
         "missing_resource",
+        "gpu_memory",
+        "kai_eviction",
         "stuck_holders",
         "not_tried",
         "kept_off",
@@ -66,6 +68,7 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
     Stage.BINDING: (
         "claims",
         "failed",
+        "kai_binder",
         "short_gang",
     ),
     Stage.STARTUP: (

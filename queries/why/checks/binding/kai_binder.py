@@ -1,0 +1,122 @@
+"""KAI's scheduler has chosen a node for a Pod, and KAI's binder has not bound the Pod.
+
+The scheduler writes a BindRequest, and says nothing in the Pod. The binder writes the phase of the request,
+and the Event BindingError if it fails. The scheduler then replaces the request, so a request without a phase
+can follow a failure. Source: KAI 0.17.0, pkg/binder/controllers/bindrequest_controller.go.
+"""
+
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+from ganger.domain.findings.commands import kubectl, kubectl_on
+from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
+from ganger.domain.findings.phrase import Phrase, Private, Ref
+from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.domain.state.objects import Pod
+from ganger.live.read_kinds.kai_binder import BIND_REQUEST
+from ganger.live.read_kinds.pod_status import trouble_of
+from ganger.live.reporters.binder import bind_failure
+from ganger.live.reporters.kubelet import containers_in
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kai_gangs import kai_gangs, last_start
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
+
+_PATIENCE_US: Final = 60 * SECOND
+"""A binder that works has an answer by then: it waits 40 seconds for a reservation Pod."""
+_RESERVATION: Final = re.compile(r"reservation pod to allocate: ([\w.-]+/[\w.-]+)")
+_FIND_BINDER: Final = kubectl("get", "pods", "-A", "-l", "app=binder")
+
+
+class KaiBinder(Check):
+    codes = ("binding.binderFailed", "binding.waitsForBinder")
+
+    def run(self, case: Case) -> list[Finding]:
+        return case.once(_findings)
+
+
+def is_with_binder(case: Case) -> bool:
+    """Whether KAI's scheduler has done its part for some Pods, so that guesses at it are left out."""
+    return bool(case.once(_findings))
+
+
+def _findings(case: Case) -> list[Finding]:
+    if not (gangs := kai_gangs(case)):
+        return []
+    # Without BindRequests, only the time in the PodGroup tells. It is about the gang's first Pods.
+    is_told = not case.has_read(BIND_REQUEST) and not case.job.bound
+    started = min(map(last_start, gangs)) if is_told else 0
+    faults = ((pod, _fault(case, pod, started)) for pod in unbound_pods(case))
+    return list(findings_for(case, ((pod, fault) for pod, fault in faults if fault is not None)))
+
+
+def _fault(case: Case, pod: Pod, started: int) -> PodFault | None:
+    request, events = case.get(BIND_REQUEST, pod.name), case.said(pod.uid)
+    if request and any(each["uid"] != pod.uid for each in request["metadata"].get("ownerReferences", ())):
+        request = None  # it is left over from an earlier Pod of this name
+    asked = _created(request) if request else 0
+    status = request.get("status", {}) if request else {}
+    error = next((each for each in events if each.reason == "BindingError"), None)
+    if error is None and status.get("phase") == "Failed":
+        message = status.get("reason", "")
+        error = Quoted(by="binder", reason="BindingError", message=message, since=asked, last=asked)
+    refused = max((each.last for each in events if each.reason == "Unschedulable"), default=0)
+    refused = max(refused, pod.condition.since if pod.condition else 0)
+    if error is not None and (status.get("phase") == "Failed" or error.last >= refused):
+        is_over = request and not status.get("phase") and case.now - max(error.last, asked) > 2 * _PATIENCE_US
+        if not is_over:
+            return _failed(case, error)
+    if request is not None:
+        return (
+            None
+            if status.get("phase") == "Succeeded"
+            else _waits(case, asked, "the BindRequest has no answer")
+        )
+    # A refusal that repeats keeps its first time, so only a Pod that was never refused is certain.
+    if started >= pod.created_us and not refused:
+        return _waits(case, started, "BindRequests were not read")
+    return None
+
+
+def _created(request: Mapping[str, Any]) -> int:
+    written = request["metadata"].get("creationTimestamp")
+    return parse_rfc3339(written) if written else 0
+
+
+def _waits(case: Case, since: int, evidence: str) -> PodFault:
+    is_late = bool(since) and case.now - since > _PATIENCE_US
+    remedy = "check that KAI's binder runs, and read its log"
+    return PodFault(
+        KaiBinder.codes[1],
+        "got a node from KAI's scheduler, but no binding from its binder",
+        ((evidence,), ("a binder that works answers within a minute",)),
+        advice("startBinder", remedy, _FIND_BINDER),
+        status=Effect.BLOCKS if is_late else Effect.WAITS,
+        since=since,
+    )
+
+
+def _failed(case: Case, error: Quoted) -> PodFault:
+    failure = bind_failure(error.message, is_known=True)
+    is_lasting = error.last - error.since > _PATIENCE_US or (failure is not None and failure.is_denied)
+    why: Phrase = ("KAI chose a node, but its binder failed, and tries again",)
+    remedies = advice("fixBinding", "mend what the binder reports; its log has more", _FIND_BINDER)
+    if found := _RESERVATION.search(error.message):
+        holder, is_lasting = Ref.of(f"Pod/{found[1]}"), True
+        state = Private(holder, _waiting_reason(case, holder), "")
+        why = ("KAI's binder reserves a shared GPU with ", holder, ", which did not start", state)
+        remedy = ("make KAI's reservation Pods start: see the Events of ", holder)
+        remedies = (Remedy(kind="fixBinding", phrase=remedy, commands=(kubectl_on("describe", holder),)),)
+    status = Effect.BLOCKS if is_lasting else Effect.WAITS
+    return PodFault(KaiBinder.codes[0], "could not be bound", (why,), remedies, error, status)
+
+
+def _waiting_reason(case: Case, holder: Ref) -> str:
+    pod = case.state.pods.get(holder.key)
+    status = trouble_of(case.state, pod) if pod else None
+    waiting = (each for each in containers_in(status or {}) if each.waits)
+    return next((f" ({each.waits}, image {each.image})" for each in waiting), "")
+
+
+CHECK = KaiBinder()
