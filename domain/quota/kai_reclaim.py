@@ -66,7 +66,8 @@ def reclaimable(
         has, gets = use[giver.name], summed((use[taker.name], gang.step))
         ours, theirs = shares.of[taker.name], shares.of[giver.name]
         entitled = {name: max(quota, theirs.get(name, 0)) for name, quota in giver.quota.items()}
-        if not (_exceeds(has, entitled) or (_exceeds(has, giver.quota) and not _exceeds(gets, taker.quota))):
+        is_above = _exceeds(has, entitled) or _exceeds(has, giver.limit)
+        if not (is_above or (_exceeds(has, giver.quota) and not _exceeds(gets, taker.quota))):
             continue
         left = {name: amount - victim.amounts.get(name, 0) for name, amount in has.items()}
         # An ancestor that ends above its share must stay less saturated than the side that gives.

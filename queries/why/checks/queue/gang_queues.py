@@ -33,7 +33,7 @@ UNREADABLE: Final = "queue.unreadable"
 class GangQueueCheck(Check):
     """What the checks of both systems share."""
 
-    codes = (OVER_LIMIT, UNUSABLE, UNREADABLE)
+    codes: ClassVar[tuple[str, ...]] = (OVER_LIMIT, UNUSABLE, UNREADABLE)
     reader: ClassVar[GangQueueReader]
 
     def applies(self, case: Case) -> bool:

@@ -64,17 +64,22 @@ class Reclaim:
         short = [name for name, amount in self._lacking.items() if amount > 0]
         return min(short or self.gang.step, key=scarce_first, default="")
 
+    def _fits_without(self, victims: Sequence[Victim]) -> bool:
+        freed = summed(each.amounts for each in victims)
+        if any(amount > freed.get(name, 0) for name, amount in self._lacking.items()):
+            return False
+        pods, room = self.case.state.pods, FreeRoom(self.case.state)
+        room.take((pods[key] for each in victims for key in each.pods), -1)
+        return room.places(pods[key] for key in self.gang.needed) == len(self.gang.needed)
+
     def _enough(self, victims: Iterable[Victim]) -> list[Victim] | None:
-        """The first of `victims` that make room; None if all of them do not."""
-        pods, room, taken = self.case.state.pods, FreeRoom(self.case.state), list[Victim]()
-        needed, lacking, ahead = [pods[key] for key in self.gang.needed], self._lacking, iter(victims)
-        while max(lacking.values(), default=0) > 0 or room.places(needed) < len(needed):
-            if (victim := next(ahead, None)) is None:
+        """The first of `victims` that make room; None if all of them do not. Few are enough as a rule."""
+        every, most = list(victims), 1
+        while not self._fits_without(every[:most]):
+            if most >= len(every):
                 return None
-            taken.append(victim)
-            room.take((pods[key] for key in victim.pods), -1)
-            lacking = {name: amount - victim.amounts.get(name, 0) for name, amount in lacking.items()}
-        return taken
+            most *= 4
+        return every[: bisect_left(range(most), True, key=lambda some: self._fits_without(every[:some]))]
 
     def victims(self, at: int) -> list[Victim] | None:
         """What KAI would evict `at` a time to start the gang; None if it may not evict enough."""
@@ -83,9 +88,19 @@ class Reclaim:
         found = self._enough(others)
         return self._enough(v for v in free if v.gang.queue == self.gang.queue) if found is None else found
 
-    def findings(self) -> Iterator[Finding]:
+    def findings(self) -> list[Finding]:
+        """Where all jobs are asked about, gangs that are alike share the answer."""
+        case, gang = self.case, self.gang
+        if case.shared is None:
+            return list(self._findings())
+        shapes = tuple(case.state.pods[key].spec.shape for key in gang.needed)
+        alike = (gang.queue, gang.priority, gang.delayed_until, shapes, *gang.step.items())
+        stamp = (case.state.position, case.now)
+        return case.state.remembered((NO_RECLAIM, alike), stamp, lambda: list(self._findings()))
+
+    def _findings(self) -> Iterator[Finding]:
         """None if room is not the matter, or if the end of all preemptible jobs would not make it."""
-        if not self._enough(self._candidates):
+        if self._fits_without(()) or not self._fits_without(self._candidates):
             return
         if now := self.victims(self.case.now):
             may = ("by its default rules KAI may evict ", *_jobs(now))
@@ -109,7 +124,7 @@ class Reclaim:
         wait = Remedy(kind="wait", phrase=(f"wait until {rfc3339(until)}",))
         remedies = [_evicting(wait, victims)]
         if not protected:
-            how = "remove the annotation kai.scheduler/preemption-delay, and submit it again"
+            how = "remove its delay, which the annotation kai.scheduler/preemption-delay sets, and submit it again"
             remedies.append(_evicting(Remedy(kind="resubmit", phrase=(how,)), victims))
         return _held("yet", clauses, remedies)
 
@@ -154,9 +169,11 @@ class Reclaim:
         """Raise the `quota` or the `limit` to `amounts`, each with its queue and resource."""
         queues, parts = dict(self.tree.queues), []
         for name, resource, amount in amounts:
-            bounds = getattr(queues[name], field)
+            queue = queues[name]
+            bounds = queue.quota if field == QUOTA else queue.limit
             before, after = in_spec(resource, bounds[resource]), in_spec(resource, amount)
-            queues[name] = queues[name]._replace(**{field: {**bounds, resource: amount}})
+            bounds = {**bounds, resource: amount}
+            queues[name] = queue._replace(quota=bounds) if field == QUOTA else queue._replace(limit=bounds)
             path = ("spec", "resources", resource, field)
             phrase = (f"raise {'.'.join(path)} of ", queue_ref(name), f" from {before} to {after}")
             part = setting("raiseQuota", phrase, KAI_QUEUE, name, (path, after))
@@ -173,7 +190,7 @@ class Reclaim:
     def smaller(self) -> Iterator[Remedy]:
         """As many Pods as KAI would start, if they are alike and none runs."""
         case, count = self.case, len(self.gang.needed)
-        group = case.unit and case.unit.group
+        group = None if case.unit is None else case.unit.group
         if group is None or group.kind != POD_GROUP or self.gang.bound or case.shared or case.original:
             return
         if len({case.state.pods[key].spec.shape.requests for key in self.gang.needed}) != 1:
