@@ -29,6 +29,9 @@ Quantity: TypeAlias = str | int | float
 Source: TypeAlias = msgspec.Raw | bytes | dict[str, Any]
 """An object as JSON, or as plain data."""
 
+KAI_MINIMUM: Final = "kai.scheduler/batch-min-member"
+"""Annotation of a Job, which KAI copies to its PodGroup: the minimum of its gang."""
+
 COUNTED_ANNOTATIONS: Final = frozenset(
     {
         "ganger.dev/run-seconds",
@@ -48,6 +51,7 @@ COUNTED_ANNOTATIONS: Final = frozenset(
         *EVICTION_ANNOTATIONS,
         EXTENDED_RESOURCE_ANNOTATION,
         INFER_GANG,
+        KAI_MINIMUM,
         KAI_PREFERRED,
         KAI_TOPOLOGY_NAME,
         MIRROR,

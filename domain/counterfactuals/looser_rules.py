@@ -40,6 +40,10 @@ def _without_constraints(context: SearchContext) -> Iterator[tuple[Remedy, tuple
             if recreated is not None and as_it_was is not None:
                 is_made = group.foreign and bool(context.state.schedules)  # there may be no such object
                 what = "its job" if is_made else f"{group.kind} {group.key}{_and_all(context)}"
+                if group.foreign and not is_made and len(context.groups) > 1:
+                    root = context.groups[0]
+                    part = "" if group is root else f"subgroup {group.name.removeprefix(f'{root.name}.')} of "
+                    what = f"{part}PodGroup {root.key}"
                 candidate = Remedy(
                     kind="dropConstraint",
                     phrase=(f"recreate {what} without its topology constraint ({group.topology_key})",),

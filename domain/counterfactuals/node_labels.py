@@ -20,7 +20,7 @@ def label_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Add the missing labels to as few nodes as are enough."""
     for labels in _wanted(context):
         nodes = (name for name in context.state.node_records if _lacks(context, name, labels))
-        for proved in fewest_nodes(context, prover, nodes, partial(with_labels, labels)):
+        for proved in fewest_nodes(context, prover, nodes, partial(_with_missing, context, labels)):
             yield proved
             return
 
@@ -74,6 +74,11 @@ def _lacks(context: SearchContext, name: str, labels: Mapping[str, str]) -> bool
     return any(key not in has for key in labels) and all(
         has.get(key, value) == value for key, value in labels.items()
     )
+
+
+def _with_missing(context: SearchContext, labels: Mapping[str, str], names: Sequence[str]) -> Remedy:
+    missing = (key for key in labels if not all(_has(context, name, key) for name in names))
+    return with_labels({key: labels[key] for key in missing}, names)
 
 
 def with_labels(labels: Mapping[str, str], names: Sequence[str]) -> Remedy:

@@ -23,6 +23,7 @@ from ganger.domain.counterfactuals.node_labels import label_nodes
 from ganger.domain.counterfactuals.recreation_order import reorder
 from ganger.domain.counterfactuals.search_budget import CutOff
 from ganger.domain.counterfactuals.search_context import SearchContext
+from ganger.domain.counterfactuals.selectors import correct_selector
 from ganger.domain.counterfactuals.smaller_requests import lower_requests
 from ganger.domain.counterfactuals.trials import Prover, TrialFork
 from ganger.domain.findings.finding import Remedy
@@ -126,7 +127,7 @@ def _changes(context: SearchContext, fork: TrialFork) -> Iterator[Remedy]:
     """
     not_helpful: list[tuple[Finder, Remedy]] = []
     kinds: set[str] = set()
-    for find in (*_SMALL, clear_nodes, *_LARGE, *_RECREATING):
+    for find in (correct_selector, *_SMALL, clear_nodes, *_LARGE, *_RECREATING):
         if find is _RECREATING[0] and len(kinds) >= _ENOUGH:
             return
         if (find is clear_nodes and kinds) or (find is remove_others and _DELETE in kinds):

@@ -27,6 +27,7 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read
 from ganger.live.advising.unread_kinds import needs_devices, unread_kinds
+from ganger.live.per_state import once_per_state
 
 _BEFORE_REASONS = "nodes are available: "
 
@@ -95,6 +96,38 @@ def unjudged_reasons_for(state: State, pods: Sequence[Pod], messages: Iterable[s
         for reason in unjudged_reasons(messages)
         if unread_behind(state, reason) or not any(text in reason for text in judged)
     )
+
+
+def left_to_extender(state: State, pods: Sequence[Pod], messages: Sequence[str]) -> tuple[str, ...]:
+    """The resources of `pods` that no node lists, and that their scheduler does not call insufficient.
+
+    NodeResourcesFit skips those that an extender manages. It takes a sign of one: that scheduler has bound
+    Pods with the resource, or it gives a reason of its own while nodes list other resources of the vendor.
+    """
+    asked = {name for spec in {pod.spec for pod in pods} for name, _ in spec.shape.requests if "/" in name}
+    listed = _listed(state) if asked else frozenset()
+    vendors, reasons = {name.partition("/")[0] for name in listed}, unjudged_reasons(messages)
+    has_own_reason = CauseKind.PLUGIN in map(kind_of_reason, reasons)
+    return tuple(
+        name
+        for name in sorted(asked - listed)
+        if state.devices.class_for(name) is None and not any(shortage(name) in each for each in messages)
+        if (has_own_reason and name.partition("/")[0] in vendors)
+        or any(map(_OF_EXTENDER.search, reasons))
+        or (pods[0].spec.scheduler, name) in _in_use(state)
+    )
+
+
+@once_per_state
+def _listed(state: State) -> frozenset[str]:
+    return frozenset(name for node in state.nodes.names() for name in state.nodes.facts(node).allocatable)
+
+
+@once_per_state
+def _in_use(state: State) -> frozenset[tuple[str, str]]:
+    """The resources of the Pods on nodes, each with their scheduler."""
+    specs = {pod.spec for pod in state.pods.values() if pod.node in state.node_records and not pod.terminal}
+    return frozenset((spec.scheduler, name) for spec in specs for name, _ in spec.shape.requests)
 
 
 def are_fixed_phrases(reasons: Iterable[str]) -> bool:

@@ -4,12 +4,20 @@ As a score: the more of its preferences a node meets, the better.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 import numpy as np
 
+from ganger.domain.kube.label_difference import LabelDifference, label_difference
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.node_selectors import NODE_NAME_FIELD, Requirement, Term, term_text
+from ganger.domain.kube.node_selectors import (
+    NODE_NAME_FIELD,
+    Requirement,
+    Term,
+    selector_text,
+    selects,
+    term_text,
+)
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import named, number_of
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
@@ -77,7 +85,10 @@ class NodeAffinity(NodeFilter, FactsScore):
         return raw * 100 // most if most else raw
 
     def explain(self, shape: PodShape, cluster: ClusterFacts) -> Iterator[str]:
-        """The labels it asks for, and what nodes have of them."""
+        """The labels it asks for, and what nodes have of them. If no node has all, only those they lack."""
+        if (difference := label_difference(shape, cluster.nodes)) is not None:
+            yield "; ".join(_lacked(difference, one, cluster.nodes) for one in difference.lacked[:_MOST])
+            return
         wanted = [f"{key}={value}" for key, value in shape.node_selector]
         wanted += [" or ".join(map(term_text, shape.required))] if shape.required else []
         keys = [key for key, _ in shape.node_selector]
@@ -87,6 +98,20 @@ class NodeAffinity(NodeFilter, FactsScore):
             values = Counter(node.labels[key] for node in cluster.nodes if key in node.labels)
             there.append(f"label {key}: {_values(values)}")
         yield "; ".join((f"it needs a node with {', '.join(wanted)}", *there))
+
+
+def _lacked(difference: LabelDifference, wanted: Requirement, nodes: Sequence[NodeFacts]) -> str:
+    """`no node has pool=trainig; did you mean training?`"""
+    which, text = "no node", selector_text((wanted,))
+    if any(selects((wanted,), node.labels) for node in nodes):
+        which, nodes = f"no node with {selector_text(difference.met)}", difference.nearest
+    if (meant := difference.meant(wanted)) is not None:
+        return (
+            f"{which} has {text}; did you mean {meant.values[0] if meant.key == wanted.key else meant.key}?"
+        )
+    if values := Counter(node.labels[wanted.key] for node in nodes if wanted.key in node.labels):
+        return f"{which} {'has' if wanted.operator == 'In' else 'matches'} {text} ({_values(values)})"
+    return f"{which} has the label {text}"
 
 
 def _any_matching(columns: NodeColumns, terms: tuple[Term, ...]) -> Mask:

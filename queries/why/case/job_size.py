@@ -24,7 +24,9 @@ from ganger.live.jobs.reader import FieldPath, PodRole
 from ganger.live.jobs.readers.batch import BatchJobReader
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.jobs.view import JobPart
+from ganger.live.kept_objects import KAI_MINIMUM
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.group_names import annotations_of, minimum_field, object_behind
 from ganger.queries.why.case.kueue.lookup import queued_workload
 
 LOWER_MINIMUM: Final = "lowerMinimum"
@@ -89,6 +91,40 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
 
 
 def lower_label(case: Case, found: Remedy) -> Remedy | None:
+    """`found`, which lowers the minimum of another system's group, in the label, annotation or field in
+    which its user has set that. None if an operator derives it, or the group is Kubernetes' own."""
+    if (in_label := _lower_label(case, found)) is not None:
+        return in_label
+    group = case.state.group_of(found.subjects[0])
+    if group is None or not (where := minimum_source(case, group)):
+        return None
+    words = ("lower ", *where, f" from {group.min_count} to {found.after}")
+    if _has_owner(case, group):
+        return replace(found, phrase=(*words, ", and submit it again"))
+    whole, system = object_behind(case, group), system_of(case.trial(), group)
+    if whole is not None and system is not None and group.parent is None and group.kind == POD_GROUP:
+        size, api = int(found.after or 0), min(system.kinds)[0]
+        return replace(
+            found, phrase=words, commands=(kubectl_set(whole, ("spec", "minMember"), size, group=api),)
+        )
+    return replace(found, phrase=words)
+
+
+def minimum_source(case: Case, group: Group) -> Phrase:
+    """Where its user has set the minimum of another system's `group`; empty if that is not known."""
+    top = _top_of(case) or next(iter(case.job.parts), None)
+    if top is not None and _label_for(case, group, top):
+        return ("the label min-available of ", top.ref)
+    if can_lower_group(case, group.subject):
+        if is_labelled(case.trial(), group):
+            return ("the label min-available of its Pods",)
+        return minimum_field(case, group)
+    if top is not None and annotations_of(case, group).get(KAI_MINIMUM) == str(group.min_count):
+        return (f"the annotation {KAI_MINIMUM} of ", top.ref)
+    return ()
+
+
+def _lower_label(case: Case, found: Remedy) -> Remedy | None:
     """`found`, which lowers the minimum of a group, in the template of the job; None if it has no such label.
 
     A job that is as large as its label gets smaller with it, so that no Pod is left waiting.

@@ -17,7 +17,7 @@ from ganger.live.advising.scheduler_verdicts import (
     refusal_of,
     system_of,
 )
-from ganger.live.advising.unjudged_reasons import unjudged_reasons_for
+from ganger.live.advising.unjudged_reasons import left_to_extender, unjudged_reasons_for
 from ganger.queries.why.case.pending_pods import PendingPods
 
 if TYPE_CHECKING:
@@ -123,6 +123,11 @@ class Reported:
     def unjudged_reasons(self) -> tuple[str, ...]:
         """The reasons of its scheduler that ganger does not judge."""
         return unjudged_reasons_for(self.state, self.unit.pods, self.messages)
+
+    @cached_property
+    def left_to_extender(self) -> tuple[str, ...]:
+        """Its resources that no node lists, and that an extender of its scheduler seems to hand out."""
+        return left_to_extender(self.state, self.unit.pods, self.messages) if self.state.others_decide else ()
 
     @property
     def has_own_gates(self) -> bool:

@@ -1,12 +1,16 @@
 """What is wrong with a node: its conditions, and the Pods that should give it its devices."""
 
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from ganger.domain.findings.finding import Quoted
+from ganger.domain.findings.commands import kubectl
+from ganger.domain.findings.finding import Quoted, Remedy
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Pod
-from ganger.live.read_kinds.pod_status import POD_STATUS, trouble_of
+from ganger.domain.state.state import State
+from ganger.live.per_state import once_per_state
+from ganger.live.read_kinds.pod_status import trouble_of
 from ganger.live.reporters import kubelet
 from ganger.queries.why.case.case import Case
 
@@ -34,17 +38,49 @@ def failing_provider(case: Case, resource: str, nodes: Collection[str]) -> Pod |
 
     Those that only wait are left out: the plugin waits in an init container for the driver.
     """
+    return next(
+        (pod for pod in _providers(case, resource, nodes) if _fails(case, pod) and _is_daemon(case, pod)),
+        None,
+    )
+
+
+def running_plugin(case: Case, resource: str, nodes: Collection[str]) -> Pod | None:
+    """A Pod of a DaemonSet on `nodes` that runs, and is named as a device plugin of the vendor."""
+    plugins = (pod for pod in _providers(case, resource, nodes) if "plugin" in pod.name)
+    return next((pod for pod in plugins if is_running(case, pod) and _is_daemon(case, pod)), None)
+
+
+def is_running(case: Case, pod: Pod) -> bool:
+    return pod.phase == "Running" and not _fails(case, pod)
+
+
+def reading_log(pod: Pod) -> Remedy:
+    return Remedy(
+        kind="readLogs",
+        phrase=("read the log of ", Ref.of(pod.subject)),
+        subjects=(pod.subject,),
+        commands=(kubectl("logs", pod.name, "--all-containers", namespace=pod.namespace),),
+    )
+
+
+def _fails(case: Case, pod: Pod) -> bool:
+    return any(
+        each.waits or each.failure for each in kubelet.containers_in(trouble_of(case.state, pod) or {})
+    )
+
+
+def _providers(case: Case, resource: str, nodes: Collection[str]) -> Iterator[Pod]:
     vendor = resource.partition("/")[0].split(".")[-2:][0]
-    for key in sorted(case.state.read_objects.get(POD_STATUS.name, ())):
-        pod = case.state.pods.get(key)
-        if pod is None or pod.node not in nodes or pod.terminal or not _PROVIDES.search(pod.name):
-            continue
-        if {vendor, f"{vendor}gpu"}.isdisjoint(pod.name.split("-")):
-            continue
-        containers = kubelet.containers_in(trouble_of(case.state, pod) or {})
-        if any(each.waits or each.failure for each in containers) and _is_daemon(case, pod):
-            return pod
-    return None
+    for pod in _named_as_providers(case.state):
+        is_vendors = not {vendor, f"{vendor}gpu"}.isdisjoint(pod.name.split("-"))
+        if pod.node in nodes and is_vendors:
+            yield pod
+
+
+@once_per_state
+def _named_as_providers(state: State) -> list[Pod]:
+    named = (pod for pod in state.pods.values() if _PROVIDES.search(pod.name) and not pod.terminal)
+    return sorted(named, key=lambda pod: pod.key)
 
 
 def _is_daemon(case: Case, pod: Pod) -> bool:

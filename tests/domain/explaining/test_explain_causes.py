@@ -136,7 +136,7 @@ def one_is_leaving() -> MemoryLog:
         ),
         pytest.param(
             selected,
-            "it needs a node with pool=a-100; label pool: 1 node has a100, 1 node has h100",
+            "no node has pool=a-100; did you mean a100?",
             id="a label",
         ),
         pytest.param(

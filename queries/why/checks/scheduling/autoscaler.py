@@ -4,11 +4,13 @@ from collections.abc import Iterable
 from typing import Final
 
 from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod
 from ganger.live.read_kinds.events import events_about
 from ganger.live.reporters import cluster_autoscaler, karpenter
-from ganger.live.reporters.scale_up import ScaleUpAnswer
+from ganger.live.reporters.scale_up import ScaleUpAnswer, ScaleUpObstacle
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.node_health import is_ready
@@ -64,8 +66,29 @@ def scale_up_answers(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
         )
         if (answer := next(filter(None, answers), None)) and not _has_come(case, answer.node):
             failures = events_about(case.state, karpenter.CLAIM_EVENTS, answer.claim) if answer.claim else []
+            answer = _if_stalled(case, pod, answer)
             found.append((pod, karpenter.after_failed_launch(answer, failures[0]) if failures else answer))
     return found
+
+
+def _if_stalled(case: Case, pod: Pod, answer: ScaleUpAnswer) -> ScaleUpAnswer:
+    """Karpenter keeps naming a node that has come long ago, and never got its devices or lost its taints."""
+    node, record = answer.node, case.state.node_records.get(answer.node)
+    if record is None or (age := case.now - record.created_us) <= _PATIENCE_US:
+        return answer
+    has = case.state.nodes.facts(node).allocatable
+    lacks = named([name for name, _ in pod.spec.shape.requests if "/" in name and not int(has.get(name, 0))])
+    if not is_ready(case, node):
+        why, remedy = "is not ready", f"check the kubelet and the network plugin of {node}"
+    elif lacks:
+        why, remedy = (
+            f"has not registered {lacks}",
+            f"install the device plugin and check the driver on {node}",
+        )
+    else:
+        why, remedy = "is not initialized", f"check the startup taints of {node}"
+    obstacle = ScaleUpObstacle(f"it counts on {node}, which came {duration(age)} ago and {why}", remedy)
+    return answer._replace(coming="", obstacles=(obstacle,))
 
 
 def _has_come(case: Case, node: str) -> bool:

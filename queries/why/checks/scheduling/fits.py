@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from ganger.domain.explaining.figures import FITS_NOW, CauseKind
 from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.kube.wording import named
 from ganger.live.advising.not_judged import UNREAD_NODES, may_decide, not_judged_for
 from ganger.live.advising.unjudged_reasons import are_fixed_phrases, kind_of_reason, unread_behind
 from ganger.live.advising.unread_kinds import about_unread, unread_kinds
@@ -86,6 +87,9 @@ def _doubt_of_refusal(unit: SchedulingUnit) -> Doubt | None:
         return None
     if (nodes := unread_nodes(unit.cluster, unit.state)) is not None:
         return Doubt(nodes.text, (UNREAD_NODES,))
+    if unlisted := unit.reported.left_to_extender:
+        text = f"an extender of {unit.scheduler} seems to manage {named(unlisted)}, which no node lists"
+        return Doubt(f"{text}; ganger cannot see what is free of that", (CauseKind.PLUGIN.value,))
     if not unit.dry_run.agrees and CauseKind.PLUGIN in map(kind_of_reason, unit.reported.unjudged_reasons):
         text = "its scheduler names a plugin or an extender that ganger does not judge"
         return Doubt(text, (CauseKind.PLUGIN.value,))

@@ -1,6 +1,6 @@
 """A resource that is not merely busy: its devices are unhealthy, or no node has it at all."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Final, NamedTuple
 from weakref import WeakKeyDictionary
@@ -9,6 +9,7 @@ from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, phrase
+from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import amounts_of
 from ganger.domain.kube.wording import named
@@ -16,7 +17,7 @@ from ganger.domain.state.objects import NodeRecord, Pod
 from ganger.domain.state.state import State
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.node_health import failing_provider
+from ganger.queries.why.checks.node_health import failing_provider, reading_log, running_plugin
 from ganger.queries.why.checks.pod_faults import advice, of_its_pods
 from ganger.queries.why.checks.scheduling.autoscaler import scale_up_answers
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
@@ -50,7 +51,7 @@ class MissingResource(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         if not case.state.node_records:
             return
-        told: set[str] = set()
+        told = set(() if case.unit is None else case.unit.reported.left_to_extender)
         for unplaced in unplaced_pods(case):
             asked = {name for spec in {pod.spec for pod in unplaced.pods} for name, _ in spec.shape.requests}
             for resource in sorted(asked - told, key=scarce_first):
@@ -98,6 +99,8 @@ class MissingResource(Check):
         lack: _Lack | None = None
         if reported and is_gone:
             lack = self._none_reported(case, resource, list(reported), is_offered=is_offered)
+        elif not is_offered and (bare := _without_plugin(case, resource)):
+            lack = self._plugin_silent(case, resource, bare, f"no node lists {resource}")
         elif not is_offered:
             shape = pods[0].spec.shape
             offered = [name for name, (has, _) in totals.items() if has and not shape.requested(name)]
@@ -135,12 +138,31 @@ class MissingResource(Check):
             remedy = f"add a node with {resource}, or check the device plugin if one has devices"
             clauses = none, "no label tells of such devices there"
             return _Lack(self.codes[3], clauses, advice("addNodes", remedy))
-        clauses = (
-            none,
-            f"the labels of {named(labelled)} tell of devices, so the device plugin seems to be gone",
+        return self._plugin_silent(case, resource, labelled, none)
+
+    def _plugin_silent(self, case: Case, resource: str, nodes: Sequence[str], none: str) -> _Lack:
+        """The labels of `nodes` tell of devices. A plugin that runs, or offers others, is not gone."""
+        tell, facts = f"the labels of {named(nodes)} tell of devices", case.state.nodes.facts
+        if others := _of_vendor(resource, (name for node in nodes for name in _devices_of(facts(node)))):
+            remedy = f"request {named(others)}, or configure the device plugin to offer {resource}"
+            clauses = none, f"the device plugin offers {named(others)} there"
+            return _Lack(self.codes[3], clauses, advice("repairDevices", remedy))
+        if (plugin := running_plugin(case, resource, set(nodes))) is not None:
+            runs = (
+                f"{tell}; ",
+                Ref.of(plugin.subject),
+                " seems to be the device plugin: it runs, but offers none",
+            )
+            return _Lack(self.codes[1], (none, runs), (reading_log(plugin),))
+        was_there = any(resource in facts(node).allocatable for node in nodes)
+        verb = "restart" if was_there else "install"
+        why = (
+            "so the device plugin seems to be gone"
+            if was_there
+            else "but no device plugin has registered them"
         )
-        remedy = f"restart the device plugin and check the driver on {named(labelled)}"
-        return _Lack(self.codes[1], clauses, advice("repairDevices", remedy))
+        remedy = f"{verb} the device plugin and check the driver on {named(nodes)}"
+        return _Lack(self.codes[1], (none, f"{tell}, {why}"), advice("repairDevices", remedy))
 
     def _absent(self, case: Case, resource: str, pods: Sequence[Pod], offered: Sequence[str]) -> _Lack:
         by_lower = {name.lower(): name for name in sorted(offered)}
@@ -162,6 +184,13 @@ class MissingResource(Check):
             return _Lack(self.codes[2], (absent, f"the nearest name that nodes have is {meant}"), (remedy,))
         install = advice("addNodes", f"add nodes with {resource}, or install its device plugin")
         without = with_other_spec(case, "dropRequest", f"without {resource}", pods, rename)
+        if others := _of_vendor(
+            resource, (name for name, (has, _) in case.state.nodes.totals().items() if has)
+        ):
+            offer = advice(
+                "addNodes", f"add nodes with {resource}, or configure the device plugin to offer it"
+            )
+            return _Lack(self.codes[3], (absent, f"nodes offer {named(others)}"), (*offer, without))
         return _Lack(self.codes[3], (absent,), (*install, without))
 
 
@@ -175,6 +204,21 @@ def _blaming(provider: Pod, lack: _Lack) -> _Lack:
     )
     fails = (ref, f" on {provider.node} fails, and seems to be its driver or device plugin")
     return _Lack(lack.code, (*lack.clauses, fails), (repair, *lack.remedies))
+
+
+def _devices_of(node: NodeFacts) -> list[str]:
+    return [name for name, amount in node.allocatable.items() if "/" in name and int(amount)]
+
+
+def _of_vendor(resource: str, names: Iterable[str]) -> list[str]:
+    return sorted({name for name in names if name.partition("/")[0] == resource.partition("/")[0]})
+
+
+def _without_plugin(case: Case, resource: str) -> list[str]:
+    """The nodes whose labels tell of such devices, if no node offers devices that these labels could mean."""
+    nodes = map(case.state.nodes.facts, case.state.nodes.names())
+    labelled = [node for node in nodes if _tell_of(node.labels, resource)]
+    return [] if any(map(_devices_of, labelled)) else [node.name for node in labelled]
 
 
 def _tell_of(labels: Mapping[str, str], resource: str) -> bool:

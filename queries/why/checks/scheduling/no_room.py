@@ -40,6 +40,8 @@ class NoRoom(Check):
         if case.once(is_kept_off):
             return
         told, number = unit.analysis, _refused_pods(case, unit)
+        if told.cause is not None and told.cause.resource in unit.reported.left_to_extender:
+            return  # the check `fits` says that this is not known
         code, status = str(CauseKind.PLUGIN if told.cause is None else told.cause.kind), Effect.BLOCKS
         summary, clauses = its_pods(case, number, "does not fit", "do not fit"), cause_clauses(told)
         victims = () if told.preemption is None else told.preemption.victims

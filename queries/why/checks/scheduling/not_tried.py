@@ -6,14 +6,13 @@ from msgspec.structs import replace
 
 from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.explaining.next_try import missing_below, next_step_of
-from ganger.domain.findings.commands import kubectl_set
 from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import named
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.live.advising.same_cause import causes_in
 from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.job_size import can_lower_group, lower_label
+from ganger.queries.why.case.job_size import lower_label, minimum_source
 from ganger.queries.why.case.kueue.stored import is_admitted, needs_no_room
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.check import Check
@@ -97,35 +96,29 @@ def _gated(case: Case, unit: SchedulingUnit) -> Finding:
         found = _finding(unit, "missingClaim", lacks, *(below or ((stands,),)))
         return replace(found, remedies=creating_absent(cause))
     found = _finding(unit, "minimum", ("it has too few Pods",), (stands,), *below)
-    return replace(found, remedies=tuple(_matching_sizes(case, unit)))
+    return _with_sizes(case, unit, found)
 
 
-def _matching_sizes(case: Case, unit: SchedulingUnit) -> Iterator[Remedy]:
-    """The job has all the Pods that it wants, and its user's label or PodGroup asks for more."""
-    job, group, system = case.job, unit.group, unit.reported.system
+def _with_sizes(case: Case, unit: SchedulingUnit, found: Finding) -> Finding:
+    """`found`, and the difference, if the job has all the Pods that it wants but its user asks for more."""
+    job, group = case.job, unit.group
     if group is None or not job.parts or job.missing:
-        return
-    ref, has = Ref.of(f"{group.kind}/{group.key}"), case.state.members_of(group.key).created
+        return found
+    has = case.state.members_of(group.key).created
     if not 0 < has < group.min_count:
-        return
-    lower = lower_label(case, Remedy(kind="matchSizes", phrase=(), subjects=(ref.subject,), after=str(has)))
-    if lower is not None:
-        yield replace(lower, phrase=("if no other job joins it, ", *lower.phrase))
-    elif system is not None and system.has_queues and can_lower_group(case, ref.subject):
-        yield Remedy(
-            kind="matchSizes",
-            phrase=(
-                "lower minMember of ",
-                ref,
-                f" from {group.min_count} to {has}, if no other job joins it",
-            ),
-            subjects=(ref.subject,),
-            commands=(kubectl_set(ref, ("spec", "minMember"), has, group=min(system.kinds)[0]),),
-        )
-    else:
-        return
-    more = f" by {group.min_count - has}"
-    yield Remedy(kind="matchSizes", phrase=("raise parallelism or replicas of ", job.parts[0].ref, more))
+        return found
+    change = Remedy(kind="matchSizes", phrase=(), subjects=(group.subject,), after=str(has))
+    if (lower := lower_label(case, change)) is None:
+        return found
+    more = ("raise parallelism or replicas of ", job.parts[0].ref, f" by {group.min_count - has}")
+    return replace(
+        found,
+        clauses=(*found.clauses, (*minimum_source(case, group), f" asks for {group.min_count}")),
+        remedies=(
+            replace(lower, phrase=("if no other job joins it, ", *lower.phrase)),
+            Remedy(kind="matchSizes", phrase=more),
+        ),
+    )
 
 
 def _finding(unit: SchedulingUnit, cause: str, summary: Phrase, *clauses: Phrase) -> Finding:

@@ -1,11 +1,14 @@
 """A schedulerName that no scheduler serves. A scheduler does not register, so only its work shows it."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Final
 
+from msgspec.structs import replace
+
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
@@ -13,15 +16,20 @@ from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.live.per_state import once_per_state
+from ganger.live.read_kinds.events import KUBE_EVENT
 from ganger.live.verdicts import GATED
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.node_health import is_running, reading_log
 from ganger.queries.why.checks.pod_faults import advice
 from ganger.queries.why.checks.queue.by_objects import is_held_by_gang_queue
 from ganger.queries.why.checks.scheduling.unplaced_pods import UnplacedPods, unplaced_pods, with_other_spec
 
 _PATIENCE_US: Final = 300 * SECOND
 """A scheduler that works has said something of some Pod by then."""
+
+_WITHOUT_OPERATOR: Final = ("v1", "apps/v1", "batch/v1")
+"""The controllers of these kinds make no PodGroup of another system. An operator may."""
 
 
 class UnservedScheduler(Check):
@@ -33,7 +41,11 @@ class UnservedScheduler(Check):
             for name in sorted({pod.spec.scheduler for pod in unplaced.pods} - told):
                 if not _is_served(case, name, unplaced):
                     told.add(name)
-                    yield self._finding(case, name, unplaced)
+                    found = self._finding(case, name, unplaced)
+                    if not (signs := list(_signs_of_life(case, name))):
+                        yield found
+                    elif not unplaced.is_ahead:
+                        yield _installed(case, name, found, signs)
 
     def _finding(self, case: Case, name: str, unplaced: UnplacedPods) -> Finding:
         pods = [pod for pod in unplaced.pods if pod.spec.scheduler == name]
@@ -75,6 +87,52 @@ class UnservedScheduler(Check):
         )
 
 
+def _signs_of_life(case: Case, name: str) -> Iterator[Phrase]:
+    """What shows that the scheduler `name` is installed, though it has not answered."""
+    if case.state.observed is None:
+        return
+    if (pod := _pod_of(case, name)) is not None:
+        yield (Ref.of(pod.subject), " runs" if is_running(case, pod) else " exists, but does not run")
+    if (last := _last_events(case.state).get(name)) is not None and case.now - last < _PATIENCE_US:
+        yield (f"it wrote an Event {duration(max(case.now - last, 0))} ago",)
+    if (unit := case.unit) and unit.group and (by := unit.reported.system) and name in by.schedulers:
+        owners = case.trial().manifest_at(unit.group.manifest)["metadata"].get("ownerReferences") or ()
+        if any(each.get("apiVersion") in _WITHOUT_OPERATOR for each in owners):
+            yield (f"{by.system} seems to have made the PodGroup of this job",)
+
+
+def _installed(case: Case, name: str, found: Finding, signs: Sequence[Phrase]) -> Finding:
+    """`found` without the guess that the scheduler is absent."""
+    pod, yet = _pod_of(case, name), " yet" if found.status is Effect.WAITS else ""
+    check = advice("startScheduler", f"check that the scheduler {name} runs, and read its log")
+    return replace(
+        found,
+        summary=(f"its scheduler {name} has not answered{yet}",),
+        clauses=(found.clauses[0], *signs),
+        remedies=check if pod is None else (reading_log(pod),),
+    )
+
+
+def _pod_of(case: Case, name: str) -> Pod | None:
+    """A Pod that is named after the scheduler. Those of kube-scheduler serve the name default-scheduler."""
+    own = f"-{name.removesuffix('-scheduler')}-scheduler-"
+    pods = (pod for pod in _named_as_schedulers(case.state) if own in f"-{pod.name}-")
+    pods = (pod for pod in pods if name not in (pod.spec.scheduler, "kube-scheduler"))
+    return min(pods, key=lambda pod: (not is_running(case, pod), pod.key), default=None)
+
+
+@once_per_state
+def _named_as_schedulers(state: State) -> list[Pod]:
+    return [pod for pod in state.pods.values() if "scheduler" in pod.name and not pod.terminal]
+
+
+@once_per_state
+def _last_events(state: State) -> Mapping[str, int]:
+    """When each program last wrote an Event that was kept."""
+    kept = (each.manifest for each in state.read_objects.get(KUBE_EVENT.name, {}).values())
+    return dict(sorted((each["by"], each["last"]) for each in kept))
+
+
 def _is_served(case: Case, name: str, unplaced: UnplacedPods) -> bool:
     state, job = case.state, case.job
     if state.observed is None:
@@ -82,6 +140,9 @@ def _is_served(case: Case, name: str, unplaced: UnplacedPods) -> bool:
     if name in (DEFAULT_SCHEDULER, *state.schedules) or any(
         _was_tried(pod) for pod in job.pending if pod.spec.scheduler == name
     ):
+        return True
+    said = (each for pod in job.pending if pod.spec.scheduler == name for each in case.said(pod.uid))
+    if any(each.by == name or "Bind" in each.reason for each in said):  # a binder acts on its choice
         return True
     if is_held_by_gang_queue(case):  # Volcano says nothing of a gang whose Queue is missing
         return True

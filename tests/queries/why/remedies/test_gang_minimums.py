@@ -71,7 +71,7 @@ def offered(owner, marks, *groups, asked=None):
 @pytest.mark.parametrize("owner", [JOB, PYTORCH], ids=lambda each: each["kind"])
 def test_a_group_that_its_user_wrote_does_not_follow_the_job(system, owner):
     group, marks = SYSTEMS[system]
-    assert offered(owner, marks, group) == ["lower minCount to 2"]
+    assert offered(owner, marks, group) == ["lower minMember of PodGroup g"]
 
 
 def test_a_minimum_in_a_label_does_not_follow_the_job():
@@ -79,7 +79,7 @@ def test_a_minimum_in_a_label_does_not_follow_the_job():
         "pod-group.scheduling.sigs.k8s.io/name": "g",
         "pod-group.scheduling.sigs.k8s.io/min-available": "3",
     }
-    assert offered(JOB, {"labels": labels}) == ["lower minCount to 2"]
+    assert offered(JOB, {"labels": labels}) == ["lower the label min-available of its Pods"]
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,52 @@
+"""What the cluster calls the groups that ganger makes of the gangs of other systems, and their minimum."""
+
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.state.objects import POD_GROUP, Group
+from ganger.live.advising.scheduler_verdicts import system_of
+from ganger.live.foreign.groups import OBJECT_NAME
+from ganger.queries.why.case.case import Case
+
+
+def object_behind(case: Case, group: Group) -> Ref | None:
+    """The object of another system that `group` is, or is a subgroup of; None if there is no such object."""
+    root = case.state.forest.chain(group.kind, group.key).root or group
+    system = system_of(case.trial(), root)
+    if system is None or not system.kinds:
+        return None
+    return Ref(min(system.kinds)[1], root.namespace, _name(case, root))
+
+
+def subgroup_name(case: Case, group: Group) -> str:
+    """`subgroup decode`; empty if `group` is no part of another system's gang."""
+    whole = object_behind(case, group) if group.parent is not None else None
+    return "" if whole is None else f"subgroup {_name(case, group).removeprefix(f'{whole.name}.')}"
+
+
+def minimum_field(case: Case, group: Group) -> Phrase:
+    """`minMember of subgroup decode of PodGroup train`; empty if no field of another system has it."""
+    whole, part = object_behind(case, group), subgroup_name(case, group)
+    if whole is None or whole.kind != POD_GROUP:
+        return ()
+    field = "minMember" if group.kind == POD_GROUP else "minSubGroup"
+    return (f"{field} of {part} of " if part else f"{field} of ", whole)
+
+
+def titles_in_cluster(case: Case) -> dict[str, str]:
+    """By subject: what to call the groups of the job, where that differs from their kind and name."""
+    titles = {}
+    for group in case.job.groups:
+        root = case.state.forest.chain(group.kind, group.key).root if group.foreign else None
+        if root is None or (whole := object_behind(case, root)) is None:
+            continue
+        for each in case.state.forest.tree(root).groups():
+            if whole.subject != each.subject:
+                titles[each.subject] = subgroup_name(case, each) or f"{whole.kind} {whole.key}"
+    return titles
+
+
+def _name(case: Case, group: Group) -> str:
+    return str(annotations_of(case, group).get(OBJECT_NAME, group.name))
+
+
+def annotations_of(case: Case, group: Group) -> dict[str, str]:
+    return case.manifests_at([group.manifest])[group.manifest]["metadata"].get("annotations") or {}

@@ -1,0 +1,148 @@
+"""`why` prints the difference, in the names of the cluster, and looks for signs of life before it guesses."""
+
+import pytest
+
+from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.kube.times import SECOND
+from ganger.queries.why.question import why_job
+from support.questions.asking import case_of
+
+GPU, START = "nvidia.com/gpu", "2026-01-01T10:00:00Z"
+OWNER = {"apiVersion": "batch/v1", "kind": "Job", "name": "train", "uid": "train", "controller": True}
+
+
+def made(kind, name, version="v1", metadata=(), **fields):
+    home = {} if kind == "Node" else {"namespace": "team"}
+    metadata = {"name": name, "uid": name, "creationTimestamp": START, **home, **dict(metadata)}
+    return {"apiVersion": version, "kind": kind, "metadata": metadata, **fields}
+
+
+def node(name="n1", offers=(GPU,), **labels):
+    amounts = {"cpu": "8", "pods": "9", **dict.fromkeys(offers, "8")}
+    return made(
+        "Node", name, metadata={"labels": labels}, status={"allocatable": amounts, "capacity": amounts}
+    )
+
+
+def spec(asks=GPU, **more):
+    return {"containers": [{"name": "c", "image": "i", "resources": {"limits": {asks: "1"}}}], **more}
+
+
+def job(of, refusal="", annotations=None):
+    refused = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": refusal}
+    status = {"phase": "Pending", "conditions": [refused] if refusal else []}
+    return [
+        made("Job", "train", "batch/v1", spec={"parallelism": 1, "template": {"spec": of}}),
+        made(
+            "Pod",
+            "train-0",
+            "v1",
+            {"ownerReferences": [OWNER], "annotations": annotations},
+            spec=of,
+            status=status,
+        ),
+    ]
+
+
+def daemon(name):
+    owners = {"ownerReferences": [{**OWNER, "apiVersion": "apps/v1", "kind": "DaemonSet", "uid": "d"}]}
+    return made("Pod", name, "v1", owners, spec=spec("cpu", nodeName="n1"), status={"phase": "Running"})
+
+
+def told(objects):
+    """The findings and remedies of the Job after an hour, as text."""
+    with case_of(objects, "Job/team/train") as case:
+        answer = why_job(case.cluster, case.ref, now=case.now + 3600 * SECOND, budget=SearchBudget(40))
+    remedies = (f"{each.change}{' (tested)' * each.proved}" for each in answer.would_help)
+    return "\n".join((*(each.text for each in answer.findings), *remedies))
+
+
+def affinity(**wanted):
+    term = {"matchExpressions": [{"key": k, "operator": "In", "values": [v]} for k, v in wanted.items()]}
+    return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
+
+
+@pytest.mark.parametrize("field", ["nodeSelector", "affinity"])
+@pytest.mark.parametrize(
+    ("wanted", "cause", "remedy"),
+    [
+        (
+            {"pool": "trainig"},
+            "pool=trainig; did you mean training?",
+            "replace pool=trainig with pool=training",
+        ),
+        ({"pol": "training"}, "pol=training; did you mean pool?", "replace pol=training with pool=training"),
+        ({"zone": "east-1c"}, "zone=east-1c (1 node has east-1a, 1 node has east-1b)", "remove zone=east-1c"),
+        ({"spot": "true"}, "no node has the label spot=true", "remove spot=true"),
+        ({"os": "linux", "pool": "training", "zone": "east-1b"}, "no node with os=linux, ", "remove "),
+    ],
+)
+def test_the_label_that_nodes_lack(field, wanted, cause, remedy):
+    nodes = (
+        node(os="linux", pool="training", zone="east-1a"),
+        node("n2", os="linux", pool="web", zone="east-1b"),
+    )
+    wanted = {"os": "linux", **wanted}
+    text = told([*nodes, *job(spec(**{field: affinity(**wanted) if field == "affinity" else wanted}))])
+    assert cause in text
+    assert any(line.startswith(remedy) and line.endswith("(tested)") for line in text.splitlines())
+
+
+OWN_REASON = "0/1 nodes are available: 1 node unregistered."
+OF_OTHER = job(spec(schedulerName="fair-scheduler"))
+SHARED = spec("nvidia.com/cores", schedulerName="sharing")
+
+
+@pytest.mark.parametrize(
+    ("objects", "guess", "sign", "fact"),
+    [
+        ([node(), *OF_OTHER], "seems to run", [daemon("fair-scheduler-1")], "Pod fair-scheduler-1 runs"),
+        (
+            [node(offers=(), gpu="a100"), *job(spec())],
+            "install the device plugin",
+            [daemon("nvidia-device-plugin-1")],
+            "it runs, but offers none",
+        ),
+        (
+            [node(offers=()), *job(spec())],
+            "install its",
+            [node("n2", ["nvidia.com/mig-1g.5gb"])],
+            "nodes offer",
+        ),
+        (
+            [node(), *job(SHARED)],
+            "no node has a resource",
+            [made("Pod", "other", spec={**SHARED, "nodeName": "n1"}, status={"phase": "Running"})],
+            "an extender of sharing",
+        ),
+        (
+            [node(offers=()), *job(SHARED, OWN_REASON)],
+            "no node has a resource",
+            [node("n2")],
+            "an extender of",
+        ),
+    ],
+)
+def test_a_sign_of_life_ends_a_guess(objects, guess, sign, fact):
+    assert guess in told(objects)
+    text = told([*objects, *sign])
+    assert fact in text
+    assert guess not in text
+
+
+@pytest.mark.parametrize(
+    ("metadata", "field"),
+    [
+        ({}, "minMember of PodGroup g"),
+        (
+            {"ownerReferences": [OWNER], "annotations": {"kai.scheduler/batch-min-member": "4"}},
+            "the annotation kai.scheduler/batch-min-member of Job train",
+        ),
+    ],
+)
+def test_a_minimum_is_named_where_it_was_set(metadata, field):
+    group = made("PodGroup", "g", "scheduling.run.ai/v2alpha2", metadata, spec={"minMember": 4})
+    pods = job(spec(schedulerName="kai-scheduler"), annotations={"pod-group-name": "g"})
+    text = told([node(), group, *pods])
+    assert f"{field} asks for 4" in text
+    assert f"lower {field} from 4 to 1" in text
