@@ -281,14 +281,15 @@ def _listed(saved: Saved, name: str, tally: Tally, namespace: str, asked: str) -
             undeclared.append((Named(api_group, kind, *key.split("/", 1)), listed))
         else:
             take(listed, api_group, kind, key)
+    dumps = [each for file in saved.files for each in facts_in(file)]
+    asked_for = [KindListed(kind=one.kind, namespace=one.namespace) for each in dumps for one in each.listed]
     if undeclared:
         read = (seen.object for seen, *_ in releasing(found))
-        parts = parts_of_jobs({each: listed.text for each, listed in undeclared}, read, asked)
+        texts = {each: listed.text for each, listed in undeclared}
+        parts = parts_of_jobs(texts, read, asked, {each.kind for each in asked_for})
         for each, listed in undeclared:
             take(listed, each.group, each.kind, f"{each.namespace}/{each.name}", is_job=each in parts)
-    dumps = [each for file in saved.files for each in facts_in(file)]
     at = _newest([*times, *(each.time for each in dumps)])
-    asked_for = [KindListed(kind=one.kind, namespace=one.namespace) for each in dumps for one in each.listed]
     asked_for += (one for file in saved.files for one in empty_kinds_in(file))
     asked_for += absent_kinds_among([each[0] for each in found])
     tally.notes += saved.notes

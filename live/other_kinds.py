@@ -1,25 +1,29 @@
 """Which objects of kinds without a declaration are read: those that are asked about, and those of a job.
 
 Any custom resource may be a job, but most are not. One shows that it is by owning something that is read.
+The name of its API group tells nothing: many operators have a group that ends in `.k8s.io`.
 """
 
 import re
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from functools import lru_cache
 from typing import Final, NamedTuple
 
 import msgspec
 
 from ganger.domain.state.state import State
+from ganger.live.jobs.manifests import Section
 from ganger.live.jobs.owners import kind_word
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.kept_objects import Source
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.keeping import as_json
+from ganger.live.saved.skipped_kinds import is_skipped
 
 _CONFIDENTIAL: Final = ("Secret", "ConfigMap")
 _KIND: Final = re.compile(r"[A-Z][A-Za-z0-9]*")
 """Not a pseudonym: redaction leaves only the name of such an object."""
+_OF_PATTERNS: Final = re.compile(r"^(?:Cron|Scaled|Scheduled)|(?:Pipeline|Policy|Runtime|Task|Template)$")
 
 
 class Named(NamedTuple):
@@ -52,12 +56,15 @@ _decode: Final = msgspec.json.Decoder(_Owned).decode
 @lru_cache(maxsize=1024)
 def other_kind(group: str, kind: str) -> ReadKind | None:
     """The declaration for the general reader, if objects of this kind may be jobs and have no other one."""
-    is_custom = "." in group and not group.endswith(".k8s.io") and _KIND.fullmatch(kind)
-    if not is_custom or any(word in kind for word in _CONFIDENTIAL):
+    if "." not in group or not _KIND.fullmatch(kind) or is_confidential(kind):
         return None
     from ganger.live.needed_kinds import is_read  # a simulated cluster loads no adapter
 
     return None if is_read(group, kind) else READER_OF[f"{kind}.{group}"].declared
+
+
+def is_confidential(kind: str) -> bool:
+    return any(word in kind for word in _CONFIDENTIAL)
 
 
 def other_kind_named(qualified: str) -> ReadKind | None:
@@ -77,27 +84,50 @@ def is_meant(asked: str, group: str, kind: str) -> bool:
     return kind_word(asked) == kind_word(kind) and asked.lower().partition(".")[2] in ("", group)
 
 
-def other_owners(source: Source) -> list[Named]:
-    """The owners of an object that are of other kinds. The observer says what is wrong with its metadata."""
+def owners_of(source: Source) -> list[Named]:
+    """The owners of an object. The observer says what is wrong with its metadata."""
     try:
         metadata = _decode(as_json(source)).metadata
     except (msgspec.DecodeError, UnicodeError, RecursionError):
         return []
-    owners = (
+    return [
         Named(each.api_version.rpartition("/")[0], each.kind, metadata.namespace or "", each.name)
         for each in metadata.owner_references or ()
-    )
-    return [each for each in owners if other_kind(each.group, each.kind)]
+    ]
 
 
-def parts_of_jobs(others: dict[Named, Source], read: Iterable[Source], asked: str) -> set[Named]:
-    """Those of `others` that are of the `asked` kind or below one, or above something that is `read`."""
-    owners = {name: other_owners(source) for name, source in others.items()}
-    found = {name for name in others if is_meant(asked, name.group, name.kind)}
+def parts_of_jobs(
+    others: dict[Named, Source], read: Iterable[Source], asked: str, listed: Container[str] = ()
+) -> set[Named]:
+    """Those of `others` that are jobs or below one, or above something that is `read`.
+
+    Jobs are of the `asked` kind, or of one that the user had `listed`. If no kind is asked about, so are the
+    objects that seem to want Pods.
+    """
+    owners = {name: owners_of(source) for name, source in others.items()}
+    found = {
+        name
+        for name, source in others.items()
+        if f"{name.kind}.{name.group}" in listed
+        or (is_meant(asked, name.group, name.kind) if asked else _seems_to_want_pods(name.kind, source))
+    }
     while below := {name for name in others.keys() - found if not found.isdisjoint(owners[name])}:
         found |= below
-    above = {owner for source in read for owner in other_owners(source)} | found
+    above = {owner for source in read for owner in owners_of(source)} | found
     while above := above & others.keys():
         found |= above
         above = {owner for name in above for owner in owners[name]} - found
     return found
+
+
+def _seems_to_want_pods(kind: str, source: Source) -> bool:
+    """Whether an object describes Pods, is no pattern for other objects, and does not say that it is well."""
+    if _OF_PATTERNS.search(kind):
+        return False
+    try:
+        body = msgspec.json.decode(as_json(source))
+        conditions = Section(body).at("status").each("conditions")
+        is_well = any((each.text("type"), each.text("status")) == ("Ready", "True") for each in conditions)
+        return not is_well and not is_skipped(body)
+    except (ValueError, RecursionError):
+        return True  # the observer says what is wrong with it

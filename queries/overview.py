@@ -10,9 +10,13 @@ from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Ref, sees_all
 from ganger.domain.findings.shown import shown_finding
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.kube.wording import plural
 from ganger.domain.state.state import State
+from ganger.live.advising.unread_kinds import refused_kind
 from ganger.live.advising.unread_objects import NO_PODS, has_read_pods, recorded_namespaces
-from ganger.live.jobs.registry import READERS
+from ganger.live.jobs.owners import kind_word
+from ganger.live.jobs.registry import READER_OF
+from ganger.live.other_kinds import job_kinds_in
 from ganger.live.read_kinds.objects import is_kind_read
 from ganger.queries.lookup.jobs import all_jobs
 from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
@@ -52,6 +56,7 @@ def overview_at(
         ),
         has_read_pods=has_pods,
         not_watched=(state.observed is not None and not_watched_at(cluster.log, now)) or UNSET,
+        not_looked_at=_not_looked_at(state, namespace, recorded) if state.observed and has_pods else "",
     )
 
 
@@ -99,7 +104,24 @@ def _judged(case: Case, findings: list[Finding], sees: Callable[[str], bool]) ->
 def _lacks(state: State, namespace: str | None, recorded: set[str] | None) -> Iterator[str]:
     if recorded is not None and namespace not in recorded:
         yield "the jobs of namespaces that are not recorded are not listed"
-    asked = recorded if recorded and namespace is None else {namespace or ""}
-    is_read = any(is_kind_read(state, reader.declared, each) for reader in READERS for each in asked)
-    if state.observed is not None and not is_read:
+    read = _kinds_read(state, namespace, recorded)
+    if state.observed is not None and not read:
         yield "no Job or other kind of job was read, so one that has no Pods is not listed"
+    elif refused := [kind.resource for name in READER_OF if (kind := refused_kind(state, kind_word(name)))]:
+        yield f"{', '.join(dict.fromkeys(refused))} could not be read, so one that has no Pods is not listed"
+
+
+def _not_looked_at(state: State, namespace: str | None, recorded: set[str] | None) -> str:
+    kinds = ", ".join(dict.fromkeys(["Pods", *map(plural, _kinds_read(state, namespace, recorded))]))
+    return (
+        f"ganger looked at {kinds}. It did not look at jobs of other kinds that have no Pod: "
+        "ask `ganger why KIND/NAME`."
+    )
+
+
+def _kinds_read(state: State, namespace: str | None, recorded: set[str] | None) -> list[str]:
+    """The kinds of job of which all objects are known. Of a kind without a reader, some may be skipped."""
+    asked = recorded if recorded and namespace is None else {namespace or ""}
+    listed = {name for name, _ in state.listed}
+    kinds = (READER_OF[name].declared for name in job_kinds_in(state) if name in READER_OF or name in listed)
+    return [each.kind.name for each in kinds if any(is_kind_read(state, each, place) for place in asked)]

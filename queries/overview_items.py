@@ -33,7 +33,8 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
     `items` are grouped by the code of their first finding, the largest group first. `lacks` has a sentence
     for each reason why the list may not be whole. `not_watched` is as for `why`. Unless it
-    `has_read_pods`, an empty list does not show that no job waits.
+    `has_read_pods`, an empty list does not show that no job waits. `not_looked_at` is a sentence about the
+    kinds of job that were not read; it is empty without Pods, and in a cluster that ganger simulates.
     """
 
     at: LogMoment
@@ -42,6 +43,19 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     lacks: tuple[str, ...] = ()
     has_read_pods: bool = True
     not_watched: tuple[str, ...] | UnsetType = UNSET
+    not_looked_at: str = ""
+
+    @property
+    def is_whole(self) -> bool:
+        return self.has_read_pods and not self.lacks and not self.not_watched
+
+    @property
+    def if_empty(self) -> str:
+        """What the terminal and the page say if there are no `items`."""
+        where = "" if self.namespace is None else f" in namespace {self.namespace}"
+        if not self.has_read_pods:
+            return f"Cannot tell whether a job{where} waits: no Pod was read."
+        return f"No job{where} {'waits to start' if self.is_whole else 'is known to wait'}."
 
     @property
     def verb(self) -> str:

@@ -20,10 +20,10 @@ def render_overview(jobs: UnstartedJobs) -> Text:
     where = "" if jobs.namespace is None else f" in namespace {jobs.namespace}"
     if count:
         page.line(f"{so_many(count, 'job')}{where} {jobs.verb} started")
-    elif not jobs.has_read_pods:
-        page.line(f"Cannot tell whether a job{where} waits: no Pod was read.")
     else:
-        page.line(f"No job{where} waits to start.", " `-A` asks about all namespaces." if where else "")
+        page.line(jobs.if_empty, " `-A` asks about all namespaces." if where and jobs.has_read_pods else "")
+        if jobs.not_looked_at:
+            page.line(jobs.not_looked_at)
     if count:
         heads, rows = ["JOB", "AGE", "GPUS", "STAGE"], [_row(each, jobs) for each in jobs.items]
         left = _WIDTH - sum(max(map(len, column)) + len(GAP) for column in zip(heads, *rows, strict=True))

@@ -3,6 +3,7 @@
 import os
 from collections.abc import Container, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
+from difflib import get_close_matches
 from http import HTTPStatus
 from pathlib import Path
 from typing import Final
@@ -14,7 +15,7 @@ from ganger.domain.log.events import KindListed
 from ganger.live.advising.unread_kinds import MISSING_LIST_RULE
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.discovery import served_kinds
-from ganger.live.api_server.errors import RequestRefused
+from ganger.live.api_server.errors import ClusterError, RequestRefused
 from ganger.live.api_server.identity import minor_of_cluster, uid_of_cluster
 from ganger.live.api_server.kubeconfig import Access, access_by, kubeconfig_files, overridden
 from ganger.live.api_server.lists import Collection, Page, objects_of, page_of
@@ -24,8 +25,8 @@ from ganger.live.files import Moment, Source, Tally
 from ganger.live.foreign.registry import adapter_for
 from ganger.live.jobs.owners import kind_word
 from ganger.live.jobs.registry import READER_OF
-from ganger.live.needed_kinds import CLAIM_RESOURCES, GROUPS, listed_as, needed_kinds, optional_among
-from ganger.live.other_kinds import is_meant, other_kind, other_owners
+from ganger.live.needed_kinds import CLAIM_RESOURCES, GROUPS, is_read, listed_as, needed_kinds, optional_among
+from ganger.live.other_kinds import is_confidential, is_meant, other_kind, owners_of
 
 SOURCE: Final = "api"
 """The kind of source in ClusterObserved."""
@@ -88,6 +89,7 @@ def open_cluster(
     tally: Tally | None = None,
     asked: str = "",
     with_owners: bool = False,
+    also: Sequence[str] = (),
 ) -> Iterator[Source]:
     """All that an answer needs of a running cluster, for `live.following.follow`. The cluster is only read.
 
@@ -96,7 +98,8 @@ def open_cluster(
     would allow it, is in `lacks`. `tally` counts the objects.
 
     The kind that a user's word `asked` means is read too, whichever it is. If it has no reader of its own,
-    or `with_owners`, so are all such kinds that own something.
+    so are all such kinds that own something. `with_owners` is for a dump: owners of any kind are read, and
+    the kinds that the words in `also` mean.
 
     Raises ClusterError, with one line that says what is wrong and what to do, also while the source is read.
     """
@@ -105,8 +108,15 @@ def open_cluster(
         is_other = is_unknown_word(asked)
         served = served_kinds(client, None if is_other or with_owners else GROUPS)
         needed = needed_kinds(kind for kind in served if kind.group in GROUPS)
-        others = [kind for kind in served if kind.namespaced and other_kind(kind.group, kind.name)]
+        further = [
+            kind for kind in served if not (is_read(kind.group, kind.name) or is_confidential(kind.name))
+        ]
+        others = [
+            kind for kind in further if kind.namespaced and (with_owners or other_kind(kind.group, kind.name))
+        ]
         meant = [kind for kind in others if is_meant(asked, kind.group, kind.name)]
+        named = {kind for word in also for kind in _kinds_to_save(word, served)}
+        meant += [kind for kind in further if kind in named]
         namespace, tally = namespace or access.namespace, tally or Tally()
         begun, lacks = _begun(client, [*meant, *needed], namespace)
         moments = _moments(client, begun, tally)
@@ -128,6 +138,21 @@ def open_cluster(
         )
 
 
+def _kinds_to_save(word: str, served: Sequence[Kind]) -> list[Kind]:
+    """The kinds that a word after `--also` means. Raises ClusterError if there is none, or it is private."""
+    name, _, group = word.lower().partition(".")
+    found = [kind for kind in served if is_meant(word, kind.group, kind.name)] or [
+        kind for kind in served if group in ("", kind.group) and name in (kind.plural, *kind.short)
+    ]
+    if any(is_confidential(kind.name) for kind in found):
+        raise ClusterError(f'--also: Invalid value: "{word}": a dump never has Secrets or ConfigMaps')
+    if not found:
+        names = {kind.name.lower(): kind.resource for kind in served if not is_confidential(kind.name)}
+        hint = "".join(f"; did you mean {names[each]}?" for each in get_close_matches(name, names, 1))
+        raise ClusterError(f'--also: Invalid value: "{word}": the server has no such resource type{hint}')
+    return found
+
+
 def _begun(
     client: ApiClient, kinds: Sequence[Kind], namespace: str
 ) -> tuple[list[tuple[Collection, Page]], list[str]]:
@@ -138,7 +163,7 @@ def _begun(
     begun: list[tuple[Collection, Page]] = []
     lacks: list[str] = []
     forbidden: list[Kind] = []
-    optional = optional_among(kinds) | {kind.resource for kind in kinds if other_kind(kind.group, kind.name)}
+    optional = optional_among(kinds) | {kind.resource for kind in kinds if not is_read(kind.group, kind.name)}
     for kind in kinds:
         try:
             page = _allowed(client, Collection(kind))
@@ -214,7 +239,7 @@ def _with_owners(
         for moment in moments:
             at = max(at, moment.at)
             yield replace(moment, at=at)
-            for owner in other_owners(moment.seen.object):
+            for owner in owners_of(moment.seen.object):
                 if owner.namespace and (kind := unread.get((owner.group, owner.kind))):
                     wanted[Collection(kind, owner.namespace)] = None
         begun = []

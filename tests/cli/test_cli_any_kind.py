@@ -145,6 +145,15 @@ def test_only_what_owns_a_part_of_a_job_is_a_job(ganger, folder) -> None:
     assert (told.code, "train" in told.out, "board" in told.out) == (1, True, False)
 
 
+@pytest.mark.parametrize(("kind", "code"), [("StreamCluster", 1), ("StreamTemplate", 0)])
+def test_what_describes_pods_is_a_job_in_any_api_group(ganger, folder, kind, code) -> None:
+    stream = custom(kind, api="streams.k8s.io/v1", spec={"workers": {"replicas": 2}})
+    file = save(folder / "cluster.json", NODE, stream, job := jobs.batch_job("other"), pod("a", job))
+    told = ganger("why", "-n", "team", "-f", file)
+    assert (told.code, "streamcluster/train" in told.out) == (code, bool(code))
+    assert code or "ganger looked at Pods, Jobs. It did not look at jobs of other kinds" in told.out
+
+
 @pytest.mark.parametrize(
     ("message", "phase", "code", "text"),
     [
@@ -241,6 +250,22 @@ def test_a_dump_answers_as_the_server_does(ganger: Ganger, folder: Path) -> None
     assert json.loads(printed)["items"] == json.loads(file.read_text())["items"]
     assert json.loads(printed)["kind"] == "List"
     assert "hunter2" not in printed
+
+
+def test_a_dump_has_the_owners_of_pods_and_the_kinds_that_are_asked_for(ganger: Ganger, folder: Path) -> None:
+    file, agent = folder / "dump.json", custom("DaemonSet", "agent", api="apps/v1")
+    with lab().running() as server:
+        server.answer(f"/apis/{API}/dashboards", made({"items": [custom("Dashboard", "board")]}))
+        server.answer("/api/v1/pods", made({"items": [pod("agent-1", agent)]}))
+        server.answer("/apis/apps/v1/namespaces/team/daemonsets", made({"items": [agent]}))
+        dump = "dump", "-o", str(file), "--kubeconfig", str(write_kubeconfig(folder, server.url))
+        assert "did you mean sweeps.lab.example.com?" in ganger.error(*dump, "--also", "swep")
+        for word in ("secrets", "cm", "SealedSecret"):
+            assert "never has Secrets or ConfigMaps" in ganger.error(*dump, "--also", word)
+        assert ganger(*dump, "--also", "da", "--also", "sweeps", "--also", "pods").code == 0
+    kinds = {each["kind"] for each in json.loads(file.read_text())["items"]}
+    assert {"DaemonSet", "Dashboard", "Sweep"} <= kinds
+    assert "dashboard/board" in ganger("why", "-n", "team", "-f", str(file)).out
 
 
 def test_a_dump_that_fails_leaves_the_old_file(ganger: Ganger, folder: Path) -> None:

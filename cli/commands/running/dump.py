@@ -26,6 +26,12 @@ from ganger.cli.settings import Settings, pass_settings
     metavar="NAME",
     help="The namespace to save of kinds that you may not list in all. Default: that of the context.",
 )
+@click.option(
+    "--also",
+    multiple=True,
+    metavar="KIND",
+    help="Save the objects of this kind, too, such as jobs that have no Pod yet. Can be repeated.",
+)
 @options.context_option
 @options.kubeconfig_option
 @pass_settings
@@ -33,6 +39,7 @@ def command(
     settings: Settings,
     output: Path | None,
     namespace: str | None,
+    also: tuple[str, ...],
     context: str | None,
     kubeconfig: Path | None,
 ) -> None:
@@ -50,7 +57,13 @@ def command(
 
     tally = Tally()
     with open_cluster(
-        context, kubeconfig, namespace=namespace, overrides=settings.overrides, tally=tally, with_owners=True
+        context,
+        kubeconfig,
+        namespace=namespace,
+        overrides=settings.overrides,
+        tally=tally,
+        with_owners=True,
+        also=also,
     ) as source:
         if output is None or str(output) == "-":
             with TemporaryFile() as whole:
