@@ -270,6 +270,24 @@ def open_warning(events: Sequence[Quoted]) -> Quoted | None:
     return setup_failure(events) or next(failed, None)
 
 
+def warning_after_start(events: Sequence[Quoted]) -> Quoted | None:
+    """The last warning about a container that has run. A back-off says least. `events` are newest first."""
+    found = (each for each in events if each.reason in ("BackOff", "Evicted") or _is_deadly_probe(each))
+    return min(found, key=lambda each: each.reason == "BackOff", default=None)
+
+
+def killing_probe(events: Sequence[Quoted], ended: ContainerExit) -> Quoted | None:
+    """The failed probe for which the kubelet has stopped a container.
+
+    The Event does not name the container. So the exit code must be one that follows SIGTERM or SIGKILL.
+    """
+    return next(filter(_is_deadly_probe, events), None) if ended.code in (0, 137, 143) else None
+
+
+def _is_deadly_probe(event: Quoted) -> bool:
+    return event.message.startswith(("Startup probe failed", "Liveness probe failed"))
+
+
 def _is_timeout(event: Quoted) -> bool:
     """The kubelet repeats this summary, which has no cause, between the Events that have one."""
     return event.message.startswith(("Unable to attach or mount volumes", "Unable to mount volumes"))

@@ -8,7 +8,7 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.manifests import dotted, sections_of
 from ganger.live.jobs.owners import TRAINING_JOB_NAME
-from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, Order, PodRole
+from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, Order, OwnWord, PodRole, Progress
 from ganger.live.read_kinds.declaration import CONDITIONS, Fields, ReadKind, Value, fields
 
 _REPLICAS: Final[Fields] = {"*": fields("replicas restartPolicy", template=Value.POD_TEMPLATE)}
@@ -51,6 +51,8 @@ class _ReplicaSpecsReader(JobReader):
         suspended = policy.if_true("suspend")
         rule = "the launcher is made when all workers are ready"
         is_ordered = spec.text("launcherCreationPolicy") == "WaitForWorkersReady"
+        manager = policy.manager(f"kubeflow.org/{self.controller}", _TRAINING_OPERATOR)
+        runs = manager and status.condition(self.controller, "Running")
         return JobFacts(
             roles,
             minimum,
@@ -58,7 +60,8 @@ class _ReplicaSpecsReader(JobReader):
             succeeded=status.condition(self.controller, "Succeeded"),
             failed=status.condition(self.controller, "Failed"),
             deadline=None if suspended else policy.deadline(status.time("startTime")),
-            manager=policy.manager(f"kubeflow.org/{self.controller}", _TRAINING_OPERATOR),
+            manager=manager,
+            word=OwnWord(Progress.RUNS, "its condition Running is True") if runs else None,
             order=Order(rule, ("Launcher", "launcher"), "without launcherCreationPolicy")
             if is_ordered
             else None,

@@ -116,6 +116,12 @@ def _word(manifest: Mapping[str, Any]) -> OwnWord | None:
     stage, cluster = status.text("jobDeploymentStatus"), status.text("rayClusterName")
     if stage == "Running" and status.text("jobStatus") == "RUNNING":
         return OwnWord(Progress.RUNS, "its jobStatus is RUNNING")
+    if stage == "Running" and status.text("jobStatus") == "PENDING":
+        meaning = (
+            "its jobStatus is PENDING: Ray sets up its runtime_env, or lacks resources for its entrypoint"
+        )
+        said = status.quoted("kuberay-operator", "PENDING", status.text("message"), "startTime")
+        return OwnWord(Progress.WAITS, meaning, said if said.message else None)
     if stage == "Waiting":
         return OwnWord(Progress.WAITS, "it is Waiting until its user submits the job and sets spec.jobId")
     if stage != "Initializing":

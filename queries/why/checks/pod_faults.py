@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import named, number_of, of_its
 from ganger.domain.state.objects import POD_GROUP, Pod
@@ -15,7 +15,8 @@ from ganger.queries.why.case.case import Case
 class PodFault(NamedTuple):
     """What is wrong with one Pod. Faults with the same `code` and `clauses` are equal.
 
-    `happens` follows "2 of its Pods", and is the same for one Pod. `names_nodes` adds their nodes.
+    `happens` follows "2 of its Pods", and is the same for one Pod. `names_nodes` adds their nodes,
+    and `names_pods` their own names.
     `since` is when this state began, in microseconds; the finding names the earliest.
     """
 
@@ -27,6 +28,7 @@ class PodFault(NamedTuple):
     status: Effect = Effect.BLOCKS
     names_nodes: bool = False
     since: int = 0
+    names_pods: bool = False
 
 
 def findings_for(case: Case, faults: Iterable[tuple[Pod, PodFault]]) -> Iterator[Finding]:
@@ -41,7 +43,10 @@ def findings_for(case: Case, faults: Iterable[tuple[Pod, PodFault]]) -> Iterator
         since = min(filter(None, times[fault.code, fault.clauses]), default=0)
         place = f" on {number_of(len(nodes), 'node', 'nodes')} {named(nodes)}" if nodes else ""
         whence = f"this has been so{place} since {rfc3339(since)}" if since else f"this is{place}"
-        where = [(whence,)] if nodes or since else []
+        where: list[Phrase] = [(whence,)] if nodes or since else []
+        if fault.names_pods:
+            names = few_of((Ref.of(pod.subject),) for pod in pods)
+            where = [(number_of(len(pods), "this is ", "these are "), *names, place)]
         yield Finding(
             code=fault.code,
             status=fault.status,

@@ -31,6 +31,8 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
         return facts.succeeded is not None
     if ended := next((each for each in findings if each.code == "queue.finished"), None):
         return not ended.holds
+    if runs_elsewhere(case):
+        return True
     if any(each.code in _CANNOT_TELL for each in findings):
         return None
     holding = {finding.stage for finding in findings if finding.holds}
@@ -51,6 +53,12 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
         return None
     is_known = job.needed is not None or job.pods or job.groups
     return False if is_known or any(each.status is Effect.WOULD_BLOCK for each in findings) else None
+
+
+def runs_elsewhere(case: Case) -> bool:
+    """Whether another controller manages it, and says that it runs. MultiKueue copies the status back."""
+    facts = case.job.parts[0].facts if case.job.parts and not case.job.pods else None
+    return facts is not None and bool(facts.manager) and not facts.suspended and facts.says(Progress.RUNS)
 
 
 def runs(case: Case, pod: Pod) -> bool:

@@ -13,7 +13,7 @@ from ganger.live.read_kinds.events import KUBE_EVENT
 from ganger.live.reporters import kubelet
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import going_parts, top_facts
+from ganger.queries.why.checks.controller.parts import going_parts, metadata_of, top_facts
 from ganger.queries.why.checks.pod_faults import is_overdue
 
 
@@ -106,6 +106,11 @@ def _failed(case: Case, part: JobPart, said: Quoted) -> Finding:
         clauses.insert(0, (*few_of(unplaced), " never got a node"))
     if last is not None:
         clauses.append((f"{so_many(len(failed), 'Pod')} failed; the newest is {last.name}",))
+    elif not unplaced and (gone := _last_warning_of_deleted_pod(case)):
+        pod, warning = gone
+        is_told = said.reason == "BackoffLimitExceeded" or not said.message
+        said = warning if is_told else said
+        clauses.append((pod, f" is deleted, and its last warning was {warning.reason}"))
     logs = () if last is None else (kubectl("logs", last.name, "--all-containers", namespace=last.namespace),)
     first = "make room for all its Pods, and then" if unplaced else "remove the cause of the failure, and"
     phrase = (f"{first} submit ", case.job.parts[0].ref, " again")
@@ -124,7 +129,7 @@ def _past_deadline(case: Case, part: JobPart, facts: JobFacts, said: Quoted | No
     when = "" if facts.deadline is None else f" at {rfc3339(facts.deadline)}"
     detail: Phrase = ("the time for which its Pods wait counts, too",)
     remedy = "submit it again with a larger activeDeadlineSeconds"
-    if said and (gone := _last_warning_of_deleted_pod(case, part)):
+    if said and not case.job.pods and (gone := _last_warning_of_deleted_pod(case)):
         pod, said = gone
         detail = (pod, " is deleted, and the last word about it was a warning")
         remedy = "remove the cause of that warning, and submit it again"
@@ -142,26 +147,28 @@ def _past_deadline(case: Case, part: JobPart, facts: JobFacts, said: Quoted | No
     )
 
 
-def _last_warning_of_deleted_pod(case: Case, part: JobPart) -> tuple[Ref, Quoted] | None:
-    """The Job controller deletes the Pods at the deadline. Only names tie their Events to the Job."""
-    manifest = part.manifest or {}
-    created = manifest.get("metadata", {}).get("creationTimestamp")
-    if case.job.pods or not created:
-        return None
-    index = r"\d+-" if manifest.get("spec", {}).get("completionMode") == "Indexed" else ""
-    own = re.compile(rf"{re.escape(part.ref.name)}-{index}[a-z0-9]{{5}}")
-    for about in (each["about"] for each in case.objects(KUBE_EVENT)):
-        pod = Ref(about["kind"], part.ref.namespace, about["name"])
-        if (
-            pod.kind != "Pod"
-            or not own.fullmatch(pod.name)
-            or f"{pod.namespace}/{pod.name}" in case.state.pods
-        ):
-            continue
-        said = kubelet.open_warning(case.said(about["uid"]))
-        if said and rfc3339(said.since) >= str(created):
-            return pod, said
-    return None
+def _last_warning_of_deleted_pod(case: Case) -> tuple[Ref, Quoted] | None:
+    """The Job controller deletes the active Pods of a Job that fails. Only names tie their Events to it."""
+    names = [re.compile(_names_of_pods(part)) for part in case.job.parts if part.manifest]
+    created = metadata_of(case.job.parts[0]).get("creationTimestamp")
+    found = []
+    for uid, name in {
+        (about["uid"], about["name"]): None
+        for each in case.objects(KUBE_EVENT)
+        if (about := each["about"])["kind"] == "Pod" and any(own.fullmatch(about["name"]) for own in names)
+    }:
+        pod, events = Ref("Pod", case.ref.namespace, name), case.said(uid)
+        said = kubelet.open_warning(events) or kubelet.warning_after_start(events)
+        if said and created and rfc3339(said.since) >= str(created) and pod.key not in case.state.pods:
+            found.append((pod, said))
+    return max(found, key=lambda each: each[1].last, default=None)
+
+
+def _names_of_pods(part: JobPart) -> str:
+    """A pattern. A generated name is a prefix of at most 58 characters, and five random ones."""
+    if (part.manifest or {}).get("spec", {}).get("completionMode") == "Indexed":
+        return rf"{re.escape(part.ref.name)}-\d+-[a-z0-9]{{5}}"
+    return re.escape(f"{part.ref.name}-"[:58]) + "[a-z0-9]{5}"
 
 
 def _when(said: Quoted) -> str:

@@ -3,11 +3,12 @@
 from collections.abc import Iterator
 from typing import Final
 
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Topic
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.stored import needs_no_room
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.controller.parts import going_parts
+from ganger.queries.why.checks.started import runs_elsewhere
 
 _MULTI_KUEUE: Final = "kueue.x-k8s.io/multikueue"
 
@@ -20,6 +21,15 @@ class ManagedElsewhereCheck(Check):
         if managed is None or case.job.pods or needs_no_room(case):
             return
         part, manager = managed
+        if runs_elsewhere(case):
+            yield Finding(
+                code="controller.managedElsewhere",
+                status=Effect.CLEARED,
+                summary=(f"{manager} manages it, and says that it runs",),
+                clauses=(("its Pods are not in this cluster",),),
+                topic=Topic.NOTE,
+            )
+            return
         yield Finding(
             code="controller.managedElsewhere",
             status=Effect.UNKNOWN,

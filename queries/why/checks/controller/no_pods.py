@@ -6,6 +6,7 @@ from ganger.domain.findings.finding import Effect, Finding
 from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.controller.failing_operator import with_failing_operator
 from ganger.queries.why.checks.controller.parts import is_general, look_at
 
 
@@ -22,6 +23,9 @@ class NoPodsCheck(Check):
         return case.forked_at is None and is_empty and is_general(job.parts[0])
 
     def run(self, case: Case) -> Iterator[Finding]:
+        return (with_failing_operator(case, each) for each in self._found(case))
+
+    def _found(self, case: Case) -> Iterator[Finding]:
         top = case.job.parts[0]
         if top.declared is None or top.manifest is None or top.facts is None or top.facts.has_ended:
             return

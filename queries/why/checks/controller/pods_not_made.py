@@ -13,6 +13,7 @@ from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.stored import is_admitted
 from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.controller.failing_operator import with_failing_operator
 from ganger.queries.why.checks.controller.parts import (
     failed_probe,
     going_parts,
@@ -84,7 +85,7 @@ class PodsNotMadeCheck(Check):
         if delay is not None and (probe := failed_probe(case)):
             why.append(probe[0])
             said = probe[1]
-        yield Finding(
+        found = Finding(
             code="controller.podsNotMade",
             status=Effect.BLOCKS if delay is None else Effect.WAITS,
             summary=summary,
@@ -92,6 +93,7 @@ class PodsNotMadeCheck(Check):
             said=said,
             remedies=(look,) if delay is None else (),
         )
+        yield with_failing_operator(case, found) if delay is None else found
 
 
 def _unexplained(case: Case, group: str) -> str:

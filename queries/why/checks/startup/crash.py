@@ -36,6 +36,10 @@ class CrashAtStart(StartupCheck):
         elif hook := kubelet.failed_hook(case.said(stuck.pod.uid)):
             why, said = "was ended, since a postStart hook failed", hook
             remedy = advice("fixTemplate", "correct the postStart hook")
+        elif probe := kubelet.killing_probe(case.said(stuck.pod.uid), ended):
+            which = f"{probe.message.partition(' ')[0].lower()} probe"
+            why, said = f"was stopped by the kubelet, since its {which} failed", probe
+            remedy = advice("fixProbe", f"correct the {which} of {name}, or give it more time", logs)
         else:
             why = "ends again and again" if ended.code < 0 else f"ended with exit code {ended.code}"
             remedy = advice("readLogs", f"read the log of {name}, and correct what it reports", logs)

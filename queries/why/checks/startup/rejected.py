@@ -58,6 +58,7 @@ class RejectedByKubelet(StartupCheck):
             remedies,
             stuck.quote(reason, message),
             names_nodes=True,
+            names_pods=True,
         )
 
     def _evicted(self, stuck: StuckPod) -> PodFault:
@@ -66,7 +67,9 @@ class RejectedByKubelet(StartupCheck):
             "fixTemplate", "request more of the resource that the kubelet names, or use less of it"
         )
         said = stuck.quote("Evicted", stuck.status.get("message") or "")
-        return PodFault(self.codes[1], "got evicted", ((why,),), remedy, said, names_nodes=True)
+        return PodFault(
+            self.codes[1], "got evicted", ((why,),), remedy, said, names_nodes=True, names_pods=True
+        )
 
 
 def _is_in_template(case: Case, node: str) -> bool:

@@ -45,7 +45,7 @@ def _put(path: FieldPath, value: object, manifest: Manifest) -> None:
         parent[path[-1]] = value
 
 
-def policy(queue: str, field: str, value: str) -> Remedy:
+def policy(queue: str, field: str, value: str | int) -> Remedy:
     """Set a field of a ClusterQueue, such as `preemption.withinClusterQueue`."""
     path = ("spec", *field.split("."))
     name = ".".join(path[-2:]) if path[-1] == "policy" else path[-1]

@@ -12,6 +12,7 @@ from ganger.queries.why.case.kueue.stored import (
 )
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.controller.parts import top_facts
+from ganger.queries.why.checks.started import runs_elsewhere
 
 
 class WorkloadElsewhereCheck(Check):
@@ -31,7 +32,15 @@ class WorkloadElsewhereCheck(Check):
                 summary=("it has ended",),
                 clauses=((f"its Workload finished{when} ({end.get('reason') or 'no reason is given'})",),),
             )
-        elif cluster := worker_cluster(workload):
+        elif (cluster := worker_cluster(workload)) and top and top.word and runs_elsewhere(case):
+            yield Finding(
+                code="queue.sentElsewhere",
+                status=Effect.CLEARED,
+                summary=(f"MultiKueue runs it in the cluster {cluster}",),
+                clauses=((top.word.meaning,),),
+                topic=Topic.NOTE,
+            )
+        elif cluster:
             yield Finding(
                 code="queue.sentElsewhere",
                 status=Effect.UNKNOWN,

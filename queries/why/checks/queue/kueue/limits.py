@@ -14,7 +14,7 @@ from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
-from ganger.queries.why.checks.queue.kueue.more_quota import quota_remedies, shortages
+from ganger.queries.why.checks.queue.kueue.more_quota import above_threshold, quota_remedies, shortages
 
 _NAMED_HOLDERS: Final = 3
 _OUT: Final = {
@@ -174,6 +174,13 @@ def _why_kept(queued: QueuedWorkload, queue: ClusterQueue, kept: Protected) -> P
                 *[()] * (len(kept.workloads) - _NAMED_HOLDERS),
             )
             return (f"{rule}, and its priority {own} is not above that of ", *few_of(jobs))
+        case "mustBorrow" if above := above_threshold(queued, queue, kept):
+            return (
+                "it must borrow, so it may preempt only up to the ",
+                f"maxPriorityThreshold {queue.max_priority_threshold}, but ",
+                queued.job_of(above[0].key),
+                f" has priority {above[0].priority}",
+            )
         case "mustBorrow":
             return (
                 f"it may not preempt in order to borrow: borrowWithinCohort is {queue.borrow_within_cohort}",

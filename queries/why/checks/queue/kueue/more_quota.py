@@ -86,9 +86,19 @@ def _request_of_job(queued: QueuedWorkload, queue: ClusterQueue, short: Resource
     return own * (1 + len(queued.siblings))
 
 
+def above_threshold(queued: QueuedWorkload, queue: ClusterQueue, kept: Protected) -> list[KueueWorkload]:
+    """Those of `kept` that only `maxPriorityThreshold` protects, the highest priority first."""
+    threshold = queue.max_priority_threshold
+    if kept.rule != "mustBorrow" or threshold is None or queue.borrow_within_cohort == "Never":
+        return []
+    holders = (queued.objects.workloads[key] for key in kept.workloads)
+    above = (each for each in holders if threshold < each.priority < queued.workload.priority)
+    return sorted(above, key=lambda each: -each.priority)
+
+
 def _policies(
     queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[Protected]
-) -> Iterator[tuple[str, str]]:
+) -> Iterator[tuple[str, str | int]]:
     for kept in rules:
         lower = any(
             queued.objects.workloads[key].priority < queued.workload.priority for key in kept.workloads
@@ -98,6 +108,8 @@ def _policies(
         elif kept.rule in ("reclaimWithinCohort", "priority") and kept.cluster_queue != queue.name:
             if (wider := "LowerPriority" if lower else "Any") != queue.reclaim_within_cohort:
                 yield "preemption.reclaimWithinCohort", wider
+        elif above := above_threshold(queued, queue, kept):
+            yield "preemption.borrowWithinCohort.maxPriorityThreshold", above[0].priority
         elif kept.rule == "mustBorrow" and lower and queue.reclaim_within_cohort != "Never":
             yield "preemption.borrowWithinCohort.policy", "LowerPriority"
 

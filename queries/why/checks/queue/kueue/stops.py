@@ -6,9 +6,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.edits import PutObject
+from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.node_selectors import selector_text, selects
+from ganger.domain.kube.pod_affinity import NAME_LABEL
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import named, plural, so_many
 from ganger.domain.quota.answers import QueueStop
@@ -138,16 +140,37 @@ def _not_selected(queued: QueuedWorkload) -> Finding:
         clause = f"ClusterQueue {queue.name} has no namespaceSelector, so it admits no namespace"
         phrase = f"let the namespaceSelector of ClusterQueue {queue.name} select all namespaces"
         remedy = setting("selectNamespace", (phrase,), CLUSTER_QUEUE, queue.name, (path, {}))
+        return kueue_finding(queued, "namespaceNotSelected", [(clause,)], [remedy, *other_queues(queued)])
+    labels = {**queued.objects.namespaces.get(namespace, {}), NAME_LABEL: namespace}
+    unmet = tuple(each for each in queue.namespace_selector if not selects((each,), labels))
+    has = ", ".join(
+        f"{key}={labels[key]}" if key in labels else f"no label {key}"
+        for key in dict.fromkeys(each.key for each in unmet)
+    )
+    clauses = [
+        (f"the namespaceSelector of ClusterQueue {queue.name} wants {selector_text(unmet)}",),
+        (f"Namespace {namespace} has {has}",),
+    ]
+    if any(each.key in labels for each in unmet):  # other queues and policies may select the present value
+        phrase = f"let the namespaceSelector of ClusterQueue {queue.name} select Namespace {namespace}"
+        edit = kubectl("edit", "clusterqueue", queue.name)
+        remedy = Remedy(kind="selectNamespace", phrase=(phrase,), commands=(edit,))
     else:
-        clause = f"the namespaceSelector of ClusterQueue {queue.name} does not match Namespace {namespace}"
-        remedy = Remedy(
-            kind="selectNamespace",
-            phrase=(f"give Namespace {namespace} the labels that ClusterQueue {queue.name} selects",),
-            commands=(
-                kubectl("get", "clusterqueue", queue.name, "-o", "jsonpath={.spec.namespaceSelector}"),
-            ),
-        )
-    return kueue_finding(queued, "namespaceNotSelected", [(clause,)], [remedy, *other_queues(queued)])
+        remedy = _labelling(namespace, {each.key: next(iter(each.values), "true") for each in unmet})
+    return kueue_finding(queued, "namespaceNotSelected", clauses, [remedy, *other_queues(queued)])
+
+
+def _labelling(namespace: str, labels: dict[str, str]) -> Remedy:
+    def rewrite(manifest: Manifest) -> None:
+        manifest["metadata"]["labels"] = {**(manifest["metadata"].get("labels") or {}), **labels}
+
+    words = [f"{key}={value}" for key, value in labels.items()]
+    return Remedy(
+        kind="selectNamespace",
+        phrase=(f"label Namespace {namespace} with {', '.join(words)}",),
+        edits=(ChangeObject("Namespace", namespace, rewrite),),
+        commands=(kubectl("label", "namespace", namespace, *words),),
+    )
 
 
 def _missing(queued: QueuedWorkload, ref: Ref) -> Finding:
