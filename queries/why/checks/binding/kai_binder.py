@@ -71,11 +71,11 @@ def _fault(case: Case, pod: Pod, started: int) -> PodFault | None:
         return (
             None
             if status.get("phase") == "Succeeded"
-            else _waits(case, asked, "the BindRequest has no answer")
+            else _waits(case, asked, "the BindRequests have no status")
         )
     # A refusal that repeats keeps its first time, so only a Pod that was never refused is certain.
     if started >= pod.created_us and not refused:
-        return _waits(case, started, "BindRequests were not read")
+        return _waits(case, started, "KAI wrote a start time into its PodGroup")
     return None
 
 
@@ -90,7 +90,7 @@ def _waits(case: Case, since: int, evidence: str) -> PodFault:
     return PodFault(
         KaiBinder.codes[1],
         "got a node from KAI's scheduler, but no binding from its binder",
-        ((evidence,), ("a binder that works answers within a minute",)),
+        ((f"{evidence}, and a binder that works answers within a minute",),),
         advice("startBinder", remedy, _FIND_BINDER),
         status=Effect.BLOCKS if is_late else Effect.WAITS,
         since=since,

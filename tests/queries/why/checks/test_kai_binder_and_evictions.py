@@ -1,0 +1,122 @@
+"""KAI's binder, its evictions and `gpu-memory`, on clusters that were saved beside KAI."""
+
+import gzip
+import json
+import re
+from io import BytesIO
+
+import pytest
+
+from ganger.domain.findings.phrase import Audience
+from ganger.queries.lookup.jobs import all_jobs
+from ganger.queries.why.checks.runner import findings_of
+from ganger.queries.why.question import why_job
+from ganger.replay.exporting.redact import redact_log
+from ganger.store.files.importing import import_log
+from ganger.worker.cluster import Cluster
+from support.paths import TESTS
+from support.questions.asking import answer, case_of, codes
+
+TRAIN = "Job/default/train"
+LONG_AGO = "2026-01-01T00:00:00Z"
+
+
+def saved(name):
+    return json.loads(gzip.decompress((TESTS / "saved_clusters/binder/cases.json.gz").read_bytes()))[name]
+
+
+def of_kind(objects, kind):
+    return [each for each in objects if each["kind"] == kind]
+
+
+def text_of(objects, code):
+    return next((each.text for each in answer(objects, TRAIN).findings if each.code == code), "")
+
+
+@pytest.mark.parametrize(
+    ("metadata", "status", "expected"),
+    [
+        pytest.param({}, {}, ("binding.waitsForBinder", "waits"), id="new"),
+        pytest.param({"creationTimestamp": LONG_AGO}, {}, ("binding.waitsForBinder", "blocks"), id="old"),
+        pytest.param(
+            {}, {"phase": "Failed", "reason": "timeout"}, ("binding.binderFailed", "waits"), id="error"
+        ),
+        pytest.param(
+            {},
+            {"phase": "Failed", "reason": "pods is forbidden"},
+            ("binding.binderFailed", "blocks"),
+            id="denied",
+        ),
+    ],
+)
+def test_a_bind_request_shows_that_the_scheduler_has_chosen(metadata, status, expected):
+    objects = saved("binder-down")
+    for request in of_kind(objects, "BindRequest"):
+        request["metadata"] |= metadata
+        request["status"] = status
+    assert codes(answer(objects, TRAIN))[0] == expected
+
+
+def test_the_request_of_an_earlier_pod_says_nothing():
+    objects = saved("binder-down")
+    for request in of_kind(objects, "BindRequest"):
+        request["metadata"]["ownerReferences"][0]["uid"] = "earlier"
+    assert not text_of(objects, "binding.waitsForBinder")
+
+
+def test_a_reservation_pod_is_named_but_not_to_tenants():
+    with case_of(saved("binder-reservation"), TRAIN) as case:
+        sentence = findings_of(case)[0].sentence
+    assert "gpu-reservation-34b99a0abed5e25e, which did not start (ImagePullBackOff" in Audience().text(
+        sentence
+    )
+    assert (
+        Audience.tenant("default").text(sentence).endswith("a Pod in another namespace, which did not start")
+    )
+
+
+@pytest.mark.parametrize("action", ["reclaim", "preempt", "consolidation"])
+def test_an_eviction_names_its_kind_and_the_job_that_gained(action):
+    objects = saved("was-reclaimed")
+    for event in of_kind(objects, "Event"):
+        if event["reason"] == "Evict":
+            event["metadata"]["annotations"]["evictor-action-type"] = action
+    assert f"for Job other at 2026-12-26T16:26:10Z: it was a {action}" in text_of(
+        objects, "scheduling.evicted"
+    )
+
+
+def test_an_eviction_before_the_last_start_is_over():
+    objects = saved("was-reclaimed")
+    for group in of_kind(objects, "PodGroup"):
+        group["metadata"]["annotations"]["kai.scheduler/last-start-timestamp"] = "2026-12-26T16:26:20Z"
+    assert not text_of(objects, "scheduling.evicted")
+
+
+@pytest.mark.parametrize(
+    ("label", "words"),
+    [("80GB", "no number on gpu-0, gpu-1"), ("1999", "at most 1900 MiB"), ("2000", ""), (str(2**31), "")],
+)
+def test_gpu_memory_is_compared_with_the_label(label, words):
+    objects = saved("gpu-memory-no-label")
+    of_kind(objects, "Node")[0]["metadata"]["labels"]["nvidia.com/gpu.memory"] = label
+    text = text_of(objects, "scheduling.gpuMemory")
+    assert words in text if words else not text
+
+
+@pytest.mark.parametrize(
+    ("name", "code", "words"),
+    [
+        ("was-reclaimed", "scheduling.evicted", "for Job "),
+        ("binder-down", "binding.waitsForBinder", "BindRequests"),
+    ],
+)
+def test_a_redacted_log_has_the_cause_and_no_name(name, code, words):
+    with case_of(saved(name), TRAIN) as case:
+        log, file = case.cluster.log, BytesIO()
+        redact_log(log, file, codes={}, spool=BytesIO)
+        assert not re.search(rb"pg-other|pg-train|gpu-0", file.getvalue())
+        import_log(log.store, "shared", BytesIO(file.getvalue()))
+        shared = Cluster.open(log.store, "shared", clock=case.cluster.clock)
+        told = (why_job(shared, ref) for ref in all_jobs(shared, shared.state, None))
+        assert any(words in each.text for one in told for each in one.findings if each.code == code)
