@@ -12,6 +12,7 @@ from ganger.live.advising.unread_objects import unread_nodes
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.dry_run import Doubt
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.queries.why.checks.binding.kai_binder import is_with_binder
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.queue.by_objects import is_held_by_gang_queue
 from ganger.queries.why.checks.scheduling.placement_words import its_pods
@@ -22,7 +23,7 @@ class FitsOrNotJudged(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         unit = case.unit
-        if unit is None or unit.is_logged:
+        if unit is None or unit.is_logged or is_with_binder(case):
             return
         if unit.standing is Standing.FITS:
             is_led = case.state.policy is None and unit.group is not None and unit.group.followers
@@ -107,7 +108,7 @@ def _cannot_tell(case: Case, unit: SchedulingUnit, doubt: Doubt, *, agrees: bool
         said=unit.reported.said,
         agrees=agrees,
         not_judged=doubt.names,
-        repeats=("scheduling.noScheduler",) if is_untried else (),
+        repeats=("scheduling.gpuMemory", *(["scheduling.noScheduler"] if is_untried else [])),
     )
 
 

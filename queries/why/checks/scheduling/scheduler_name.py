@@ -19,6 +19,7 @@ from ganger.live.per_state import once_per_state
 from ganger.live.read_kinds.events import KUBE_EVENT
 from ganger.live.verdicts import GATED
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.binding.kai_binder import is_with_binder
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.node_health import is_running, reading_log
 from ganger.queries.why.checks.pod_faults import advice
@@ -144,7 +145,8 @@ def _is_served(case: Case, name: str, unplaced: UnplacedPods) -> bool:
     said = (each for pod in job.pending if pod.spec.scheduler == name for each in case.said(pod.uid))
     if any(each.by == name or "Bind" in each.reason for each in said):  # a binder acts on its choice
         return True
-    if is_held_by_gang_queue(case):  # Volcano says nothing of a gang whose Queue is missing
+    # Volcano says nothing of a gang whose Queue is missing, and KAI nothing once it has chosen nodes.
+    if is_held_by_gang_queue(case) or is_with_binder(case):
         return True
     # Some systems answer in the group of a gang alone. A plan or a copy does not have these answers.
     if any(group.foreign or group.condition for group in job.groups) and (

@@ -54,7 +54,7 @@ def test_a_bind_request_shows_that_the_scheduler_has_chosen(metadata, status, ex
     for request in of_kind(objects, "BindRequest"):
         request["metadata"] |= metadata
         request["status"] = status
-    assert codes(answer(objects, TRAIN))[0] == expected
+    assert [each for each in codes(answer(objects, TRAIN)) if "notRead" not in each[0]] == [expected]
 
 
 def test_the_request_of_an_earlier_pod_says_nothing():
