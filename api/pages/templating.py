@@ -65,6 +65,7 @@ _environment.filters |= {
     "no_help": answer.why_no_help,
     "pod_counts": answer.pod_counts,
     "quotes": answer.quotes_of,
+    "warnings_beside": answer.warnings_beside,
     "result": answer.result_of,
     "stages": stages_of,
     "subject": title,

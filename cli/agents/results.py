@@ -32,6 +32,12 @@ class Said(ToolData):
     since: str = ""
 
 
+class ToolWarning(Said):
+    """The newest Event, failed condition or eviction of one reason."""
+
+    about: str
+
+
 class ToolFinding(ToolData):
     """One cause. `text` is ganger's own sentence."""
 
@@ -111,6 +117,7 @@ class WhyAnswer(ToolAnswer):
     started: bool | None = Field(description="Null if ganger cannot tell.")
     waiting_since: str | None = None
     findings: list[ToolFinding] = Field(description="The main cause is first.")
+    warnings: list[ToolWarning] = Field([], description="What else is said of its objects, the newest first.")
     would_help: list[ToolRemedy] = Field(description="Alternatives: tested ones first, the least harm first.")
     admission: ToolAdmission | None = None
     holders: list[ToolHolder] = Field([], description="The five largest.")

@@ -20,6 +20,7 @@ from ganger.queries.why.answer.headline import (
     pod_counts,
     remedies_of,
     state_of_job,
+    warnings_beside,
     why_no_help,
 )
 from ganger.replay.comparing.affected_jobs import JobDifference
@@ -39,6 +40,10 @@ def why_view(told: Explanation) -> Fields:
     return {
         **asdict(told),
         "summary": headline_of(told).line + counts,
+        "warnings": [
+            {**asdict(each), "quoted": True, "about": about}
+            for about, each in warnings_beside(told, (each.said for each in told.findings if each.said))
+        ],
         "would_help": remedies_of(told),
         "holders": told.holders[:_HOLDERS],
         "notes": [*out_of_date(told.not_watched), *_limits(told)],

@@ -12,6 +12,7 @@ from ganger.cli.text.lines import FAINT, LABEL, LABEL_WIDTH, TextLines, shortene
 from ganger.domain.findings.finding import Effect
 from ganger.domain.findings.harm import USE_POLICY
 from ganger.domain.findings.shown import ShownFinding
+from ganger.domain.kube.long_messages import cut_message
 from ganger.queries.why.answer.explanation import Brief, Explanation, HelpfulChange
 from ganger.queries.why.answer.headline import (
     headline_of,
@@ -19,15 +20,18 @@ from ganger.queries.why.answer.headline import (
     quotes_of,
     remedies_of,
     result_of,
+    warnings_beside,
     why_no_help,
 )
 
 USUAL_LINES: Final = 18
-MOST_LINES: Final = 24
-"""Only the first remedy makes an answer longer than usual."""
+LINES_OF_CAUSES: Final = (8, 6, 4, 2)
+"""The causes get the first of these with which the first remedy fits."""
 
 _WIDTH: Final = 100 - 2 - LABEL_WIDTH
-_LINES_OF_CAUSES: Final = 8
+_MOST_WARNINGS: Final = 3
+_LONGEST_QUOTE: Final = 600
+_LONGEST_WARNING: Final = 240
 _MOST_OTHERS: Final = 4
 _MOST_REMEDIES: Final = 3
 _COLOURS: Final = {Effect.BLOCKS: "red", Effect.CLEARED: "green"}
@@ -41,15 +45,15 @@ def add_headline(page: TextLines, answer: Brief) -> None:
     )
 
 
-def add_causes(page: TextLines, answer: Explanation, *, is_whole: bool) -> None:
+def add_causes(page: TextLines, answer: Explanation, *, is_whole: bool, room: int) -> None:
     """The clauses of the headline, and the other findings. In short, the doubts share a passage."""
     headline, others = headline_of(answer), other_findings(answer)
     clauses = [line for each in headline.clauses for line in wrapped(each, _WIDTH, None if is_whole else 3)]
     if is_whole:
         labelled = [(label, wrapped(each.text, _WIDTH)) for label, each in others]
     else:
-        labelled = list(_briefly(others))
-        if len(clauses) > (left := _LINES_OF_CAUSES - sum(len(lines) for _, lines in labelled)):
+        labelled = list(_briefly(others, room))
+        if len(clauses) > (left := room - sum(len(lines) for _, lines in labelled)):
             clauses[left - 1 :] = [shortened("; ".join(clauses[left - 1 :]), _WIDTH)]
     above = ""
     for label, lines in (("Because", clauses), *labelled):
@@ -57,10 +61,11 @@ def add_causes(page: TextLines, answer: Explanation, *, is_whole: bool) -> None:
         above = label
 
 
-def _briefly(others: Sequence[tuple[str, ShownFinding]]) -> Iterator[tuple[str, list[str]]]:
+def _briefly(others: Sequence[tuple[str, ShownFinding]], room: int) -> Iterator[tuple[str, list[str]]]:
     """The names and figures are in the clauses, so the summary of a cause is the first thing to go."""
-    causes = [(label, each) for label, each in others if each.status is not Effect.UNKNOWN][:_MOST_OTHERS]
-    most = 2 if len(causes) < 3 else 1
+    causes = [(label, each) for label, each in others if each.status is not Effect.UNKNOWN]
+    causes = causes[: min(_MOST_OTHERS, room - 2)]
+    most = 2 if len(causes) < 3 and room == LINES_OF_CAUSES[0] else 1
     for label, each in causes:
         text = each.summary if each.status is Effect.CLEARED else each.text
         yield label, wrapped(text if len(text) <= most * _WIDTH else each.details, _WIDTH, most)
@@ -72,24 +77,33 @@ def _briefly(others: Sequence[tuple[str, ShownFinding]]) -> Iterator[tuple[str, 
 def add_quotes(page: TextLines, answer: Explanation, *, is_whole: bool) -> None:
     """What other programs said. A message stays in one line, so that it can be searched for."""
 
-    def message(text: str) -> tuple[str, str]:
-        return text if is_whole else " ".join(text.splitlines()), FAINT
+    def message(text: str, most: int = _LONGEST_QUOTE) -> tuple[str, str]:
+        return text if is_whole else cut_message(" ".join(text.splitlines()), most), FAINT
 
-    quotes = list(quotes_of(answer).items())
-    for quote, opinion in quotes if is_whole else quotes[:1]:
+    quotes = dict(list(quotes_of(answer).items())[: None if is_whole else 1])
+    for quote, opinion in quotes.items():
         who = f"{quote.by}, since {quote.since}" if quote.since else quote.by
         page.labelled("Said by", "; ".join(filter(None, (who, opinion))))
         page.fact("", message(quote.message))
-    if quotes or answer.placed or answer.before is not None:
-        return
-    if not answer.rules or answer.hold is not None or answer.attempt is not None:
+    is_unsaid = not (quotes or answer.placed or answer.before is not None)
+    has_message = is_unsaid and (not answer.rules or answer.hold is not None or answer.attempt is not None)
+    warnings = warnings_beside(answer, quotes, answer.summary if has_message else "")
+    if has_message:
         page.fact("Message", message(answer.summary))
-    elif answer.waiting_since is not None:
+    elif is_unsaid and answer.waiting_since is not None and not warnings:
         page.fact("Said by", "nothing is known of what its scheduler says")
+    for number, (about, each) in enumerate(warnings[: None if is_whole else _MOST_WARNINGS]):
+        lead = shortened(f"{about}: {each.reason}", _WIDTH)
+        page.labelled("" if number else "Warnings", f"{lead}: ", message(each.message, _LONGEST_WARNING))
 
 
-def add_remedies(page: TextLines, answer: Explanation, *, is_whole: bool, searched: bool) -> int:
-    """Returns how many are left out. One line stays free for the answer's end, and one for the policy."""
+def add_remedies(
+    page: TextLines, answer: Explanation, *, is_whole: bool, searched: bool, must_fit: bool
+) -> int:
+    """Returns how many are left out. One line stays free for the answer's end, and one for the policy.
+
+    The first remedy is always there. If it `must_fit` and does not, it lacks its commands.
+    """
     remedies, shown = remedies_of(answer), 0
     policy = [line for each in remedies[1:] if each.kind == USE_POLICY for line in _remedy(each)]
     for remedy in remedies:
@@ -98,11 +112,20 @@ def add_remedies(page: TextLines, answer: Explanation, *, is_whole: bool, search
         lines = list(_remedy(remedy))
         length = len(page.lines) + len("\n".join(lines).splitlines()) + 1 + answer.would_help_cut_off
         length += len(policy) if shown else 0
-        if not is_whole and (shown == _MOST_REMEDIES or length > (USUAL_LINES if shown else MOST_LINES)):
-            break  # a later remedy does more harm, so it does not take the place of this one
+        if not is_whole and (shown == _MOST_REMEDIES or length > USUAL_LINES):
+            if shown:
+                break  # a later remedy does more harm, so it does not take the place of this one
+            if must_fit:
+                left = max(1, USUAL_LINES - len(page.lines) - 1 - answer.would_help_cut_off)
+                text = f"{remedy.change} ({result_of(remedy)})"
+                page.passage("Would help", wrapped(text, _WIDTH, left))
+                shown = 1
+                break
         page.passage("" if shown else "Would help", lines)
         shown += 1
-    if policy and (is_whole or (shown and len(page.lines) + len(policy) + 2 <= MOST_LINES)):
+    if policy and (
+        is_whole or (shown and len(page.lines) + len(policy) + 1 + answer.would_help_cut_off <= USUAL_LINES)
+    ):
         page.passage("", policy)
         shown += 1
     if not remedies:

@@ -4,7 +4,14 @@ from msgspec import UNSET
 from rich.text import Text
 
 from ganger.cli.text.lines import FAINT, LABEL, SHORT, Cell, TextLines, listed, wrapped
-from ganger.cli.text.short_answer import USUAL_LINES, add_causes, add_headline, add_quotes, add_remedies
+from ganger.cli.text.short_answer import (
+    LINES_OF_CAUSES,
+    USUAL_LINES,
+    add_causes,
+    add_headline,
+    add_quotes,
+    add_remedies,
+)
 from ganger.cli.text.tree import add_tree
 from ganger.cli.text.why_levels import add_look, add_placements, add_preemption
 from ganger.domain.explaining.figures import (
@@ -35,8 +42,12 @@ def render_why(explanation: Explanation, *, level: int = 1, searched: bool = Tru
     page = _one_line(explanation) if level == 0 else _whole(explanation, level, searched=searched)
     is_short = len(page.lines) <= USUAL_LINES and not is_in_doubt(explanation)
     if level == 1 and not is_short:
-        whole, page = page, TextLines()
-        left_out = _add_answer(page, explanation, is_whole=False, searched=searched)
+        whole = page
+        for room in LINES_OF_CAUSES:
+            page = TextLines()
+            left_out = _add_answer(page, explanation, is_whole=False, searched=searched, room=room)
+            if len(page.lines) < USUAL_LINES:
+                break
         if page.lines != [line for line in whole.lines if line.plain]:
             changes = f"{so_many(left_out, 'more change')} that would help, and " if left_out else ""
             page.fact("More", (f"--level 2 shows {changes}all details", FAINT))
@@ -58,7 +69,9 @@ def _one_line(answer: Explanation) -> TextLines:
     return page
 
 
-def _add_answer(page: TextLines, answer: Explanation, *, is_whole: bool, searched: bool) -> int:
+def _add_answer(
+    page: TextLines, answer: Explanation, *, is_whole: bool, searched: bool, room: int = 0
+) -> int:
     """Add what comes before the details. Returns how many remedies are left out."""
     in_doubt, most = is_in_doubt(answer), None if is_whole else 2
     add_headline(page, answer)
@@ -67,7 +80,7 @@ def _add_answer(page: TextLines, answer: Explanation, *, is_whole: bool, searche
     page.fact("Pods", pod_counts(answer))
     if answer.job is None and answer.quorum is not None and not (is_whole or answer.placed):
         page.fact(*_members(answer.quorum))
-    add_causes(page, answer, is_whole=is_whole)
+    add_causes(page, answer, is_whole=is_whole, room=room)
     if in_doubt:
         add_quotes(page, answer if is_whole else answer.before or answer, is_whole=is_whole)
     if in_doubt and answer.verdict is VerdictKind.DELETED and not is_whole:
@@ -77,7 +90,9 @@ def _add_answer(page: TextLines, answer: Explanation, *, is_whole: bool, searche
     page.passage("Out of date?", wrapped("; ".join(answer.not_watched or ()), _WIDTH, most))
     if not in_doubt or answer.verdict is VerdictKind.DELETED:
         return 0
-    return add_remedies(page, answer, is_whole=is_whole, searched=searched)
+    return add_remedies(
+        page, answer, is_whole=is_whole, searched=searched, must_fit=room == LINES_OF_CAUSES[-1]
+    )
 
 
 def _whole(answer: Explanation, level: int, *, searched: bool) -> TextLines:

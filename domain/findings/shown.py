@@ -1,9 +1,12 @@
 """Findings as a reader gets them: in words, and in the JSON of `why`."""
 
+from collections.abc import Iterable
+
 import msgspec
 
 from ganger.domain.findings.finding import Coded, Effect, Finding, Quoted, Stage, Topic
-from ganger.domain.findings.phrase import Audience, refs_in
+from ganger.domain.findings.phrase import Audience, Ref, refs_in
+from ganger.domain.kube.long_messages import LONGEST_TEXT, cut_message
 from ganger.domain.kube.times import rfc3339
 
 
@@ -14,6 +17,13 @@ class ShownQuote(msgspec.Struct, frozen=True, kw_only=True):
     reason: str
     message: str
     since: str
+
+
+class ShownWarning(ShownQuote, frozen=True, kw_only=True):
+    """An Event, a failed condition or an eviction of the subjects in `objects`. It was said `last` then."""
+
+    objects: tuple[str, ...]
+    last: str
 
 
 class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
@@ -87,6 +97,22 @@ def shown_finding(finding: Finding, audience: Audience) -> ShownFinding:
     )
 
 
+def shown_warnings(warnings: Iterable[tuple[Ref, Quoted]], audience: Audience) -> tuple[ShownWarning, ...]:
+    """`warnings` in their order. The same words about several objects are one."""
+    same: dict[tuple[str, str], tuple[Quoted, dict[str, None]]] = {}
+    for about, said in warnings:
+        same.setdefault((said.reason, said.message), (said, {}))[1][audience.subject(about.subject)] = None
+    return tuple(
+        ShownWarning(
+            **msgspec.structs.asdict(_shown_quote(said)),
+            objects=tuple(objects),
+            last=rfc3339(said.last) if said.last else "",
+        )
+        for said, objects in same.values()
+    )
+
+
 def _shown_quote(said: Quoted) -> ShownQuote:
     since = rfc3339(said.since) if said.since else ""
-    return ShownQuote(by=said.by, reason=said.reason, message=said.message, since=since)
+    message = cut_message(said.message, LONGEST_TEXT)
+    return ShownQuote(by=said.by, reason=said.reason, message=message, since=since)

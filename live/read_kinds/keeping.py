@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.kube.long_messages import LONGEST_TEXT, cut_message
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.read_objects import MOST_BYTES
 from ganger.domain.state.stored_manifests import INFER_GANG
@@ -21,7 +22,6 @@ from ganger.live.observed_manifests import check_name
 from ganger.live.read_kinds.declaration import ADMISSION_GATES, Fields, ReadKind, Value
 from ganger.live.read_kinds.pod_templates import template_fields
 
-LONGEST_TEXT: Final = 2048
 _DEEPEST: Final = 32
 _MOST_DIGITS: Final = 30
 _MOST_CACHED_BYTES: Final = 16 << 10
@@ -112,7 +112,7 @@ def owner_among(owners: list[KeptOwner] | None) -> str | None:
 
 def kept_text(message: str) -> str:
     """A message, as far as it is kept."""
-    return _COMMAND.sub('"..."', message)[:LONGEST_TEXT]
+    return cut_message(_COMMAND.sub('"..."', message), LONGEST_TEXT)
 
 
 def only(value: Any, kept: Fields | Value, annotations: tuple[str, ...] = (), depth: int = 0) -> Any:

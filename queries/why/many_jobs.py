@@ -7,6 +7,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.reducer import given_back
 from ganger.domain.state.state import State
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.told_cause import with_told_cause
 from ganger.queries.why.equal_jobs import EqualJobs
 from ganger.queries.why.trial.second_opinion import SharedCopy
 from ganger.worker.cluster import Cluster
@@ -26,7 +27,7 @@ class ManyJobs:
         """The findings of a job, and the Case that they are about."""
         if case.waits_for_other_schedulers:
             return self._given_back.checked(self._given_back.case_of(case.ref))
-        return case, self._equal.findings_of(case)
+        return case, with_told_cause(case, self._equal.findings_of(case))
 
     @cached_property
     def _given_back(self) -> "ManyJobs":

@@ -19,8 +19,10 @@ from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.kueue.stored import needs_no_room
 from ganger.queries.why.case.scheduling_unit import Standing
+from ganger.queries.why.case.warnings import warnings_about
 from ganger.queries.why.checks.outlook import outlook_of
 from ganger.queries.why.checks.started import counts_of, has_started
+from ganger.queries.why.checks.told_cause import with_told_cause
 from ganger.queries.why.remedies.proving import Remedied
 
 _NO_ROOM: Final = "there is no room for it: "
@@ -36,11 +38,13 @@ def conclusions_of(case: Case, found: Remedied) -> Conclusions:
     if case.level and case.record is not None and not needs_no_room(case):
         has_nodes = status.verdict is VerdictKind.WAITING_ON_BINDING
         wait = wait_of(case.cluster, case.state, case.record, has_nodes=has_nodes)
+    told = with_told_cause(case, findings)
     return Conclusions(
         analysis=analysis,
         status=status,
-        findings=findings,
-        remedies=found.remedies,
+        findings=told,
+        warnings=() if started or not case.level else case.once(warnings_about),
+        remedies=found.remedies or (told[0].remedies if told[:1] != list(findings[:1]) else ()),
         is_cut_off=found.cut_off,
         plugin_error=found.plugin_error,
         job=None if case.ref.kind in SCHEDULED_KINDS else counts_of(case),

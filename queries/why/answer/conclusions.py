@@ -9,12 +9,13 @@ from ganger.domain.explaining.analysis import Analysis, RootCause
 from ganger.domain.explaining.figures import Attempt, Gate, LogMoment, Quorum, VerdictKind
 from ganger.domain.findings.finding import Finding, Outlook, Remedy
 from ganger.domain.findings.phrase import Audience, Phrase, joined
-from ganger.domain.findings.shown import JobCounts, ShownAdmission, shown_finding
+from ganger.domain.findings.shown import JobCounts, ShownAdmission, shown_finding, shown_warnings
 from ganger.domain.quota.answers import Admission
 from ganger.queries.waiting.wait import Wait
 from ganger.queries.why.answer.explanation import AppliedRules, Explanation, SchedulerVerdict
 from ganger.queries.why.answer.other_namespaces import as_seen
 from ganger.queries.why.answer.shown_remedies import helpful_changes
+from ganger.queries.why.case.warnings import Warned
 
 
 @dataclass(frozen=True)
@@ -75,6 +76,7 @@ class Conclusions:
     analysis: Analysis
     status: Status
     findings: Sequence[Finding] = ()
+    warnings: Sequence[Warned] = ()
     remedies: Sequence[Remedy] = ()
     is_cut_off: bool = False
     plugin_error: str = ""
@@ -112,6 +114,7 @@ def explanation_of(
         started=concluded.started,
         outlook=concluded.outlook,
         findings=tuple(shown_finding(each, audience) for each in concluded.findings),
+        warnings=shown_warnings((each[:2] for each in concluded.warnings), audience) or UNSET,
         would_help=helpful_changes(concluded.remedies, audience),
         would_help_cut_off=concluded.is_cut_off,
         plugin_error=concluded.plugin_error or found.plugin_error or UNSET,

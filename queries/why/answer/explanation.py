@@ -27,7 +27,7 @@ from ganger.domain.explaining.figures import (
     VerdictKind,
 )
 from ganger.domain.findings.finding import Loss, Outlook
-from ganger.domain.findings.shown import JobCounts, ShownAdmission, ShownFinding
+from ganger.domain.findings.shown import JobCounts, ShownAdmission, ShownFinding, ShownWarning
 from ganger.domain.kube.versions.rules import ClusterVersion, Evidence
 
 LEVELS = (0, 1, 2, 3)
@@ -141,6 +141,7 @@ class Explanation(Brief, frozen=True, kw_only=True):
     `agrees` says whether both refuse the object. It is None if one of them says nothing, or if something may
     decide that ganger does not judge: `not_judged` names it. `rules` are those that it judged by.
     `admission` is None for a job that is not Kueue's, and where ganger cannot tell.
+    `warnings` are the current Events, failed conditions and evictions of all its objects, the newest first.
     """
 
     entity: str | None = None
@@ -187,6 +188,7 @@ class Explanation(Brief, frozen=True, kw_only=True):
     finding: str = ""
     admission: ShownAdmission | None = None
     rules: AppliedRules | UnsetType = UNSET
+    warnings: tuple[ShownWarning, ...] | UnsetType = UNSET
 
     @property
     def waits_for_victims(self) -> bool:

@@ -1,5 +1,6 @@
 """The one headline and the one list of remedies, which the terminal, the page and the agent show."""
 
+from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -7,7 +8,8 @@ from msgspec.structs import replace
 from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.findings.finding import Effect, Stage, Topic
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.shown import ShownFinding, ShownQuote
+from ganger.domain.findings.shown import ShownFinding, ShownQuote, ShownWarning
+from ganger.domain.kube.long_messages import LONGEST_TEXT, cut_message
 from ganger.queries.why.answer.explanation import Brief, Explanation, HelpfulChange
 
 _LABELS: Final = {
@@ -168,13 +170,37 @@ def quotes_of(answer: Explanation) -> dict[ShownQuote, str]:
     """What other programs said, each message once, with ganger's opinion of it, which may be empty."""
     said = [(each.said, each.agrees, each.status) for each in findings_to_tell(answer) if each.said]
     if (own := answer.scheduler) is not None and not answer.placed:
-        quote = ShownQuote(by=own.name, reason=own.reason, message=own.message, since=own.since)
+        message = cut_message(own.message, LONGEST_TEXT)
+        quote = ShownQuote(by=own.name, reason=own.reason, message=message, since=own.since)
         said.append((quote, answer.agrees, answer.findings[0].status if answer.findings else Effect.BLOCKS))
     first: dict[ShownQuote, str] = {}
     for quote, agrees, status in said:
         if not any(quote.message in each.message for each in first):
             first[quote] = _opinion(agrees, status)
     return first
+
+
+def warnings_beside(
+    answer: Explanation, quotes: Iterable[ShownQuote], message: str = ""
+) -> list[tuple[str, ShownWarning]]:
+    """The newest warning of each reason that `quotes` and `message` do not tell, after `Pod a and 2 more`."""
+    told = [text for each in (message, *(quote.message for quote in quotes)) if (text := _bare(each))]
+    by_reason: dict[str, list[ShownWarning]] = {}
+    for each in answer.warnings or ():
+        by_reason.setdefault(each.reason, []).append(each)
+    found = []
+    for same in by_reason.values():
+        newest, text = same[0], _bare(same[0].message)
+        if not any(text and (text in each or text.endswith(each)) for each in told):
+            first, more = Ref.of(newest.objects[0]), len({ref for each in same for ref in each.objects}) - 1
+            found.append((f"{first.kind} {first.name}" + (f" and {more} more" if more else ""), newest))
+            told.append(text or newest.reason)
+    return found
+
+
+def _bare(message: str) -> str:
+    """Programs repeat a message with other spaces and full stops."""
+    return " ".join(word for each in message.split() if (word := each.rstrip(".")))
 
 
 def _opinion(agrees: bool | None, status: Effect) -> str:

@@ -1,0 +1,159 @@
+"""All that `kubectl describe` would show against a job: Events, failed conditions and evictions.
+
+No reason and no reporter is known here. An Event is over when its object has made progress since: a Pod
+was bound or its image pulled, a controller made a Pod, a queue admitted the job. A log has no time for the
+start of a container, so the Events of what runs or is bound are over after a while. Evictions stay.
+"""
+
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final, NamedTuple
+
+from ganger.domain.findings.finding import Quoted
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.times import SECOND
+from ganger.domain.state.objects import Group, Pod
+from ganger.live.jobs.manifests import sections_of
+from ganger.live.jobs.registry import READER_OF
+from ganger.live.read_kinds.event_reasons import PROGRESS, ROUTINE, is_eviction
+from ganger.live.read_kinds.events import KUBE_EVENT
+from ganger.live.read_kinds.pod_status import trouble_of
+from ganger.live.verdicts import GATED
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.stored import stored_workload
+
+_RECENT_US: Final = 600 * SECOND
+_BAD_IF_TRUE: Final = re.compile(r"(?<!No)(?<!Not)(?:Fail|Error|Invalid|Stalled|Degraded|Evict|Preempt)")
+_FINE_IF_FALSE: Final = re.compile(r"Suspend|Paus|Complete|Finish|Succe|Terminat|Restart|Reconcil|Updat")
+_OF_KUBELET: Final = ("ContainersReady", "Initialized", "PodReadyToStartContainers", "Ready")
+"""They only repeat the states of the containers."""
+_RACE: Final = re.compile(r'(?<![\w.])([A-Za-z]++)[\w.]*+ "([^"]+)" (?:already exists|not found)$')
+
+
+class Warned(NamedTuple):
+    """What was `said` `about` an object. It `may_be_cause` unless it is of the past or a mere symptom."""
+
+    about: Ref
+    said: Quoted
+    may_be_cause: bool = False
+
+
+def warnings_about(case: Case) -> list[Warned]:
+    """Those that are current, the newest first. A simulated cluster and a copy have none."""
+    if case.forked_at is not None or not (case.state.observed or case.state.read_objects):
+        return []
+    found = [*_of_controllers(case), *(each for pod in case.job.pods for each in _of_pod(case, pod))]
+    found += _of_claims(case)
+    own = {(_kind(each.kind), each.name) for each in (*(part.ref for part in case.job.parts), *_groups(case))}
+    own |= {("pod", pod.name) for pod in case.job.pods}
+    current = (each for each in found if not _is_race(each.said, own))
+    return sorted(current, key=lambda each: (-each.said.last, not each.may_be_cause, each.about))
+
+
+def _of_controllers(case: Case) -> Iterator[Warned]:
+    job = case.job
+    made = max((pod.created_us for pod in job.pods), default=0)
+    for part in job.parts:
+        reader = None if part.declared is None else READER_OF[part.declared.name]
+        routine = reader and reader.routine_warning
+        said = (s for s in case.said(part.uid) if not (routine and routine.match(f"{s.reason} {s.message}")))
+        yield from _events(part.ref, said, since=made)
+        yield from _failed(part.ref, _conditions(part.manifest, reader.controller if reader else ""))
+    moved, of_queue = max([made, *map(_bound_at, job.pods)]), _conditions(stored_workload(case), "kueue")
+    refs = {group.uid: Ref.of(group.subject) for group in _groups(case)}
+    if (workload := stored_workload(case)) is not None:
+        ref = refs[workload["metadata"]["uid"]] = Ref(
+            "Workload", case.ref.namespace, workload["metadata"]["name"]
+        )
+        moved = max(
+            [moved, *(said.since for name, value, said in of_queue if (name, value) == ("Admitted", "True"))]
+        )
+        yield from _failed(ref, of_queue)
+    for uid, ref in refs.items():
+        yield from _events(ref, case.said(uid), since=moved)
+
+
+def _groups(case: Case) -> list[Group]:
+    trees = [case.state.forest.tree(root) for root in case.job.groups]
+    for tree in trees:  # it grows while it is read
+        trees += tree.children
+    return [tree.group for tree in trees]
+
+
+def _of_pod(case: Case, pod: Pod) -> Iterator[Warned]:
+    ref, status, by = Ref.of(pod.subject), trouble_of(case.state, pod), pod.spec.scheduler
+    is_settled = pod.phase == "Succeeded" or (pod.phase == "Running" and status is None)
+    yield from _events(ref, case.said(pod.uid), since=_bound_at(pod), now=case.now if is_settled else None)
+    conditions = _conditions({"metadata": {}, "status": status}, "") if status else []
+    yield from _failed(ref, (each for each in conditions if each[0] not in _OF_KUBELET))
+    is_refused = pod.node is None and not pod.terminal and by not in case.state.schedules
+    for each, value in ((pod.condition if is_refused else None, "False"), (pod.disruption, "True")):
+        if each is not None and each.status == value and each.message and each.reason != GATED:
+            at = each.since
+            who = by if each is pod.condition else ""
+            yield Warned(ref, Quoted(by=who, reason=each.reason, message=each.message, since=at, last=at))
+
+
+def _bound_at(pod: Pod) -> int:
+    """When it was bound at the latest; 0 if it is not, or that is not known."""
+    if pod.bound_to is None:
+        return 0
+    return pod.condition.since if pod.condition and pod.condition.status == "True" else pod.started_us or 0
+
+
+def _of_claims(case: Case) -> Iterator[Warned]:
+    state, pods, namespace = case.state, case.job.pods, case.ref.namespace
+    keys = {key for pod in pods if pod.spec.volumes for key in pod.spec.volumes.claim_keys(pod.key)}
+    for claim in filter(None, map(state.volumes.claims.get, sorted(keys))):
+        ref = Ref("PersistentVolumeClaim", namespace, claim.name)
+        yield from _events(ref, case.said(claim.uid), now=case.now if claim.is_bound else None)
+    # The State has no uid of a ResourceClaim, so its Events are found by its name.
+    if names := {
+        name for pod in pods if pod.spec.entries for name in state.claimant(pod).claim_names().values()
+    }:
+        every = (each["about"] for each in case.objects(KUBE_EVENT))
+        claims = {each["uid"]: each["name"] for each in every if each["kind"] == "ResourceClaim"}
+        for uid, name in claims.items():
+            if name in names:
+                yield from _events(Ref("ResourceClaim", namespace, name), case.said(uid))
+
+
+def _events(about: Ref, said: Iterable[Quoted], since: int = 0, now: int | None = None) -> Iterator[Warned]:
+    """`since` is the object's last progress. `now` is given if nothing is wrong with it."""
+    events = list(said)
+    since = max(since, (now or 0) - _RECENT_US, *(each.last for each in events if each.reason in PROGRESS))
+    for each in events:
+        if is_eviction(each.reason, each.message):
+            yield Warned(about, each)
+        elif each.last >= since and each.reason not in ROUTINE:
+            yield Warned(about, each, now is None and "the object has been modified" not in each.message)
+
+
+def _conditions(manifest: Mapping[str, Any] | None, by: str) -> list[tuple[str, str, Quoted]]:
+    """Type, status and words of each condition. The check of a kind tells of a status that is malformed."""
+    try:
+        return [
+            (name := each.text("type"), each.text("status"), each.quoted(by, reason or name, message))
+            for each in (sections_of(manifest)[2].each("conditions") if manifest else ())
+            for reason, message in [(each.text("reason"), each.text("message"))]
+        ]
+    except ValueError:
+        return []
+
+
+def _failed(about: Ref, conditions: Iterable[tuple[str, str, Quoted]]) -> Iterator[Warned]:
+    for name, value, said in conditions:
+        bad = "True" if _BAD_IF_TRUE.search(name) else "False"
+        is_fine = bad == "False" and _FINE_IF_FALSE.search(name) and not _BAD_IF_TRUE.search(said.reason)
+        if value == bad and said.message and not is_fine:
+            yield Warned(about, said)
+
+
+def _kind(word: str) -> str:
+    return word.lower().removeprefix("composite").removesuffix("s")
+
+
+def _is_race(said: Quoted, own: set[tuple[str, str]]) -> bool:
+    """Whether a controller with an old cache has missed an object of the job, which exists."""
+    found = _RACE.search(said.message)
+    return found is not None and (_kind(found[1]), found[2]) in own
