@@ -27,7 +27,8 @@ from ganger.live.foreign.registry import ADAPTERS
 from ganger.live.kept_objects import Kept, KeptEvent, KeptNode, KeptPod, KeptPodStatus
 from ganger.live.observed_manifests import read_as
 from ganger.live.observer import UNREADABLE, Observation
-from ganger.live.read_kinds.event_slots import SUCCESSES, is_kept
+from ganger.live.read_kinds.event_reasons import SUCCESSES
+from ganger.live.read_kinds.event_slots import is_kept
 from ganger.live.read_kinds.registry import READ_KINDS
 from ganger.live.reporters.kubelet import STARTED
 

@@ -10,9 +10,10 @@ from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.live.journal import Journal
 from ganger.live.kept_objects import KeptEvent, Reference
 from ganger.live.observed_manifests import check_name, digest_of
+from ganger.live.read_kinds.event_reasons import OF_AUTOSCALERS, SUCCESSES, is_eviction
 from ganger.live.read_kinds.events import KUBE_EVENT, SLOTS, slot_key
 from ganger.live.read_kinds.keeping import bounded, kept_text
-from ganger.live.reporters.kai import EVICT, EVICTION_ANNOTATIONS
+from ganger.live.reporters.kai import EVICTION_ANNOTATIONS
 from ganger.live.reporters.karpenter import CLAIM_EVENTS, is_failed_launch
 from ganger.live.reporters.kubelet import PULLED, PULLING
 
@@ -24,8 +25,6 @@ _SOONEST_US: Final = 60 * SECOND
 _LATEST_US: Final = 3600 * SECOND
 _LONGEST_WORD: Final = 128
 _AUTOSCALERS: Final = ("cluster-autoscaler", "karpenter")
-_OF_AUTOSCALERS: Final = frozenset({"Nominated", "NotTriggerScaleUp", "TriggeredScaleUp"})
-SUCCESSES: Final = frozenset({"ProvisioningSucceeded", PULLED, PULLING, "SuccessfulAttachVolume"})
 _OF_CORE: Final = frozenset({"PersistentVolumeClaim", "Pod", "ReplicationController"})
 _OF_SECRETS: Final = ("Certificate", "Secret")
 
@@ -43,7 +42,7 @@ class _Slot(NamedTuple):
 
 
 def is_kept(event: KeptEvent) -> bool:
-    """Whether `event` is a warning about a Pod, a claim or what may be a job, or is from an autoscaler.
+    """Whether `event` is from an autoscaler, or a warning or an eviction of a Pod, a claim or a job.
 
     Any custom resource may be a job. A scheduler's refusal is in the log already, as a verdict.
     """
@@ -51,11 +50,10 @@ def is_kept(event: KeptEvent) -> bool:
     # Kubernetes lets a user write an Event about an object of another namespace.
     if not about.name or not about.namespace or event.metadata.namespace not in (None, about.namespace):
         return False
-    if about.kind == "Pod" and (event.reason in _OF_AUTOSCALERS or event.reporter.startswith(_AUTOSCALERS)):
+    if about.kind == "Pod" and (event.reason in OF_AUTOSCALERS or event.reporter.startswith(_AUTOSCALERS)):
         return True
-    if (about.kind, event.reason) == ("PodGroup", EVICT):
-        return True
-    if event.type != "Warning" or event.reason == "FailedScheduling":
+    is_routine = event.type in ("", "Normal") and not is_eviction(event.reason, event.text)
+    if is_routine or event.reason == "FailedScheduling":
         return False
     if about.api_version == "v1":
         return about.kind in _OF_CORE
@@ -100,7 +98,7 @@ class EventSlots:
         place = about.namespace, about.uid or about.key
         for each in (slot_key(*place, 0), f"{about.kind}/{about.key}", event.metadata.uid):
             check_name(each)
-        reason, message = event.reason[:_LONGEST_WORD], kept_text(event.text)
+        reason, message = event.reason[:_LONGEST_WORD], kept_text(event.message or event.note)
         first = event.first_time or event.last_time or event.metadata.creation_timestamp
         since = parse_rfc3339(first) if first else at
         last = max(since, parse_rfc3339(event.last_time)) if event.last_time else since

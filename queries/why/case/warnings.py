@@ -1,7 +1,7 @@
 """All that `kubectl describe` would show against a job: Events, failed conditions and evictions.
 
 No reason and no reporter is known here. An Event is over when its object has made progress since: a Pod
-was bound or its image pulled, a controller made a Pod, a queue admitted the job. A log has no time for the
+has come to its node or its image was pulled, a controller made a Pod, a queue admitted the job. A log has no time for the
 start of a container, so the Events of what runs or is bound are over after a while. Evictions stay.
 """
 
@@ -17,10 +17,11 @@ from ganger.live.jobs.manifests import sections_of
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.event_reasons import PROGRESS, ROUTINE, is_eviction
 from ganger.live.read_kinds.events import KUBE_EVENT
+from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.live.read_kinds.objects import object_of
 from ganger.live.read_kinds.pod_status import trouble_of
 from ganger.live.verdicts import GATED
 from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.stored import stored_workload
 
 _RECENT_US: Final = 600 * SECOND
 _BAD_IF_TRUE: Final = re.compile(r"(?<!No)(?<!Not)(?:Fail|Error|Invalid|Stalled|Degraded|Evict|Preempt)")
@@ -51,6 +52,8 @@ def warnings_about(case: Case) -> list[Warned]:
 
 
 def _of_controllers(case: Case) -> Iterator[Warned]:
+    from ganger.live.memberships import also_called
+
     job = case.job
     made = max((pod.created_us for pod in job.pods), default=0)
     for part in job.parts:
@@ -59,18 +62,18 @@ def _of_controllers(case: Case) -> Iterator[Warned]:
         said = (s for s in case.said(part.uid) if not (routine and routine.match(f"{s.reason} {s.message}")))
         yield from _events(part.ref, said, since=made)
         yield from _failed(part.ref, _conditions(part.manifest, reader.controller if reader else ""))
-    moved, of_queue = max([made, *map(_bound_at, job.pods)]), _conditions(stored_workload(case), "kueue")
-    refs = {group.uid: Ref.of(group.subject) for group in _groups(case)}
-    if (workload := stored_workload(case)) is not None:
-        ref = refs[workload["metadata"]["uid"]] = Ref(
-            "Workload", case.ref.namespace, workload["metadata"]["name"]
-        )
-        moved = max(
-            [moved, *(said.since for name, value, said in of_queue if (name, value) == ("Admitted", "True"))]
-        )
-        yield from _failed(ref, of_queue)
-    for uid, ref in refs.items():
-        yield from _events(ref, case.said(uid), since=moved)
+    placed = max([made, *(pod.started_us or 0 for pod in job.pods)])
+    for group in _groups(case):
+        key = group.key.removesuffix(also_called("", "Kueue"))
+        workload = object_of(case.state, KUEUE_WORKLOAD, key) if group.foreign else None
+        if workload is None or workload["metadata"]["uid"] != group.uid:
+            kind = "PodGroup" if group.foreign else group.kind
+            yield from _events(Ref(kind, group.namespace, group.name), case.said(group.uid), since=placed)
+            continue
+        ref, conditions = Ref.of(f"Workload/{key}"), _conditions(workload, "kueue")
+        admitted = (said.since for name, value, said in conditions if (name, value) == ("Admitted", "True"))
+        yield from _events(ref, case.said(group.uid), since=max(admitted, default=0))
+        yield from _failed(ref, conditions)
 
 
 def _groups(case: Case) -> list[Group]:
@@ -83,7 +86,9 @@ def _groups(case: Case) -> list[Group]:
 def _of_pod(case: Case, pod: Pod) -> Iterator[Warned]:
     ref, status, by = Ref.of(pod.subject), trouble_of(case.state, pod), pod.spec.scheduler
     is_settled = pod.phase == "Succeeded" or (pod.phase == "Running" and status is None)
-    yield from _events(ref, case.said(pod.uid), since=_bound_at(pod), now=case.now if is_settled else None)
+    yield from _events(
+        ref, case.said(pod.uid), since=pod.started_us or 0, now=case.now if is_settled else None
+    )
     conditions = _conditions({"metadata": {}, "status": status}, "") if status else []
     yield from _failed(ref, (each for each in conditions if each[0] not in _OF_KUBELET))
     is_refused = pod.node is None and not pod.terminal and by not in case.state.schedules
@@ -92,13 +97,6 @@ def _of_pod(case: Case, pod: Pod) -> Iterator[Warned]:
             at = each.since
             who = by if each is pod.condition else ""
             yield Warned(ref, Quoted(by=who, reason=each.reason, message=each.message, since=at, last=at))
-
-
-def _bound_at(pod: Pod) -> int:
-    """When it was bound at the latest; 0 if it is not, or that is not known."""
-    if pod.bound_to is None:
-        return 0
-    return pod.condition.since if pod.condition and pod.condition.status == "True" else pod.started_us or 0
 
 
 def _of_claims(case: Case) -> Iterator[Warned]:

@@ -146,7 +146,7 @@ REMEDIES = st.builds(change, TEXTS, commands=st.lists(st.just("kubectl"), max_si
     st.lists(REMEDIES, max_size=5),
     st.booleans(),
 )
-def test_an_answer_has_24_lines_at_most_and_level_2_cuts_nothing(causes, doubts, remedies, is_cut_off):
+def test_an_answer_has_18_lines_at_most_and_level_2_cuts_nothing(causes, doubts, remedies, is_cut_off):
     findings = [
         finding(Effect.BLOCKS, "it waits", f"cause-{number} {first}", *more, said=SAID)
         for number, (first, *more) in enumerate(causes)
@@ -154,7 +154,7 @@ def test_an_answer_has_24_lines_at_most_and_level_2_cuts_nothing(causes, doubts,
     findings += (finding(Effect.UNKNOWN, "unknown", each) for each in doubts)
     fields = {"would_help": tuple(remedies), "would_help_cut_off": is_cut_off}
     short = lines(*findings, **fields)
-    assert len(short) <= 24
+    assert len(short) <= 18
     assert max(map(len, short)) <= 100
     wanted = [SAID.message, *(f"cause-{number}" for number in range(min(len(causes), 5)))]
     assert all(each in " ".join(short[:12]) for each in wanted)

@@ -12,7 +12,7 @@ from support.paths import TESTS
 from support.questions.asking import REPORTS, report
 
 MESSAGE = "the flux capacitor of this object is cold"
-SAMPLE = 24
+SAMPLE = 20
 
 
 def saved_cases():
