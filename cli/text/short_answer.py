@@ -25,7 +25,7 @@ from ganger.queries.why.answer.headline import (
 )
 
 USUAL_LINES: Final = 18
-LINES_OF_CAUSES: Final = (8, 6, 4, 2)
+LINES_OF_CAUSES: Final = (8, 6)
 """The causes get the first of these with which the first remedy fits."""
 
 _WIDTH: Final = 100 - 2 - LABEL_WIDTH
@@ -63,8 +63,7 @@ def add_causes(page: TextLines, answer: Explanation, *, is_whole: bool, room: in
 
 def _briefly(others: Sequence[tuple[str, ShownFinding]], room: int) -> Iterator[tuple[str, list[str]]]:
     """The names and figures are in the clauses, so the summary of a cause is the first thing to go."""
-    causes = [(label, each) for label, each in others if each.status is not Effect.UNKNOWN]
-    causes = causes[: min(_MOST_OTHERS, room - 2)]
+    causes = [(label, each) for label, each in others if each.status is not Effect.UNKNOWN][:_MOST_OTHERS]
     most = 2 if len(causes) < 3 and room == LINES_OF_CAUSES[0] else 1
     for label, each in causes:
         text = each.summary if each.status is Effect.CLEARED else each.text

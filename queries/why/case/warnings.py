@@ -1,8 +1,9 @@
 """All that `kubectl describe` would show against a job: Events, failed conditions and evictions.
 
 No reason and no reporter is known here. An Event is over when its object has made progress since: a Pod
-has come to its node or its image was pulled, a controller made a Pod, a queue admitted the job. A log has no time for the
-start of a container, so the Events of what runs or is bound are over after a while. Evictions stay.
+has come to its node or its image was pulled, a controller made a Pod, a queue admitted the job. A log has
+no time for the start of a container, so the Events of a running Pod or a bound claim are over after ten
+minutes. Evictions stay.
 """
 
 import re

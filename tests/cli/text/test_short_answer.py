@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from ganger.cli.text.why import render_why
 from ganger.domain.explaining.figures import LogMoment, ObjectRef, VerdictKind
-from ganger.domain.findings.finding import Effect, Finding, Quoted
+from ganger.domain.findings.finding import Effect, Finding, Quoted, Topic
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.findings.shown import JobCounts, shown_finding
 from ganger.queries.why.answer.explanation import Explanation, HelpfulChange, SchedulerVerdict
@@ -101,14 +101,14 @@ def test_how_to_save_what_was_not_read_is_on_level_2():
 
 
 def test_a_job_that_has_succeeded_or_is_deleted_says_so_once():
-    done = finding(Effect.CLEARED, "it has succeeded", "it wants no Pods", code="controller.finished")
+    done = finding(Effect.CLEARED, "it has succeeded", "it wants no Pods", topic=Topic.SUCCEEDED)
     assert lines(done, started=True)[2] == "  Ended        it has succeeded: it wants no Pods"
     gone = finding(Effect.BLOCKS, "it is deleted", "it went at noon", code="controller.deleted")
     assert lines(gone, verdict=VerdictKind.DELETED)[0] == "Job team/train is deleted"
 
 
 def test_a_start_that_only_pods_show_is_marked():
-    unknown = finding(Effect.UNKNOWN, "its size is not known", code="controller.ownerUnknown")
+    unknown = finding(Effect.UNKNOWN, "its size is not known", topic=Topic.NOTE)
     assert lines(unknown, started=True)[2].startswith("  Not checked  its size is not known")
 
 
