@@ -77,7 +77,7 @@ def add_quotes(page: TextLines, answer: Explanation, *, is_whole: bool) -> None:
     """What other programs said. A message stays in one line, so that it can be searched for."""
 
     def message(text: str, most: int = _LONGEST_QUOTE) -> tuple[str, str]:
-        return text if is_whole else cut_message(" ".join(text.splitlines()), most), FAINT
+        return text if is_whole else " ".join(cut_message(text, most).splitlines()), FAINT
 
     quotes = dict(list(quotes_of(answer).items())[: None if is_whole else 1])
     for quote, opinion in quotes.items():
@@ -92,7 +92,7 @@ def add_quotes(page: TextLines, answer: Explanation, *, is_whole: bool) -> None:
     elif is_unsaid and answer.waiting_since is not None and not warnings:
         page.fact("Said by", "nothing is known of what its scheduler says")
     for number, (about, each) in enumerate(warnings[: None if is_whole else _MOST_WARNINGS]):
-        lead = shortened(f"{about}: {each.reason}", _WIDTH)
+        lead = shortened(f"{about}: {each.reason}" if each.reason else about, _WIDTH)
         page.labelled("" if number else "Warnings", f"{lead}: ", message(each.message, _LONGEST_WARNING))
 
 
@@ -115,11 +115,9 @@ def add_remedies(
             if shown:
                 break  # a later remedy does more harm, so it does not take the place of this one
             if must_fit:
-                left = max(1, USUAL_LINES - len(page.lines) - 1 - answer.would_help_cut_off)
-                text = f"{remedy.change} ({result_of(remedy)})"
-                page.passage("Would help", wrapped(text, _WIDTH, left))
-                shown = 1
-                break
+                lines = _without_commands(
+                    remedy, USUAL_LINES - len(page.lines) - 1 - answer.would_help_cut_off
+                )
         page.passage("" if shown else "Would help", lines)
         shown += 1
     if policy and (
@@ -138,3 +136,11 @@ def add_remedies(
 def _remedy(remedy: HelpfulChange) -> Iterable[str]:
     yield from wrapped(f"{remedy.change} ({result_of(remedy)})", _WIDTH)
     yield from (f"  {each}" for each in remedy.commands)
+
+
+def _without_commands(remedy: HelpfulChange, most: int) -> list[str]:
+    """The result of its test is never cut off."""
+    lines = wrapped(f"{remedy.change} ({result_of(remedy)})", _WIDTH)
+    if len(lines) <= most:
+        return lines
+    return [*wrapped(remedy.change, _WIDTH, max(most - 1, 1)), shortened(f"({result_of(remedy)})", _WIDTH)]

@@ -25,8 +25,12 @@ from ganger.live.verdicts import GATED
 from ganger.queries.why.case.case import Case
 
 _RECENT_US: Final = 600 * SECOND
-_BAD_IF_TRUE: Final = re.compile(r"(?<!No)(?<!Not)(?:Fail|Error|Invalid|Stalled|Degraded|Evict|Preempt)")
-_FINE_IF_FALSE: Final = re.compile(r"Suspend|Paus|Complete|Finish|Succe|Terminat|Restart|Reconcil|Updat")
+_BAD_IF_TRUE: Final = re.compile(
+    r"(?<!No)(?<!Not)(?:Fail|Error|Invalid|Stalled|Degraded|Exceeded|Evict|Preempt)"
+)
+_FINE_IF_FALSE: Final = re.compile(
+    r"Suspend|Paus|Complete|Finish|Succe|Terminat|Restart|Progress|Reconcil|Updat"
+)
 _OF_KUBELET: Final = ("ContainersReady", "Initialized", "PodReadyToStartContainers", "Ready")
 """They only repeat the states of the containers."""
 _RACE: Final = re.compile(r'(?<![\w.])([A-Za-z]++)[\w.]*+ "([^"]+)" (?:already exists|not found)$')
