@@ -14,7 +14,7 @@ _NO_ERROR: Final = re.compile(r'\s+(?:at |File "|\.\.\. \d+ more)|.{0,40} (?:DEB
 def cut_message(message: str, most: int) -> str:
     """`message` in `most` characters: its beginning, and its innermost error.
 
-    Go programs wrap an error as `outer: inner`, so the cause is at the end. Others add a log or a stack trace.
+    Go programs wrap an error as `outer: inner`, so the cause is at the end. Others add a stack trace.
     """
     if len(message) > most:
         first, *further = message.split("\n")
