@@ -91,7 +91,7 @@ def _raise(context: SearchContext, classes: Sequence[_Class], rank: int) -> Reme
     made = () if chosen.known else (_class(chosen),)
     known = f"PriorityClass {chosen.name}" if chosen.known else ""
     example, source = known or str(chosen.value), known or "a new PriorityClass"
-    words = f"set a higher priority, such as {example}, in"
+    words = higher_priority_words(example)
     if chosen.value == context.entity.priority:
         words = f"set preemptionPolicy {PREEMPT_LOWER} (from {source}) in"
     remedy = Remedy(
@@ -106,6 +106,11 @@ def _raise(context: SearchContext, classes: Sequence[_Class], rank: int) -> Reme
         return of_pods(remedy, context.waiting)
     whole = f" {title(context.entity.name)} and all its members, and create them again"
     return replace(remedy, phrase=(words, whole), pods=tuple(pod.key for pod in context.waiting))
+
+
+def higher_priority_words(example: str) -> str:
+    """How the remedy begins. The names of the Pods or of their template follow."""
+    return f"set a higher priority, such as {example}, in"
 
 
 def _class(chosen: _Class) -> PutObject:

@@ -15,7 +15,7 @@ from ganger.domain.state.state import State
 _OF_NODES: Final = ("DaemonSet", "Node")
 """The owners of Pods that come back on the same node. A static Pod is owned by its Node."""
 
-_SERVICES: Final = ("Deployment", "RayCluster", "ReplicaSet", "ReplicationController", "StatefulSet")
+SERVICES: Final = ("Deployment", "RayCluster", "ReplicaSet", "ReplicationController", "StatefulSet")
 """The owners of Pods that serve others: operators, webhooks, databases, the head of a cluster."""
 
 HIGHEST_USER_PRIORITY: Final = 1_000_000_000
@@ -50,7 +50,7 @@ class ProtectedPods:
             self._daemons.add((first.namespace, first.labels))
         if kind in _OF_NODES or made_by in self._workloads:
             return True
-        return kind in _SERVICES and not self._hold_devices(pods)
+        return kind in SERVICES and not self._hold_devices(pods)
 
     def _hold_devices(self, pods: Sequence[Pod]) -> bool:
         requested = (pod.spec.shape.requested(name) for pod in pods for name in self._devices)

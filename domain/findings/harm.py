@@ -1,4 +1,5 @@
-"""The order of remedies: those that were tested first, and among them the least harmful."""
+"""The order of remedies: those that keep the job as it is, then those that change it, then those that stop
+Pods. In each of the three, tested ones come first, and then the least harmful."""
 
 import enum
 from typing import Final
@@ -10,9 +11,12 @@ from ganger.domain.findings.finding import Remedy
 class Harm(enum.IntEnum):
     """What a remedy costs, the least first."""
 
+    AS_MEANT = enum.auto()
+    """A misspelt value is corrected, so the job becomes what its user meant."""
     NOTHING = enum.auto()
     MORE_NODES = enum.auto()
-    STOPS_OTHERS = enum.auto()
+    OTHER_PLACE = enum.auto()
+    """The job gets another queue or priority. This and the next four change the job, or a policy."""
     FEWER_PODS = enum.auto()
     RECREATES = enum.auto()
     LIFTS_POLICY = enum.auto()
@@ -24,10 +28,11 @@ USE_POLICY: Final = "usePolicyGpu"
 """The kind of the remedy to choose the policy `gpu`."""
 
 _KINDS: Final = {
+    Harm.AS_MEANT: "correctValue renameResource",
     Harm.MORE_NODES: "addNode addNodes scaleUp",
-    Harm.STOPS_OTHERS: "delete",
-    Harm.FEWER_PODS: "lowerMinimum",
-    Harm.RECREATES: "changeScheduler changeTemplate dropConstraint fixTemplate raisePriority renameResource "
+    Harm.OTHER_PLACE: "makePreemptible usePriorityClass useQueue",
+    Harm.FEWER_PODS: "fixMinimum lowerMinimum",
+    Harm.RECREATES: "changeOrder changeScheduler changeTemplate dropConstraint fixTemplate raisePriority "
     "reorder resubmit tolerate useGangs",
     Harm.LIFTS_POLICY: "changeLimitRange changePodSecurity deletePolicy preemptOthers",
     Harm.OTHER_REQUESTS: "dropRequest lowerRequest",
@@ -37,25 +42,27 @@ _HARM_OF: Final = {kind: harm for harm, kinds in _KINDS.items() for kind in kind
 
 
 def harm_of(remedy: Remedy) -> Harm:
-    """The worst that `remedy` does. The kinds of a combined one are joined by `+`."""
+    """The worst that `remedy` does besides stopping Pods. The kinds of a combined one are joined by `+`."""
     kinds = set(remedy.kind.split("+"))
     if remedy.edits and all(isinstance(each, ChangeObject) and each.kind == "Pod" for each in remedy.edits):
         kinds.discard("tolerate")  # a Pod that exists can get a toleration
-    harms = [_HARM_OF.get(kind, Harm.NOTHING) for kind in kinds]
-    if remedy.evicts or remedy.loses:
-        harms.append(Harm.STOPS_OTHERS)
-    if any(isinstance(each, RecreateObjects) for each in remedy.edits):
-        harms.append(Harm.RECREATES)
-    return max(harms, default=Harm.NOTHING)
+    harm = max((_HARM_OF.get(kind, Harm.NOTHING) for kind in kinds), default=Harm.NOTHING)
+    if harm is not Harm.AS_MEANT and any(isinstance(each, RecreateObjects) for each in remedy.edits):
+        return max(harm, Harm.RECREATES)
+    return harm
 
 
 def least_harm_first(remedy: Remedy) -> tuple[int, ...]:
-    """The sort key of remedies. Equal ones keep the order in which they were found."""
+    """The sort key of remedies. One that is not enough is last. Equal ones keep their order."""
+    harm, kinds = harm_of(remedy), remedy.kind.split("+")
+    stops = bool(remedy.evicts or remedy.loses or {"delete", "deleteMembers"}.intersection(kinds))
     return (
-        not remedy.proved,
         bool(remedy.remains),
-        harm_of(remedy),
+        stops,
+        stops or harm >= Harm.OTHER_PLACE or remedy.kind == USE_POLICY,
+        not remedy.proved,
         sum(each.gpus for each in remedy.loses),
         sum(each.pods for each in remedy.loses),
         sum(each.run_seconds for each in remedy.loses),
+        harm,
     )

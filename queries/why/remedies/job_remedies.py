@@ -89,7 +89,7 @@ class _UsersObjects:
             return fewer or lower_own_minimum(self._case, change)
         if self._is_planned(change):
             return None
-        if change.kind == "delete" and self._top is not None:
+        if change.kind == "delete" and (self._top is not None or any(map(self._is_made, change.subjects))):
             return self._deletion(change)
         return replace(change, commands=commands_for(self._case, change.edits))
 
@@ -105,10 +105,23 @@ class _UsersObjects:
 
     # Other jobs
 
+    def _is_made(self, subject: str) -> bool:
+        """Whether `subject` is a group of another system or of a job. To delete it alone frees nothing."""
+        group = None if subject.startswith("Pod/") else self._case.state.group_of(subject)
+        return group is not None and (group.foreign or _jobs_of(self._case, [group])[0].kind != group.kind)
+
+    def _instead_of(self, job: Ref) -> list[Ref]:
+        """`job`, or its Pods if it is only the group that another system has for them."""
+        if job.kind not in SCHEDULED_KINDS or not self._is_made(job.subject):
+            return [job]
+        pods = view_of(self._case.state, self._case.manifests_at, job).pods
+        return [Ref.of(pod.subject) for pod in pods if not pod.terminal]
+
     def _deletion(self, change: Remedy) -> Remedy:
         state = self._case.state
         records = (record_of(state, *subject.split("/", 1)) for subject in change.subjects)
         jobs = _jobs_of(self._case, (each for each in records if isinstance(each, Pod | Group)))
+        jobs = [each for job in jobs for each in self._instead_of(job)]
         remedy = deleting([view_of(state, self._case.manifests_at, ref) for ref in jobs], change.edits)
         is_bare = all(ref.kind in SCHEDULED_KINDS for ref in jobs)  # else its Pods would be made again
         if remedy.commands or not is_bare:

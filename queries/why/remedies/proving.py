@@ -14,6 +14,7 @@ from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.checks.runner import findings_of
+from ganger.queries.why.remedies.other_schedulers import drops_unjudged, within_its_queue
 from ganger.queries.why.remedies.side_effects import with_side_effects
 from ganger.queries.why.trial.deadlines import interrupted_by
 
@@ -30,7 +31,7 @@ class Remedied(NamedTuple):
 
     @property
     def remedies(self) -> list[Remedy]:
-        """The remedies of all findings, those that are proved first, then by their harm."""
+        """The remedies of all findings, in the order of their harm."""
         return sorted((remedy for each in self.findings for remedy in each.remedies), key=least_harm_first)
 
 
@@ -79,7 +80,8 @@ class _RemedyTests:
         index = next((index for index, each in enumerate(findings) if _is_for_search(each)), None)
         if index is not None:
             known = {(each.kind, each.subjects) for finding in findings for each in finding.remedies}
-            found = (each for each in self._searched() if (each.kind, each.subjects) not in known)
+            possible = filter(None, (within_its_queue(self._case, each) for each in self._searched()))
+            found = (each for each in possible if (each.kind, each.subjects) not in known)
             findings[index] = replace(findings[index], remedies=(*findings[index].remedies, *found))
         findings = list(map(self._with_side_effects, findings))
         if lacks_other_namespaces(self._case.state, for_certain=True):  # their Pods may have the room
@@ -87,7 +89,8 @@ class _RemedyTests:
         return Remedied(findings, self._cut_off)
 
     def _with_side_effects(self, finding: Finding) -> Finding:
-        remedies = (with_side_effects(self._case, each) for each in finding.remedies)
+        kept = (each for each in finding.remedies if not drops_unjudged(self._case, each))
+        remedies = (with_side_effects(self._case, each) for each in kept)
         return replace(finding, remedies=tuple(each for each in remedies if each is not None))
 
     def _tested(self, remedy: Remedy) -> Remedy:

@@ -6,10 +6,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.protected_pods import ProtectedPods
+from ganger.domain.counterfactuals.protected_pods import SERVICES, ProtectedPods
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Loss, Remedy
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_in
@@ -20,13 +20,17 @@ from ganger.live.jobs.owners import owner_of
 from ganger.live.jobs.viewing import view_of
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
+from ganger.queries.why.remedies.preemptors import has_preempted_it
 
 _OPEN_NODES: Final = frozenset(("addNodes", "repairDevices", "uncordon", "untaint"))
 """Kinds of remedy that give all Pods the nodes in their `subjects`, or nodes like them."""
 
 
 def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
-    """`remedy` with its `loses` and `gains`; None if it ends a Pod of the job itself, or a protected one."""
+    """`remedy` with its `loses` and `gains`; None if it ends a Pod of the job itself, or a protected one.
+
+    The job's own preemptor is never stopped. Where it will end by itself, the remedy is to wait for that.
+    """
     ended = _ended(case, remedy)
     is_forced = "delete" in remedy.kind.split("+")  # else it waits until they end by themselves
     stopped = [pod for pod in ended if is_forced or pod.key in remedy.evicts]
@@ -37,6 +41,11 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
     by_job = _by_job(case, stopped)
     if own in by_job or any(case.once(_protected).include(pods) for pods in _by_job(case, ended).values()):
         return None
+    if any(has_preempted_it(case, pods) for pods in by_job.values()):
+        if remedy.kind != "delete" or remedy.evicts or any(job.kind in SERVICES for job in by_job):
+            return None
+        phrase = ("wait for the end of ", *few_of((Ref.of(each),) for each in remedy.subjects))
+        return replace(remedy, kind="waitForJobs", phrase=phrase, commands=())
     waiting = (
         job_of(case.cluster, case.state, pod)
         for shape, pods in case.once(_refused).items()

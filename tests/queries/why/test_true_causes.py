@@ -39,10 +39,9 @@ def test_nearly_suitable_nodes_are_named_and_the_least_harm_comes_first(tmp_path
         "broken has only 7 nvidia.com/gpu",
     ]
     assert told.cause.objects[-1] == "Pod/default/notebook"
-    assert [change.change for change in told.would_help][:2] == [
-        "add 2 nodes like a",
-        "uncordon node cordoned, and delete Pod notebook",
-    ]
+    changes = [change.change for change in told.would_help]
+    assert changes[:2] == ["add 2 nodes like a", "lower minCount to 1"]
+    assert "uncordon node cordoned, and delete Pod notebook" in changes[2:]
     (gpus, *_) = told.shapes[0].resources
     assert (gpus.free_on_best_node, gpus.free_in_cluster, gpus.free_elsewhere) == ("7", "14", "16")
 

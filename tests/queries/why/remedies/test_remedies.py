@@ -217,16 +217,19 @@ def test_remedies_are_ordered_by_harm():
         return Remedy(kind=kind, phrase=(), proved=proved, loses=tuple(loses))
 
     ordered = [
+        remedy("correctValue"),
         remedy("uncordon"),
         remedy("uncordon+addNodes"),
+        remedy("addNodes", proved=False),
+        remedy("useQueue"),
+        remedy("lowerMinimum"),
+        remedy("deletePolicy"),
+        remedy("lowerRequest"),
+        remedy("resubmit", proved=False),
+        remedy("raisePriority", (1, 1, 0)),
         remedy("delete", (4, 4, 10)),
         remedy("raiseQuota", (4, 4, 900)),
         remedy("delete", (8, 1, 0)),
-        remedy("lowerMinimum"),
-        remedy("raisePriority", (1, 1, 0)),
-        remedy("deletePolicy"),
-        remedy("lowerRequest"),
-        remedy("uncordon", proved=False),
     ]
     backwards = ordered[::-1]
     assert sorted(backwards, key=least_harm_first) == ordered

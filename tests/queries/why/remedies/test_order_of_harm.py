@@ -1,0 +1,120 @@
+"""Remedies come in the order of their harm, and follow the rules of the job's scheduler."""
+
+import gzip
+import json
+from copy import deepcopy
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.findings.phrase import Ref
+from ganger.queries.lookup.jobs import all_jobs
+from ganger.queries.why.question import why_job
+from ganger.store.log import EventLog
+from support.objects.build import node, pod
+from support.paths import TESTS
+from support.questions.asking import REPORTS, answer, case_of, named_case, report
+from support.questions.creating import thing
+from support.running.binding_world import BindingWorld
+from support.running.observed import refused
+from support.suite.rounds import rounds, sample
+
+CASES = json.loads(gzip.decompress((TESTS / "saved_clusters" / "remedies" / "cases.json.gz").read_bytes()))
+SAVED = {
+    **{name: lambda each=each: each["items"] for name, each in CASES.items()},
+    **{each.name: lambda each=each: report(each.name) for each in sorted(REPORTS.glob("*/"))},
+    **{
+        name: lambda name=name: named_case(name) for name in ("own-queue-full", "priority-without-preemption")
+    },
+}
+
+
+def helps(objects, subject="Job/default/train"):
+    return answer(objects, subject, forks=300).would_help
+
+
+def assert_harmless_first(remedies):
+    stops = [
+        bool(each.loses or each.evicts or each.kind == "delete") for each in remedies if not each.remains
+    ]
+    assert stops == sorted(stops), [each.change for each in remedies]
+
+
+@pytest.mark.parametrize("name", sample(SAVED, every=4))
+def test_in_saved_clusters_what_stops_a_pod_is_last(name):
+    with case_of(SAVED[name](), "Job/default/any") as case:
+        for job in all_jobs(case.cluster, case.state, None):
+            assert_harmless_first(
+                why_job(case.cluster, job, now=case.now, budget=SearchBudget(100)).would_help
+            )
+
+
+@settings(max_examples=rounds(8, ci=25), deadline=None)
+@given(st.lists(st.tuples(st.integers(1, 8), st.booleans()), min_size=1, max_size=3), st.integers(1, 8))
+def test_in_random_clusters_what_stops_a_pod_is_last(used, asked):
+    objects = [pod("train", gpu=asked)]
+    for number, (gpus, is_cordoned) in enumerate(used):
+        objects.append({**node(f"n{number}", gpu=8), "spec": {"unschedulable": is_cordoned}})
+        objects.append(pod(f"other-{number}", gpu=gpus, nodeName=f"n{number}"))
+    assert_harmless_first(helps(objects, "Pod/default/train"))
+
+
+def test_no_other_scheduler_for_a_part_of_a_gpu():
+    assert "changeScheduler" not in [each.kind for each in helps(CASES["kai-binder-reservation"]["items"])]
+
+
+def test_the_pod_is_deleted_and_not_the_group_that_kai_made_for_it():
+    (deletion,) = (each for each in helps(CASES["kai-fragmentation"]["items"]) if each.loses)
+    assert deletion.change == "delete Pod small-0"
+
+
+@pytest.mark.parametrize(
+    ("other", "offered"),
+    [
+        pytest.param({"queue": "vision"}, [], id="another Queue"),
+        pytest.param({"queue": "research"}, ["75"], id="the same Queue"),
+        pytest.param({"queue": "research", "preemptibility": "non-preemptible"}, [], id="not preemptible"),
+        pytest.param(
+            {"queue": "research", "priorityClassName": "build-preemptible"}, [], id="no quota for 100"
+        ),
+    ],
+)
+def test_kai_preempts_within_a_queue(other, offered):
+    objects = [each for each in deepcopy(CASES["kai-was-reclaimed"]["items"]) if each["kind"] != "Event"]
+    for each in objects:
+        if each["kind"] == "PodGroup" and each["metadata"]["name"].startswith("pg-other"):
+            each["spec"] |= other
+    assert [each.after for each in helps(objects) if each.kind == "raisePriority"] == offered
+
+
+def test_its_preemptor_is_waited_for_and_not_stopped():
+    remedies = helps(CASES["kai-was-reclaimed"]["items"])
+    assert "wait for the end of Job other" in [each.change for each in remedies]
+    assert not any(each.loses for each in remedies)
+
+
+def test_a_listed_cluster_has_the_remedies_of_the_schedulers_store(sqlite_store):
+    world = BindingWorld(EventLog(sqlite_store, "real"), {"a": 2, "b": 1})
+    for name, size in (("old", 2), ("train", 3)):
+        world.add_gang(name, size)
+        world.run()
+    nodes = [
+        thing("Node", name, namespace="", status={"allocatable": {"cpu": str(cpu), "pods": "99"}})
+        for name, cpu in world.nodes.items()
+    ]
+    message = "0/2 nodes are available: 2 Insufficient cpu."
+    pods = [
+        each if each["spec"].get("nodeName") else refused(each, message)
+        for each in world.server.pods().values()
+    ]
+    stored = why_job(world.cluster, Ref("PodGroup", "ns", "train"), budget=SearchBudget(300)).would_help
+
+    def figures(remedies):
+        return [
+            (each.kind, each.after, [(lost.subject, lost.pods) for lost in each.loses]) for each in remedies
+        ]
+
+    assert any(each.loses for each in stored)
+    assert figures(helps([*nodes, *pods], "PodGroup/ns/train")) == figures(stored)
