@@ -8,10 +8,12 @@ from msgspec.structs import replace
 from ganger.domain.findings.finding import Effect, Finding, Stage, Topic
 from ganger.domain.findings.headline import headline_first
 from ganger.domain.kube.wording import plural
+from ganger.live.advising.not_judged import QUOTA
 from ganger.live.advising.unread_kinds import how_to_get
 from ganger.live.advising.unread_objects import NO_PODS, has_read_pods
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.queue.by_objects import passes_gang_queue
 from ganger.queries.why.checks.registry import checks_of
 from ganger.queries.why.checks.started import has_started
 
@@ -40,6 +42,8 @@ def findings_of(case: Case) -> list[Finding]:
     is_told = any(each.holds or each.not_judged or each.doubts_start for each in found)
     if not is_told and not has_started(case, found):
         found.insert(0, _nothing_found(case))
+    if passes_gang_queue(case):  # the check of the queue has settled what that of the nodes must leave open
+        found = [each for each in found if each.not_judged != (QUOTA,)]
     return headline_first([*found, *unread])
 
 

@@ -100,7 +100,7 @@ class Reclaim:
 
     def _findings(self) -> Iterator[Finding]:
         """None if room is not the matter, or if the end of all preemptible jobs would not make it."""
-        if self._fits_without(()) or not self._fits_without(self._candidates):
+        if self._fits_without(()) or not (self.tree.problems or self._fits_without(self._candidates)):
             return
         if now := self.victims(self.case.now):
             may = ("by its default rules KAI may evict ", *_jobs(now))
@@ -124,7 +124,7 @@ class Reclaim:
         wait = Remedy(kind="wait", phrase=(f"wait until {rfc3339(until)}",))
         remedies = [_evicting(wait, victims)]
         if not protected:
-            how = "remove its delay, which the annotation kai.scheduler/preemption-delay sets, and submit it again"
+            how = "remove its delay (the annotation kai.scheduler/preemption-delay), and submit it again"
             remedies.append(_evicting(Remedy(kind="resubmit", phrase=(how,)), victims))
         return _held("yet", clauses, remedies)
 

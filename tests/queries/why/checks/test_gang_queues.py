@@ -123,7 +123,8 @@ def test_a_queue_that_holds_a_gang_is_named(objects, words):
     assert ("assumed: " in told.cause.text) is (code == "queue.overLimit")
     assert "quota" not in told.not_judged
     assert told.would_help
-    assert not any(each.proved for each in told.would_help)
+    is_of_kai = code == "queue.overLimit" and "KAI" in told.findings[0].text
+    assert is_of_kai or not any(each.proved for each in told.would_help)
 
 
 @pytest.mark.parametrize(
