@@ -23,6 +23,7 @@ from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
 from ganger.queries.past.gaps import not_watched_at
 from ganger.queries.times.moments import Moment
 from ganger.queries.waiting.job_demand import gpus_of, waits_since
+from ganger.queries.why.answer.waiting_advice import with_never
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.started import counts_of, has_started, plainly_runs
 from ganger.queries.why.many_jobs import ManyJobs
@@ -96,7 +97,7 @@ def _judged(case: Case, findings: list[Finding], sees: Callable[[str], bool]) ->
         waiting_since=rfc3339_micro(since) if since else None,
         job=counts_of(case),
         started=has_started(case, findings),
-        findings=tuple(shown_finding(each, audience) for each in findings),
+        findings=tuple(shown_finding(each, audience) for each in with_never(case, findings)),
         object=ObjectRef(kind=about.kind, namespace=about.namespace, name=about.name, uid=uid),
     )
 

@@ -137,7 +137,8 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     ganger finds the same cause as the program which `said` something; None if one of them cannot tell.
     `remedies` are alternatives. `not_judged` names what may decide and was not read or not judged. It is
     `held_by_others` if other jobs may have what this one lacks, so that their end may be enough. That
-    is None if a program decides whose rules ganger does not know.
+    is None if a program decides whose rules ganger does not know. With `never`, it is proved that the end of
+    all other jobs is not enough.
 
     Two fields have codes of other findings, which need not be there. It `results_from` some, which then come
     before it; a stage there stands for all that holds the job at it. It only `repeats` others, if they are
@@ -157,6 +158,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     results_from: tuple[str, ...] = ()
     repeats: tuple[str, ...] = ()
     held_by_others: bool | None = False
+    never: bool = False
     topic: Topic | None = None
 
     @property

@@ -85,6 +85,13 @@ class OwnWord(NamedTuple):
     is_fault: bool = False
 
 
+class RollingUpdate(NamedTuple):
+    """While its Pods are replaced, at most `unavailable` of its `replicas` may be down."""
+
+    replicas: int
+    unavailable: int
+
+
 class JobFacts(NamedTuple):
     """What the object of a job says.
 
@@ -96,6 +103,7 @@ class JobFacts(NamedTuple):
     alone. `word` comes before what its Pods suggest. `resume` is a command that takes `failed` back. It
     `restarts` if it makes a part that has failed again. `makes` is how many objects of each kind of job
     it needs for its Pods, by `ReadKind.name`. If it `is_autoscaled`, its user does not choose its size.
+    `locks` are those that it holds, as the messages of waiting jobs name them.
     """
 
     roles: tuple[PodRole, ...]
@@ -113,6 +121,8 @@ class JobFacts(NamedTuple):
     restarts: bool = False
     makes: Mapping[str, int] = {}
     is_autoscaled: bool = False
+    rolling: RollingUpdate | None = None
+    locks: tuple[str, ...] = ()
 
     def says(self, *progress: Progress) -> bool:
         return self.word is not None and self.word.progress in progress and not self.has_ended

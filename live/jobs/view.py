@@ -28,6 +28,14 @@ class JobView(NamedTuple):
     missing: tuple[PodRole, ...] = ()
 
     @property
+    def replicas(self) -> int | None:
+        """`wanted` without the surge of a rolling update."""
+        facts = self.parts[0].facts if self.parts else None
+        if facts is None or facts.rolling is None or self.wanted is None:
+            return self.wanted
+        return min(self.wanted, facts.rolling.replicas)
+
+    @property
     def pending(self) -> list[Pod]:
         """The Pods that wait for a node."""
         return [pod for pod in self.pods if pod.node is None and not pod.terminal]

@@ -22,6 +22,7 @@ from ganger.queries.why.answer.concluding import conclusions_of
 from ganger.queries.why.answer.conclusions import Conclusions, Status, explanation_of
 from ganger.queries.why.answer.explanation import AppliedRules, Explanation
 from ganger.queries.why.answer.status import first_of
+from ganger.queries.why.answer.waiting_advice import with_waiting_advice
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
 from ganger.queries.why.checks.runner import findings_of
 from ganger.queries.why.remedies.proving import HelpKeeper, with_remedies
@@ -130,7 +131,8 @@ def _shown(
 
 def _checked(case: Case, budget: _Budget = None) -> Conclusions:
     case = case.for_its_scheduler()
-    return conclusions_of(case, with_remedies(case, findings_of(case), budget))
+    found = with_remedies(case, findings_of(case), budget)
+    return conclusions_of(case, found._replace(findings=with_waiting_advice(case, found.findings)))
 
 
 def _about_job(case: Case, budget: _Budget) -> Conclusions:

@@ -5,10 +5,21 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.manifests import sections_of
-from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, Order, PodRole, is_active, unfilled
+from ganger.live.jobs.manifests import Section, sections_of
+from ganger.live.jobs.reader import (
+    JobChild,
+    JobFacts,
+    JobReader,
+    Order,
+    PodRole,
+    RollingUpdate,
+    is_active,
+    unfilled,
+)
 from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
 
+TEMPLATE_HASH: Final = "pod-template-hash"
+_REVISION: Final = "deployment.kubernetes.io/revision"
 _CLAIM: Final = fields("accessModes volumeMode", "storageClassName", resources=fields(requests=Value.AMOUNTS))
 _ORDERED_READY: Final = Order(
     "each Pod is made when the one before it is ready (OrderedReady)",
@@ -21,6 +32,7 @@ class ReplicaSetReader(JobReader):
     declared = ReadKind(
         Kind(name="ReplicaSet", group="apps", versions=("v1",), plural="replicasets", short=("rs",)),
         fields(spec=fields("replicas", template=Value.POD_TEMPLATE), status=fields(conditions=CONDITIONS)),
+        annotations=(_REVISION,),
     )
     controller = "replicaset-controller"
     replaces_succeeded = True
@@ -38,7 +50,11 @@ class DeploymentReader(ReplicaSetReader):
     declared = ReadKind(
         Kind(name="Deployment", group="apps", versions=("v1",), plural="deployments", short=("deploy",)),
         fields(
-            spec=fields("replicas paused", template=Value.POD_TEMPLATE),
+            spec=fields(
+                "replicas paused",
+                template=Value.POD_TEMPLATE,
+                strategy=fields("type", rollingUpdate=fields("maxSurge maxUnavailable")),
+            ),
             status=fields("replicas", conditions=CONDITIONS),
         ),
     )
@@ -49,11 +65,8 @@ class DeploymentReader(ReplicaSetReader):
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         """A paused Deployment still scales its ReplicaSets, but it makes no first one."""
         _, spec, status = sections_of(manifest)
-        return (
-            super()
-            .facts(manifest)
-            ._replace(suspended=() if status.number("replicas", 0) else spec.if_true("paused"))
-        )
+        suspended = () if status.number("replicas", 0) else spec.if_true("paused")
+        return super().facts(manifest)._replace(suspended=suspended, rolling=_rolling_update(spec))
 
     def current(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
         return [each for each in children if each.pods or each.part.facts is None or not each.part.facts.zero]
@@ -69,6 +82,30 @@ class DeploymentReader(ReplicaSetReader):
         is_refused = sections_of(manifest)[2].condition(self.controller, "ReplicaFailure") is not None
         is_unseen = is_refused and not facts.zero and all(child.missing is None for child in children)
         return [role._replace(number=max(role.number, of_children, int(is_unseen)))]
+
+
+def _rolling_update(spec: Section) -> RollingUpdate | None:
+    """None if it is paused or recreates its Pods. Source: ResolveFenceposts."""
+    if spec.if_true("paused") or spec.at("strategy").text("type") == "Recreate":
+        return None
+    replicas, limits = spec.number("replicas", 1), spec.at("strategy", "rollingUpdate")
+    surge, unavailable = (_hundredths(limits, name, replicas) for name in ("maxSurge", "maxUnavailable"))
+    return RollingUpdate(replicas, max(unavailable // 100, int(not surge)))
+
+
+def _hundredths(limits: Section, name: str, replicas: int) -> int:
+    """A number of Pods or a percentage of `replicas`, in hundredths of a Pod."""
+    if not isinstance(value := limits.fields.get(name, "25%"), str):
+        return 100 * limits.number(name, 0)
+    if not (value.endswith("%") and value[:-1].isdecimal()):
+        raise limits.invalid(name, "must be a whole number or a percentage")
+    return int(value[:-1]) * replicas
+
+
+def revision_of(metadata: Mapping[str, Any]) -> tuple[int, str]:
+    """Sorts the ReplicaSets of a Deployment, the current one last. A rollback uses an old one again."""
+    revision = str((metadata.get("annotations") or {}).get(_REVISION))
+    return int(revision) if revision.isdecimal() else 0, str(metadata.get("creationTimestamp"))
 
 
 class StatefulSetReader(ReplicaSetReader):

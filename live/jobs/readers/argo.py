@@ -1,15 +1,17 @@
 """Workflow. Source: Argo Workflows, argoproj.io/v1alpha1."""
 
 import re
+from collections.abc import Mapping
 from itertools import islice
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.live.jobs.manifests import Section
-from ganger.live.jobs.reader import OwnWord, Progress
+from ganger.live.jobs.manifests import Section, sections_of
+from ganger.live.jobs.reader import JobFacts, OwnWord, Progress
 from ganger.live.jobs.readers.general import GeneralReader
 from ganger.live.read_kinds.declaration import ReadKind, Value, fields
 
+_LOCKS: Final = ("semaphore", "mutex")
 _MOST_STEPS: Final = 8
 _OF_ITS_POD: Final = re.compile(r"[A-Z]\w+(?:: |$)")
 """How a step repeats the reason for which its Pod is pending. Source: getPendingReason."""
@@ -34,7 +36,10 @@ WORKFLOW: Final = ReadKind(
     fields(
         spec=fields("suspend"),
         status=fields(
-            "phase", message=Value.TEXT, nodes={"*": fields("phase startedAt", message=Value.TEXT)}
+            "phase",
+            message=Value.TEXT,
+            nodes={"*": fields("phase startedAt", message=Value.TEXT)},
+            synchronization={lock: fields(holding={lock: Value.TEXT}) for lock in _LOCKS},
         ),
     ),
     narrow_status=_with_waiting_steps,
@@ -45,6 +50,11 @@ class WorkflowReader(GeneralReader):
     """Its conditions say nothing of its start. A Pod that is refused shows only in the status of its step."""
 
     can_be_queued = False
+
+    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+        held = sections_of(manifest)[2].at("synchronization")
+        locks = (each.text(lock) for lock in _LOCKS for each in held.at(lock).each("holding"))
+        return super().facts(manifest)._replace(locks=tuple(locks))
 
     def _word(self, status: Section) -> OwnWord | None:
         steps = status.at("nodes")

@@ -51,6 +51,7 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
     ),
     Stage.SCHEDULING: (
         "scheduler_name",
+        "rollout",
         "deadlock",
         "missing_resource",
         "gpu_memory",

@@ -148,7 +148,7 @@ def counts_of(case: Case) -> JobCounts:
         kind=ref.kind,
         namespace=ref.namespace,
         name=ref.name,
-        wanted=job.wanted,
+        wanted=job.replicas,
         created=sum(not pod.terminal for pod in job.pods),
         bound=len(job.bound),
         running=sum(runs(case, pod) for pod in job.bound),

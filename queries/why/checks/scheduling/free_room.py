@@ -1,7 +1,7 @@
 """Room on the nodes by requests, taints and node selectors alone. Other rules can only make it less."""
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 import numpy as np
 
@@ -17,6 +17,7 @@ class FreeRoom:
     """What is free on each node. `give` and `take` change it, and leave the State as it is."""
 
     def __init__(self, state: State, *, is_empty: bool = False) -> None:
+        self._nodes = state.nodes
         self._usage = state.nodes.for_cycle()
         self._is_empty = is_empty
         self._free: dict[str, Whole] = {}
@@ -39,13 +40,26 @@ class FreeRoom:
 
     def places(self, pods: Iterable[Pod], only: str | None = None) -> int:
         """At most how many of `pods` fit, by all resources or by `only` one. Each shape is counted alone."""
-        total = 0
+        return sum(min(int(fits.sum()), count) for fits, count in self._fits(pods, only))
+
+    def places_in_one_domain(self, pods: Iterable[Pod], label: str) -> int:
+        """As `places`, on the nodes with the best value of `label`."""
+        total: Counter[str] = Counter()
+        for fits, count in self._fits(pods, None):
+            of_shape: Counter[str] = Counter()
+            for row in np.flatnonzero(fits):
+                if (domain := self._nodes.facts(self._usage.names[row]).labels.get(label)) is not None:
+                    of_shape[domain] = min(of_shape[domain] + int(fits[row]), count)
+            total += of_shape
+        return max(total.values(), default=0)
+
+    def _fits(self, pods: Iterable[Pod], only: str | None) -> Iterator[tuple[Whole, int]]:
+        """For each shape: how many of its Pods fit on each node, and how many there are."""
         for shape, count in Counter(pod.spec.shape for pod in pods).items():
             asked = ((PODS, 1), *shape.requests)
             resources = ((self._of(name), int(amount)) for name, amount in asked if only in (None, name))
             fits = pods_that_fit_each(resources, np.where(eligibility(self._usage, shape).allowed, count, 0))
-            total += min(int(fits.sum()), count)
-        return total
+            yield fits, count
 
     def _of(self, resource: str) -> Whole:
         """As Python's numbers, since a request can exceed 64 bits."""

@@ -8,15 +8,14 @@ from ganger.domain.explaining.figures import CauseKind, VerdictKind
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.conditions import was_refused
-from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import LastOutcome
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.scheduling.empty_nodes import never_fits, never_fits_whole
 from ganger.queries.why.checks.scheduling.exclusive_domains import with_domains
 from ganger.queries.why.checks.scheduling.followers import with_followers
-from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 from ganger.queries.why.checks.scheduling.kept_off import is_kept_off
 from ganger.queries.why.checks.scheduling.other_policy import if_policy_gpu
 from ganger.queries.why.checks.scheduling.placement_words import about_cause, cause_clauses, its_pods
@@ -57,6 +56,7 @@ class NoRoom(Check):
             clauses = (*clauses, (awaited,)) if victims else clauses
         if (system := unit.reported.system) is not None and not system.schedules and unit.reported.admitted:
             clauses = (*clauses, (f"{system.system} has admitted it{_to_flavors(case)}",))
+        never = never_fits(case.state, unit.pods, unit.group) or never_fits_whole(case)
         found = Finding(
             code=f"scheduling.{code}",
             status=status,
@@ -64,7 +64,8 @@ class NoRoom(Check):
             clauses=clauses,
             said=unit.reported.said,
             agrees=None if unit.is_logged else unit.dry_run.agrees,
-            held_by_others=_is_held_by_others(case, unit),
+            held_by_others=_is_held_by_others(unit, never=never),
+            never=never and status is Effect.BLOCKS,
         )
         if found.held_by_others and status is Effect.BLOCKS:
             found = replace(found, remedies=tuple(if_policy_gpu(unit)))
@@ -99,16 +100,11 @@ def _preempts(unit: SchedulingUnit) -> bool:
     return unit.analysis.verdict is VerdictKind.WAITING_ON_PREEMPTION
 
 
-def _is_held_by_others(case: Case, unit: SchedulingUnit) -> bool | None:
-    """Whether empty nodes have enough places for it. Devices are not among the resources of a node."""
-    state, group, cause, needed = case.state, unit.group, unit.analysis.cause, 1
+def _is_held_by_others(unit: SchedulingUnit, *, never: bool) -> bool | None:
+    cause = unit.analysis.cause
     if cause is None or cause.kind is CauseKind.PLUGIN:
         return None
-    if cause.kind in (CauseKind.MEMBERS, CauseKind.VOLUMES):
-        return False
-    if group is not None and group.kind == POD_GROUP and group.parent is None:
-        needed = max(group.min_count - len(state.members_of(group.key).bound), 1)
-    return state.has_claims(unit.pods) or FreeRoom(state, is_empty=True).places(unit.pods) >= needed
+    return not (never or cause.kind in (CauseKind.MEMBERS, CauseKind.VOLUMES))
 
 
 def _refused_pods(case: Case, unit: SchedulingUnit) -> int:

@@ -19,6 +19,7 @@ from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.scheduling.empty_nodes import ends_one_by_one, never_fits
 from ganger.queries.why.checks.scheduling.placement_words import about_cause, cause_clauses
 from ganger.queries.why.trial.second_opinion import Opinion
 from ganger.queries.why.trial.unknown_room import shortage_in_all, why_unknown
@@ -96,7 +97,13 @@ def _if_planned(case: Case, status: Effect) -> Iterator[Finding]:
             opinion.after, plan.entity.kind, plan.entity.key, now=case.now, attempt=opinion.recorded
         )
         summary = f"there is no room for {_LED}" if plan.is_led else _room_for(opinion)
-        yield about_cause(_room(status, summary, *cause_clauses(told), *_flavors(case)), told)
+        found = _room(status, summary, *cause_clauses(told), *_flavors(case))
+        group = None if plan.gang and ends_one_by_one(case) else before.group_of(plan.entity.name)
+        yield about_cause(_if_never(found, never_fits(before, plan.pods, group)), told)
+
+
+def _if_never(found: Finding, never: bool) -> Finding:
+    return replace(found, never=never, held_by_others=not never)
 
 
 def _kueue_changes_room(case: Case) -> bool:
@@ -136,6 +143,7 @@ def _if_admitted(unit: SchedulingUnit, system: "Adapter") -> Iterator[Finding]:
         yield replace(found, agrees=unit.dry_run.agrees or None)
     else:
         found = _room(status, _room_for(opinion), *cause_clauses(unit.dry_run.decided))
+        found = _if_never(found, never_fits(state, unit.pods, group))
         yield replace(about_cause(found, unit.dry_run.decided), agrees=unit.dry_run.agrees or None)
 
 

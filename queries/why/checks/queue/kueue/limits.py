@@ -3,6 +3,8 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, few_of
 from ganger.domain.kube.readable_amounts import readable, scarce_first
@@ -45,13 +47,16 @@ class QueueLimitsCheck(Check):
             list(quota_remedies(queued, queue, rules)) if queued.wants_remedies else ()
         )
         short_flavors = list(filter(None, map(shortages, failed)))
-        yield kueue_finding(
+        found_short = kueue_finding(
             queued,
             "quotaExceeded" if short_flavors else "noFlavor",
             list(dict.fromkeys(clauses)) or [(f"no flavor of ClusterQueue {queue.name} serves it",)],
             remedies,
             held_by_others=any(all(each.request <= each.most for each in short) for short in short_flavors),
         )
+        # An earlier pod set may take another flavor, and a smaller count may do, once other jobs have ended.
+        is_plain = len(queued.workload.pod_sets) == 1 and not queued.workload.pod_sets[0].min_count
+        yield replace(found_short, never=is_plain and bool(short_flavors) and not found_short.held_by_others)
 
 
 def _earlier_pod_sets(queued: QueuedWorkload, failed: Sequence[FlavorGrade]) -> Iterator[Phrase]:

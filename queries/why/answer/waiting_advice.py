@@ -1,0 +1,107 @@
+"""Tells "never" from "not yet": whether the end of other jobs can help, and whether waiting still can."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.commands import kubectl_on
+from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.phrase import Ref, few_of
+from ganger.domain.kube.ages import duration
+from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.live.advising.unread_objects import unread_nodes
+from ganger.live.jobs.pods_of_jobs import facts_in
+from ganger.live.jobs.registry import READER_OF
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.checks.controller.parts import metadata_of
+
+_PATIENCE_US: Final = 300 * SECOND
+_WHO_ACTS_NEXT: Final = {
+    "controller.waits": "its controller",
+    "controller.warns": "its controller",
+    "controller.notReady": "its controller",
+    "queue.notReleased": "the controller of its queue",
+    "scheduling.fits": "its scheduler",
+}
+"""At these findings the job waits only for a program, which needs seconds if it is well."""
+
+
+def with_waiting_advice(case: Case, findings: Sequence[Finding]) -> list[Finding]:
+    """`with_never`. A job without a remedy also gets advice on its wait."""
+    if case.level and findings and not any(each.remedies for each in findings):
+        findings = [replace(findings[0], remedies=tuple(_advice(case, findings[0]))), *findings[1:]]
+    return with_never(case, findings)
+
+
+def with_never(case: Case, findings: Sequence[Finding]) -> list[Finding]:
+    """`findings`, whose summaries say if the end of all other jobs cannot help."""
+    return [
+        replace(each, summary=(*each.summary, ", even if all other jobs end"))
+        if each.never and each.agrees is not False and not _may_get_room(case, each, findings)
+        else each
+        for each in findings
+    ]
+
+
+def _may_get_room(case: Case, finding: Finding, findings: Sequence[Finding]) -> bool:
+    """Whether there may be more room than on the nodes that were read."""
+    if finding.stage is not Stage.SCHEDULING or case.state.observed is None:
+        return False
+    from ganger.queries.why.checks.scheduling.autoscaler import scale_up_answers
+
+    placing = (each for each in findings if each.stage is Stage.SCHEDULING and not each.is_about_unread)
+    if any(each.status is Effect.UNKNOWN or each.not_judged for each in placing):
+        return True
+    state = case.state
+    lacks_nodes = state.remembered(
+        unread_nodes, state.position, lambda: bool(unread_nodes(case.cluster, state))
+    )
+    return lacks_nodes or bool(scale_up_answers(case))
+
+
+def _advice(case: Case, main: Finding) -> Iterator[Remedy]:
+    """For a job without a remedy: the holder of its lock, or else that its program is overdue."""
+    if main.status is not Effect.WAITS or main.code not in _WHO_ACTS_NEXT:
+        return
+    if holders := _lock_holders(case, main):
+        yield Remedy(kind="wait", phrase=("wait until the lock is released by ", *few_of(holders)))
+    elif (since := _last_progress(case, main)) and case.now - since > _PATIENCE_US:
+        top = case.job.parts[0] if case.job.parts else None
+        group = top.declared.kind.group if top and top.declared else ""
+        waited = f"ganger sees no progress for {duration(case.now - since)}"
+        yield Remedy(
+            kind="checkController",
+            phrase=(f"check that {_WHO_ACTS_NEXT[main.code]} runs, and read its log: {waited}",),
+            commands=(kubectl_on("describe", top.ref if top else case.ref, group=group),),
+        )
+
+
+def _lock_holders(case: Case, finding: Finding) -> list[tuple[Ref]]:
+    """The jobs of the same kind that have not ended, and hold a lock which the message names."""
+    top = case.job.parts[0] if case.job.parts else None
+    if top is None or top.declared is None or finding.said is None:
+        return []
+    reader, words = READER_OF[top.declared.name], set(finding.said.message.split())
+    return [
+        (Ref.of(f"{top.ref.kind}/{key}"),)
+        for key, other in sorted(case.state.read_objects.get(top.declared.name, {}).items())
+        if key != top.ref.key
+        and (facts := facts_in(reader, other.manifest))
+        and not facts.has_ended
+        and words.intersection(facts.locks)
+    ]
+
+
+def _last_progress(case: Case, finding: Finding) -> int:
+    """When the job was last created, admitted or given a Pod, or got its message; 0 if that is not known."""
+    stamps = [metadata_of(part).get("creationTimestamp") for part in case.job.parts]
+    if (queued := queued_workload(case)) is not None:
+        stamps.append(queued.condition("Admitted").get("lastTransitionTime"))
+    try:
+        times = [parse_rfc3339(each) for each in stamps if isinstance(each, str)]
+    except ValueError:
+        return 0
+    times += (max(pod.created_us, pod.started_us or 0) for pod in case.job.pods)
+    return max([*times, finding.said.since if finding.said else 0])

@@ -1,0 +1,48 @@
+"""Whether a job would fit if all other jobs ended. The metrics and the first line of `why` go by this.
+
+The places on empty nodes are an upper bound: each shape of Pod is counted alone, and by requests, taints and
+selectors only. So too few places prove that the job cannot fit, while an attempt that fails proves nothing.
+"""
+
+from collections.abc import Sequence
+
+from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.state.state import State
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+
+
+def never_fits(state: State, pods: Sequence[Pod], group: Group | None) -> bool:
+    """Whether too few of `pods` have a place for the minimum of their `group`; without one, for any Pod."""
+    if group is None or group.kind != POD_GROUP or group.parent is not None:
+        return _lacks_places(state, pods, 1, ())
+    bound = [state.pods[key] for key in state.members_of(group.key).bound]
+    return _lacks_places(state, pods, max(group.min_count - len(bound), 1), bound, group.topology_key)
+
+
+def ends_one_by_one(case: Case) -> bool:
+    """Whether its own Pods make room for the next, as those of a batch Job or of a rollout do."""
+    job = case.job
+    return bool(job.parts) and (job.parts[0].ref.kind in ("Job", "CronJob") or job.replicas != job.wanted)
+
+
+def never_fits_whole(case: Case) -> bool:
+    """Whether a job that is no gang, but needs its Pods at once, lacks places beside those that it has."""
+    job = case.job
+    if not job.parts or job.groups or job.missing or job.needed is None or ends_one_by_one(case):
+        return False
+    bound = [pod for pod in job.bound if pod.deletion is None]
+    return _lacks_places(case.state, job.pending, job.needed - len(bound), bound)
+
+
+def _lacks_places(
+    state: State, pods: Sequence[Pod], needed: int, own: Sequence[Pod], topology_key: str | None = None
+) -> bool:
+    if not pods or state.has_claims(pods):  # devices are not among the resources of a node
+        return False
+    room = FreeRoom(state, is_empty=True)
+    room.take(own)
+    needed = min(needed, len(pods))
+    if room.places(pods) < needed:
+        return True
+    return topology_key is not None and room.places_in_one_domain(pods, topology_key) < needed

@@ -1,0 +1,183 @@
+"""A rolling update that cannot go on: the old Pods stay until new ones are ready, and those cannot start.
+
+The controller removes old Pods only while more than `replicas - maxUnavailable` are available, and has at
+most `replicas + maxSurge` Pods. Source: Kubernetes 1.34, pkg/controller/deployment. A StatefulSet deletes a
+Pod before it makes the next, so it cannot get into this state.
+"""
+
+import dataclasses
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.commands import kubectl_patch
+from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
+from ganger.domain.findings.finding import Effect, Finding, Loss, Remedy
+from ganger.domain.findings.phrase import Phrase, Ref, few_of
+from ganger.domain.kube.readable_amounts import gpus_in
+from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.state.objects import Pod
+from ganger.live.jobs.reader import JobPart, RollingUpdate
+from ganger.live.jobs.readers.apps import TEMPLATE_HASH, revision_of
+from ganger.queries.lookup.jobs import job_of
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.scheduling_unit import Standing
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.controller.parts import metadata_of
+from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+
+
+class _Stalled(NamedTuple):
+    """`old` Pods run, and `new` ones wait. `sets` are the ReplicaSets that were read, the newest last."""
+
+    case: Case
+    limits: RollingUpdate
+    old: Sequence[Pod]
+    new: Sequence[Pod]
+    sets: Sequence[JobPart]
+
+    def resized(self, *, new: int, keeps_old: bool = False) -> tuple[Edit, ...]:
+        """What the controller does to the ReplicaSets; nothing if they were not read."""
+        sizes = [(part, 0) for part in self.sets[:-1] if not keeps_old] + [(p, new) for p in self.sets[-1:]]
+        return tuple(
+            ChangeObject("ReplicaSet.apps", part.ref.key, partial(_resize, size)) for part, size in sizes
+        )
+
+
+def _resize(size: int, replica_set: Manifest) -> None:
+    replica_set["spec"]["replicas"] = size
+
+
+class Rollout(Check):
+    codes = ("scheduling.rollout",)
+
+    def applies(self, case: Case) -> bool:
+        """On a copy, the other checks tell whether the new Pods have room."""
+        return case.forked_at is None
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if (stalled := _stalled(case)) is None:
+            return
+        limits, old, new, job = stalled.limits, stalled.old, stalled.new, stalled.case.job
+        stay: Phrase = (
+            *few_of((Ref.of(pod.subject),) for pod in old),
+            f" {number_of(len(old), 'stays', 'stay')} until a new Pod is ready, as maxUnavailable ",
+            f"is {limits.unavailable} of {so_many(limits.replicas, 'replica')}",
+        )
+        group = case.state.groups.get(new[0].group or "") if new else None
+        members = 0 if group is None else case.state.members_of(group.key).created
+        if group is not None and members < group.min_count <= limits.replicas and not job.missing:
+            summary = "its rollout waits for a gang that the surge cannot fill"
+            why = f"the gang needs {group.min_count} new Pods, and the rollout makes only {members}"
+            remedies = _remedies(stalled, group.min_count)
+            if FreeRoom(case.state).places([new[0]] * group.min_count) >= group.min_count:
+                edits = stalled.resized(new=group.min_count, keeps_old=True)
+                remedies.insert(0, _rolling(stalled, "maxSurge", group.min_count, edits))
+        elif lacks := _what_old_pods_use(stalled):
+            summary = f"its rollout waits for the {lacks} of its own old {number_of(len(old), 'Pod', 'Pods')}"
+            why, remedies = "a new Pod can start only when an old Pod has ended", _remedies(stalled, 1)
+        else:
+            return
+        yield Finding(
+            code=self.codes[0],
+            status=Effect.BLOCKS,
+            summary=(summary,),
+            clauses=((why,), stay),
+            remedies=tuple(remedies),
+            held_by_others=None,
+        )
+
+
+def _stalled(case: Case) -> _Stalled | None:
+    """The rolling update of the Deployment, or of that of the Pod, if it may remove no more old Pods."""
+    if case.ref.kind == "Pod" and case.job.pending and TEMPLATE_HASH in dict(case.job.pending[0].labels):
+        case = dataclasses.replace(case, ref=job_of(case.cluster, case.state, case.job.pending[0]))
+    job = case.job
+    facts = job.parts[0].facts if job.parts else None
+    if facts is None or (limits := facts.rolling) is None or not (job.pending or job.missing):
+        return None
+    if any(pod.deletion for pod in job.bound) or len(job.bound) > limits.replicas - limits.unavailable:
+        return None
+    sets = sorted(
+        (part for part in job.parts[1:] if part.manifest), key=lambda part: revision_of(metadata_of(part))
+    )
+    labels = [dict(pod.labels) for pod in sorted(job.pods, key=lambda pod: pod.created_us)]
+    labels += (metadata_of(part).get("labels") or {} for part in sets)
+    newest = (TEMPLATE_HASH, labels[-1].get(TEMPLATE_HASH) if labels else None)
+    old = [pod for pod in job.bound if newest not in pod.labels]
+    new = [pod for pod in job.pending if newest in pod.labels]
+    return _Stalled(case, limits, old, new, sets) if old and newest[1] else None
+
+
+def _what_old_pods_use(stalled: _Stalled) -> str:
+    """`room` or `quota`, if a new Pod lacks that and has it without the old Pods. Else empty."""
+    case = stalled.case
+    if stalled.new:
+        one = dataclasses.replace(case, ref=Ref.of(stalled.new[0].subject), shared=None)
+        if one.unit is None or one.unit.standing is not Standing.REFUSED:
+            return ""
+        after = one.after([DeleteObject("Pod", pod.key) for pod in stalled.old])
+        return "room" if after and after.unit and after.unit.standing is Standing.FITS else ""
+    from ganger.queries.why.checks.creation import quota_exceeded
+
+    if not stalled.sets or not any(quota_exceeded.CHECK.run(case)):
+        return ""
+    after = case.after(stalled.resized(new=stalled.limits.replicas))
+    return "quota" if after and not any(quota_exceeded.CHECK.run(after)) else ""
+
+
+def _remedies(stalled: _Stalled, step: int) -> list[Remedy]:
+    """Both end with new Pods alone, which is what is tested. `step` new Pods must start together."""
+    replicas, bound = stalled.limits.replicas, len(stalled.case.job.bound)
+    end, down = stalled.resized(new=replicas), min(max(replicas - bound, 0) + step, replicas)
+    recreate = {"type": "Recreate", "rollingUpdate": None}
+    remedies = [
+        _stopping(stalled, _changing(stalled, "the strategy", "Recreate", recreate, end), stalled.old)
+    ]
+    if down == replicas or _each_makes_room(stalled):
+        remedies.insert(
+            0, _stopping(stalled, _rolling(stalled, "maxUnavailable", down, end), stalled.old[:step])
+        )
+    return remedies
+
+
+def _stopping(stalled: _Stalled, remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
+    """`remedy`, which stops `pods` before their replacements run."""
+    run_us = sum(max(stalled.case.now - pod.started_us, 0) for pod in pods if pod.started_us)
+    gpus = gpus_in(each for pod in pods for each in pod.spec.shape.requests)
+    loss = Loss(subject=remedy.subjects[0], pods=len(pods), gpus=gpus, run_seconds=run_us // SECOND)
+    return replace(remedy, loses=(loss,))
+
+
+def _each_makes_room(stalled: _Stalled) -> bool:
+    """The controller chooses the old Pod that goes, so each must leave a place for a new one."""
+    room = FreeRoom(stalled.case.state)
+    for pod in stalled.old if stalled.new else ():
+        room.take([pod], -1)
+        if not room.places(stalled.new[:1]):
+            return False
+        room.take([pod])
+    return True
+
+
+def _rolling(stalled: _Stalled, field: str, value: int, edits: tuple[Edit, ...]) -> Remedy:
+    return _changing(stalled, field, str(value), {"rollingUpdate": {field: value}}, edits)
+
+
+def _changing(
+    stalled: _Stalled, what: str, to: str, strategy: Mapping[str, Any], edits: tuple[Edit, ...]
+) -> Remedy:
+    ref = stalled.case.job.parts[0].ref
+    return Remedy(
+        kind="changeStrategy",
+        phrase=(f"set {what} of ", ref, f" to {to}"),
+        edits=edits,
+        subjects=(ref.subject,),
+        commands=(kubectl_patch(ref, {"spec": {"strategy": strategy}}, group="apps"),),
+    )
+
+
+CHECK = Rollout()

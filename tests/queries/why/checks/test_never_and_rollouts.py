@@ -1,0 +1,149 @@
+""" "Never" is not "not yet", and a rolling update is no plain job."""
+
+import pytest
+
+from ganger.queries.why.answer.headline import headline_of
+from support.objects.job_objects import batch_job, made, owned, subject
+from support.questions.asking import answer
+from support.questions.creating import spec_of, thing
+
+NEVER = "even if all other jobs end"
+
+
+def node(name, cpu, **labels):
+    found = thing(
+        "Node", name, namespace="", status={"allocatable": {"cpu": str(cpu), "memory": "64Gi", "pods": "9"}}
+    )
+    found["metadata"]["labels"] = labels
+    return found
+
+
+def template(cpu, **spec):
+    return {"spec": spec_of({"cpu": str(cpu)}) | spec}
+
+
+def pod(name, cpu, on=None, *, by=None, labels=None, **spec):
+    spec = template(cpu, **spec)["spec"] | ({"nodeName": on} if on else {})
+    found = thing("Pod", name, spec=spec, status={"phase": "Running" if on else "Pending"})
+    found["metadata"]["labels"] = labels or {}
+    return found if by is None else owned(found, by)
+
+
+def gang(name, minimum, **spec):
+    policy = {"schedulingPolicy": {"gang": {"minCount": minimum}}}
+    return thing("PodGroup", name, api="scheduling.k8s.io/v1beta1", spec=policy | spec)
+
+
+def member_of(name):
+    return {"schedulingGroup": {"podGroupName": name}}
+
+
+@pytest.mark.parametrize(
+    ("cpus", "in_one_rack", "never"),
+    [
+        pytest.param([4, 4], False, False, id="another Pod has the room"),
+        pytest.param([4, 4, 4], False, True, id="more than all nodes"),
+        pytest.param([4, 4], True, True, id="more than any rack"),
+        pytest.param([1, 2, 2, 3], False, False, id="unequal Pods that a first fit misses"),
+    ],
+)
+def test_never_needs_a_proof(cpus, in_one_rack, never):
+    rule = {"schedulingConstraints": {"topology": [{"key": "rack"}]}} if in_one_rack else {}
+    members = [pod(f"w{index}", cpu, **member_of("g")) for index, cpu in enumerate(cpus)]
+    objects = [
+        node("a", 4, rack="1"),
+        node("b", 4, rack="2"),
+        pod("other", 1, "a"),
+        gang("g", len(cpus), **rule),
+    ]
+    told = answer([*objects, *members], "PodGroup/team/g")
+    assert (NEVER in headline_of(told).line, told.outlook) == (never, "stuck" if never else "waiting")
+
+
+@pytest.mark.parametrize(("kind", "never"), [("StatefulSet", True), ("Job", False)])
+def test_only_the_pods_of_a_batch_job_make_room_for_the_next(kind, never):
+    job = batch_job(parallelism=2) if kind == "Job" else made(kind, replicas=2, template=template(4))
+    told = answer([node("a", 4), job, pod("w0", 4, "a", by=job), pod("w1", 4, by=job)], subject(job))
+    assert (NEVER in headline_of(told).line) == never
+
+
+@pytest.mark.parametrize(
+    ("holder", "waited", "advice"),
+    [("Running", True, "wait"), ("Succeeded", True, "checkController"), ("Succeeded", False, None)],
+)
+def test_waiting_is_advised_while_it_can_end(holder, waited, advice):
+    lock = "team/ConfigMap/limits/nightly"
+    job = made(
+        "Workflow", status={"phase": "Pending", "message": f"Waiting for {lock} lock. Lock status: 0/1"}
+    )
+    held = {"semaphore": {"holding": [{"semaphore": lock}]}}
+    other = made("Workflow", "first", status={"phase": holder, "synchronization": held})
+    if waited:
+        job["metadata"]["creationTimestamp"] = "2020-01-01T00:00:00Z"
+    told = answer([node("a", 4), pod("other", 1, "a"), job, other], subject(job), forks=9)
+    assert [each.kind for each in told.would_help] == ([advice] if advice else [])
+
+
+def rollout(replicas, *, new_cpu=4, waiting=1, new_spec=None, **limits):
+    """Each old Pod fills a node."""
+    web = made(
+        "Deployment",
+        replicas=replicas,
+        template=template(new_cpu, **(new_spec or {})),
+        strategy={"rollingUpdate": limits},
+    )
+    objects = [web, *(node(f"n{index}", 4) for index in range(replicas))]
+    for revision, (name, size) in enumerate((("old", replicas), ("new", 1))):
+        labels, is_old = {"pod-template-hash": name}, name == "old"
+        cpu, spec = (4, {}) if is_old else (new_cpu, new_spec or {})
+        part = made("ReplicaSet", name, by=web, labels=labels, replicas=size, template=template(cpu, **spec))
+        part["metadata"]["annotations"] = {"deployment.kubernetes.io/revision": str(revision)}
+        objects.append(part)
+        places = [f"n{index}" for index in range(size)] if is_old else [None] * waiting
+        objects += (
+            pod(f"{name}-{index}", cpu, on, by=part, labels=labels, **spec) for index, on in enumerate(places)
+        )
+    return objects
+
+
+def strategies(told):
+    return [each.change for each in told.would_help if each.proved and each.commands]
+
+
+def test_a_new_pod_waits_for_the_room_of_the_old_ones():
+    told = answer(rollout(3), "Deployment/team/train", forks=40)
+    assert answer(rollout(3), "Pod/team/new-0").findings[0].text == told.findings[0].text
+    assert told.findings[0].summary == "its rollout waits for the room of its own old Pods"
+    assert told.job.wanted == 3
+    assert strategies(told)[:2] == [
+        "set maxUnavailable of Deployment train to 1",
+        "set the strategy of Deployment train to Recreate",
+    ]
+
+
+def test_a_new_pod_waits_for_the_quota_of_the_old_one():
+    amounts = {"requests.cpu": "4"}
+    quota = thing("ResourceQuota", "cpu", spec={"hard": amounts}, status={"hard": amounts, "used": amounts})
+    told = answer([*rollout(1, waiting=0), quota], "Deployment/team/train", forks=40)
+    assert "its rollout waits for the quota of its own old Pod" in [each.summary for each in told.findings]
+    assert "set the strategy of Deployment train to Recreate" in strategies(told)
+
+
+def test_the_surge_cannot_fill_a_gang():
+    objects = [*rollout(2, new_spec=member_of("g")), gang("g", 2), node("spare", 8)]
+    told = answer(objects, "Deployment/team/train", forks=40)
+    assert told.findings[0].summary == "its rollout waits for a gang that the surge cannot fill"
+    assert strategies(told)[0] == "set maxSurge of Deployment train to 2"
+
+
+@pytest.mark.parametrize(
+    "objects",
+    [
+        pytest.param(rollout(1, new_cpu=5), id="too large for any node"),
+        pytest.param(rollout(4), id="the controller may still remove an old Pod"),
+    ],
+)
+def test_the_rollout_is_not_blamed(objects):
+    told = answer(objects, "Deployment/team/train")
+    assert told.findings[0].code == "scheduling.resources"
+    assert "scheduling.rollout" not in [each.code for each in told.findings]
