@@ -50,7 +50,8 @@ def warnings_about(case: Case) -> list[Warned]:
         return []
     found = [*_of_controllers(case), *(each for pod in case.job.pods for each in _of_pod(case, pod))]
     found += _of_claims(case)
-    own = {(_kind(each.kind), each.name) for each in (*(part.ref for part in case.job.parts), *_groups(case))}
+    own = {(_kind(part.ref.kind), part.ref.name) for part in case.job.parts}
+    own |= {("podgroup", group.name) for group in _groups(case)}
     own |= {("pod", pod.name) for pod in case.job.pods}
     current = (each for each in found if not _is_race(each.said, own))
     return sorted(current, key=lambda each: (-each.said.last, not each.may_be_cause, each.about))
@@ -153,7 +154,7 @@ def _failed(about: Ref, conditions: Iterable[tuple[str, str, Quoted]]) -> Iterat
 
 
 def _kind(word: str) -> str:
-    return word.lower().removeprefix("composite").removesuffix("s")
+    return word.lower().removesuffix("s")
 
 
 def _is_race(said: Quoted, own: set[tuple[str, str]]) -> bool:
