@@ -1,6 +1,6 @@
 """The routes of the pages, under `/ui`."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache, partial
 from itertools import groupby, islice
 from typing import Annotated, Final, NamedTuple
@@ -46,6 +46,8 @@ from ganger.queries.past.history import Entry, decision_of, entries, events_of
 from ganger.queries.past.job_progress import JobProgress, last_phases, progress_of
 from ganger.queries.quota.listing import FEW_JOBS, with_depths
 from ganger.queries.quota.tree import part_of, quota_of
+from ganger.queries.story.excerpt import Edge, Excerpt
+from ganger.queries.story.story import story_of
 from ganger.queries.why.answer.explanation import LEVELS, Explanation
 from ganger.queries.why.kept_help import HelpQuestion, served_budget
 from ganger.queries.why.question import why, why_job
@@ -193,7 +195,8 @@ def _job(request: Request, served: Served, named: Ref, query: _ObjectQuery) -> R
     answer = page.html(
         "job.html",
         title=title(job.subject),
-        later=LATER if has_help else "",
+        later=LATER,
+        has_help=has_help,
         job=job.subject,
         subject=told.object.subject,
         has_object=known_kind(told.object.kind) is not None,
@@ -205,7 +208,16 @@ def _job(request: Request, served: Served, named: Ref, query: _ObjectQuery) -> R
 
     nodes = [partial(map_part, cluster, page, told)] if told.entity is not None else []
     tips = partial(page.later_part, "help.html", search)
-    return with_later_parts(answer, *nodes, tips) if has_help else answer
+    story = partial(page.later_part, "story.html", partial(_story, cluster, job, position, sees))
+    return with_later_parts(answer, *([*nodes, tips] if has_help else []), story)
+
+
+def _story(
+    cluster: Cluster, job: Ref, position: int | None, sees: Callable[[str], bool]
+) -> dict[str, object]:
+    last = None if position is None else cluster.log.get(position)
+    until = None if last is None else Edge(last.at, last.position)
+    return {"story": story_of(Excerpt(cluster, job, until=until), limit=ROWS, sees=sees)}
 
 
 def _object(request: Request, served: Served, kind: Kind, key: str, query: _ObjectQuery) -> Response:
@@ -244,6 +256,10 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
     chart += [partial(gantt_part, cluster, page, explanation)] if is_gang or waits else []
     question = HelpQuestion(kind, key, None if at is None else page.moment)
     tips = [partial(help_part, request, served, page, question)] if waits else []
+    if is_gang:
+        tips.append(
+            partial(page.later_part, "story.html", partial(_story, cluster, Ref.of(subject), position, sees))
+        )
     return with_later_parts(answer, *chart, *tips) if chart or tips else answer
 
 

@@ -23,7 +23,7 @@ from ganger.queries.tables.unsafe_characters import escaped
 @options.namespace_option
 @click.option("--since", type=MomentText(), help="Start at this position, time or age (-2h).")
 @click.option("--until", "--at", "until", type=MomentText(), help="End at this position, time or age.")
-@click.option("--story", is_flag=True, help="One line for each step, and the causes of each rejection.")
+@click.option("--story", is_flag=True, help="A few lines: each wait once, with its length and its cause.")
 @click.option(
     "--type",
     "types",

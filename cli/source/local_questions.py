@@ -78,9 +78,7 @@ class LocalQuestions:
         from ganger.queries.story.story import story_of
 
         excerpt = self._excerpt(target, period)
-        return story_of(
-            excerpt, before=before, limit=limit, most_rejections=None, types=types, newest_first=newest_first
-        )
+        return story_of(excerpt, before=before, limit=limit, types=types, newest_first=newest_first)
 
     def whatif(self, asked: "Simulation") -> "WhatIf":
         """Only `asked.save` writes to the store."""

@@ -22,15 +22,16 @@ def render_history(entries: Iterable[Entry], *, wide: bool = False) -> Text:
 
 
 def render_story(items: Iterable[StoryItem], *, wide: bool = False) -> Text:
-    """`items` as text, each with the findings that the one before lacks; `wide` adds microseconds."""
+    """`items` as text, each with its cause unless an earlier one had that; `wide` adds all findings."""
     rows: list[list[Cell]] = [[(head, LABEL) for head in ("POSITION", "TIME", "EVENTS", "WHAT HAPPENED")]]
-    before: list[str] = []
+    told: set[str] = set()
     for item in items:
         time = item.time if wide else in_seconds(item.time)
         rows.append([str(item.position), (time, FAINT), str(item.count), _summary(item.text)])
-        found = [f"  {each.code} ({each.status}): {each.text}" for each in item.findings or ()]
-        rows += (["", "", "", each] for each in found if each not in before)
-        before = found
+        for each in (item.findings or ())[: None if wide else 1]:
+            if wide or each.text not in told:
+                rows.append(["", "", "", f"  {each.code} ({each.status}): {each.text}"])
+            told.add(each.text)
     page = TextLines()
     page.columns(rows, align="><><", indent=0)
     return page.text()

@@ -4,11 +4,12 @@ Kueue writes each step as a condition of the job's Workload. A condition is new 
 the version before. The preemptor is named by the uid of its Workload alone, so that is looked up.
 """
 
+import enum
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
-from ganger.domain.findings.phrase import Audience, Phrase, Ref, joined
+from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.log.events import ObjectObserved
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
@@ -30,11 +31,24 @@ _PURPOSES: Final = {
 """By the reason of the condition Preempted."""
 
 
+class Turn(enum.Enum):
+    """What a change means for the life of a job. `MINOR` is bookkeeping."""
+
+    MINOR = enum.auto()
+    SUSPENDED = enum.auto()
+    ADMITTED = enum.auto()
+    RESUMED = enum.auto()
+    RECOVERED = enum.auto()
+    EVICTED = enum.auto()
+    ENDED = enum.auto()
+
+
 class AdmissionStep(NamedTuple):
     """A step in words. It `holds` if the job does not run after it."""
 
     phrase: Phrase
     holds: bool = False
+    turn: Turn | None = None
 
 
 class _Condition(NamedTuple):
@@ -50,14 +64,14 @@ class AdmissionTeller:
     Without a `cluster` no preemptor is named.
     """
 
-    def __init__(self, audience: Audience, cluster: Cluster | None) -> None:
-        self._audience, self._cluster = audience, cluster
+    def __init__(self, cluster: Cluster | None) -> None:
+        self._cluster = cluster
         self._conditions: dict[str, dict[str, _Condition]] = {}
 
     def told(
         self, seen: ObjectObserved, manifest: Mapping[str, Any], stored: StoredEvent
-    ) -> tuple[str, bool]:
-        """What is new in the version that is `stored`, or an empty text; and whether that holds the job."""
+    ) -> list[AdmissionStep]:
+        """What is new in the version that is `stored`."""
         status = manifest.get("status") or {}
         now = {
             each.get("type"): _Condition(
@@ -66,12 +80,10 @@ class AdmissionTeller:
             for each in status.get("conditions") or ()
         }
         before, self._conditions[seen.uid] = self._conditions.get(seen.uid, {}), now
-        steps = [
+        return [
             *self._evictions(before, now, stored),
             *_admissions(before, now, status.get("admission") or {}),
         ]
-        text = self._audience.text(joined((step.phrase for step in steps), "; "))
-        return text, bool(steps) and steps[-1].holds
 
     def _evictions(
         self, before: Mapping[str, _Condition], now: Mapping[str, _Condition], stored: StoredEvent
@@ -81,9 +93,11 @@ class AdmissionTeller:
         if evicted.status == "True":
             if (earlier.status, earlier.since) != (evicted.status, evicted.since):
                 purpose = _PURPOSES.get(now.get("Preempted", _Condition()).reason, "")
-                yield AdmissionStep(self._eviction(evicted.reason, message, purpose, stored), holds=True)
+                yield AdmissionStep(
+                    self._eviction(evicted.reason, message, purpose, stored), True, Turn.EVICTED
+                )
         elif message != evicted.message and earlier.status != "True" and evicted.since != earlier.since:
-            yield AdmissionStep(("earlier ", *self._eviction("", message, "", stored)))
+            yield AdmissionStep(("earlier ", *self._eviction("", message, "", stored)), turn=Turn.EVICTED)
 
     def _eviction(self, reason: str, message: str, purpose: str, stored: StoredEvent) -> Phrase:
         found = _PREEMPTOR.match(message)
@@ -119,11 +133,11 @@ def _admissions(
     """Why a Workload gets no quota is not told here: that is the verdict about its group."""
     new = {name for name, each in now.items() if each.status == "True" and each != before.get(name)}
     if "Admitted" in new:
-        yield AdmissionStep((f"admitted{_place(admission)}",))
+        yield AdmissionStep((f"admitted{_place(admission)}",), turn=Turn.ADMITTED)
     elif "QuotaReserved" in new:
         yield AdmissionStep((f"has quota{_place(admission)}, and is not admitted yet",), holds=True)
     if "Finished" in new:
-        yield AdmissionStep(("finished",))
+        yield AdmissionStep(("finished",), turn=Turn.MINOR)
 
 
 def _place(admission: Mapping[str, Any]) -> str:

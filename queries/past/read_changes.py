@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.findings.phrase import Audience, Ref, joined, refs_in
 from ganger.domain.kube.kinds import known_kind
 from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload
@@ -19,7 +19,7 @@ from ganger.live.read_kinds.events import KUBE_EVENT
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.live.read_kinds.pod_status import POD_STATUS
 from ganger.live.reporters.kubelet import HOOK
-from ganger.queries.past.admissions import AdmissionTeller
+from ganger.queries.past.admissions import AdmissionTeller, Turn
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -36,6 +36,8 @@ class ReadChange(NamedTuple):
     text: str
     holds: bool = False
     said: tuple[str, ...] = ()
+    turn: Turn | None = None
+    preemptors: tuple[Ref, ...] = ()
 
 
 class ReadChanges:
@@ -46,7 +48,7 @@ class ReadChanges:
 
     def __init__(self, subject: str, cluster: Cluster | None = None) -> None:
         self._asked = Ref.of(subject)
-        self._admissions = AdmissionTeller(Audience(self._asked.namespace), cluster)
+        self._admissions = AdmissionTeller(cluster)
         self._facts: dict[str, JobFacts] = {}
 
     def of(self, payload: Payload, stored: StoredEvent) -> ReadChange | None:
@@ -55,7 +57,9 @@ class ReadChanges:
             return None
         ref = Ref.of(f"{payload.kind.partition('.')[0]}/{payload.key}")
         if isinstance(payload, ObjectGone):
-            return ReadChange(f"{self._name(ref)} deleted")
+            turn = Turn.ENDED if payload.kind in READER_OF else Turn.MINOR
+            is_status = payload.kind == POD_STATUS.name
+            return ReadChange(f"{self._name(ref)} deleted", turn=Turn.RECOVERED if is_status else turn)
         manifest = msgspec.json.decode(payload.object)
         if payload.kind == KUBE_EVENT.name:
             about = manifest["about"]
@@ -68,15 +72,17 @@ class ReadChanges:
             words = "; ".join(_troubles(manifest["status"]))
             of = self._of(Ref("Pod", ref.namespace, ref.name))
             return ReadChange(f"kubelet says{of}: {words}", True, (POD_STATUS.name, words))
-        if payload.kind == KUEUE_WORKLOAD.name:
-            steps, holds = self._admissions.told(payload, manifest, stored)
-            if steps:
-                return ReadChange(f"{self._name(ref)} {steps}", holds)
+        if payload.kind == KUEUE_WORKLOAD.name and (
+            steps := self._admissions.told(payload, manifest, stored)
+        ):
+            told = joined((step.phrase for step in steps), "; ")
+            text = Audience(self._asked.namespace).text((ref, " ", *told))
+            return ReadChange(text, steps[-1].holds, turn=steps[0].turn, preemptors=tuple(refs_in([told])))
         change = self._of_job(payload, manifest)
         return change._replace(text=f"{self._name(ref)} {change.text}")
 
     def _of_job(self, seen: ObjectObserved, manifest: Mapping[str, Any]) -> ReadChange:
-        changed = ReadChange("changed", said=(seen.kind, seen.key))
+        changed = ReadChange("changed", said=(seen.kind, seen.key), turn=Turn.MINOR)
         if seen.kind not in READER_OF:
             return changed
         try:
@@ -86,7 +92,9 @@ class ReadChanges:
         identity = f"{seen.kind}/{seen.key}/{seen.uid}"
         before, self._facts[identity] = self._facts.get(identity), facts
         steps = list(_steps(before, facts))
-        return ReadChange(", ".join(steps), bool(facts.suspended or facts.failed)) if steps else changed
+        if not steps:
+            return changed
+        return ReadChange(", ".join(steps), bool(facts.suspended or facts.failed), turn=_turn(before, facts))
 
     def _name(self, ref: Ref) -> str:
         return Audience(self._asked.namespace).text((ref,))
@@ -105,6 +113,16 @@ def _steps(before: JobFacts | None, now: JobFacts) -> Iterator[str]:
         yield _ended("failed", now.failed)
     if now.succeeded and not (before and before.succeeded):
         yield _ended("succeeded", now.succeeded)
+
+
+def _turn(before: JobFacts | None, now: JobFacts) -> Turn | None:
+    if before and (before.failed or before.succeeded):
+        return Turn.MINOR
+    if now.failed or now.succeeded:
+        return Turn.ENDED
+    if now.suspended:
+        return Turn.SUSPENDED
+    return Turn.RESUMED if before and before.suspended else None
 
 
 def _wanted(facts: JobFacts) -> int:

@@ -65,7 +65,7 @@ class Excerpt:
         """Its events between two positions, oldest first. Only `limit` of them are needed."""
         log, kind = self.cluster.log, known_kind(self.ref.kind)
         after = max(after, self._after)
-        last = self._last if before is None else max(min(self._last, before - 1), 0)
+        last = self.last if before is None else max(min(self.last, before - 1), 0)
         if kind is not None:
             return events_of(log, kind, self.ref.key, after=after, until=last, limit=limit)
         found = {event.position: event for _, event in log.histories(self.subjects, until=last)}
@@ -92,7 +92,8 @@ class Excerpt:
         return max(self.since.position - 1, 0)
 
     @cached_property
-    def _last(self) -> int:
+    def last(self) -> int:
+        """The position of its end."""
         if self.until is None:
             return self.cluster.log.head().position
         if self.until.position is None:

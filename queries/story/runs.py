@@ -5,24 +5,30 @@ result are a run, and so is what another program says again. Only other attempts
 between those. A recorder ends a batch at any moment, so there a batch lasts until a pause.
 """
 
+import re
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass, field
-from functools import cache
+from functools import cache, cached_property
 from typing import Final
 
 from ganger.domain.explaining.event_summaries import finding_in, result_of, summary_of
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import CURRENT
+from ganger.queries.past.admissions import Turn
 from ganger.queries.past.history import attempt_in, phase_in
 from ganger.queries.past.read_changes import ReadChange, ReadChanges
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
 _PAUSE_US: Final = 2 * SECOND
+
+_PARTICULARS: Final = re.compile(r"[\d-]")
+"""A word with one of these is taken for a number or a name."""
 
 _HAPPENED: Final = {
     "Added": "created",
@@ -64,6 +70,62 @@ class Run:
                     self.change is not None and self.change.holds
                 )
 
+    @property
+    def is_refusal(self) -> bool:
+        """Whether it is the rejection by a scheduler or a queue."""
+        return self.is_rejection and isinstance(self.payloads[0], ev.GroupAttempted | ev.VerdictObserved)
+
+    @property
+    def turn(self) -> Turn | None:
+        match self.payloads[0]:
+            case ev.PodEvicted() | ev.VerdictObserved(condition="DisruptionTarget", status="True"):
+                return Turn.EVICTED
+        return None if self.change is None else self.change.turn
+
+    @property
+    def preemptors(self) -> list[Ref]:
+        by = [Ref.of(each.preemptor) for each in self.payloads if isinstance(each, ev.PodEvicted)]
+        return by if self.change is None else list(self.change.preemptors)
+
+    @property
+    def is_bookkeeping(self) -> bool:
+        """Whether it says nothing that the events around it do not say."""
+        match first := self.payloads[0]:
+            case ev.PodUpdated():
+                return not any(phase_in(each) in ("Succeeded", "Failed") for each in self._updates)
+            case ev.VerdictObserved(condition="DisruptionTarget"):
+                return first.status != "True"
+            case ev.VerdictObserved():
+                return first.status != "False" or not (first.reason or first.message)
+            case ev.GroupAttempted():
+                return first.outcome == "scheduled"
+            case ev.Advised() | ev.PodAssumed() | ev.PodNominated() | ev.Updated():
+                return True
+        return self.turn in (Turn.MINOR, Turn.RECOVERED)
+
+    @property
+    def is_routine(self) -> bool:
+        """Whether it comes with each start or end of a job, so that it needs no line of its own again."""
+        is_of_pods = isinstance(self.payloads[0], ev.PodAdded | ev.PodDeleted)
+        return is_of_pods or self.turn is Turn.RESUMED
+
+    @cached_property
+    def likeness(self) -> Hashable:
+        """The same for runs that differ only in numbers and names."""
+        first = self.payloads[0]
+        if self.turn is not None and self.turn is not Turn.ENDED:
+            return self.first.type, self.turn
+        if self.change is None and not self.is_rejection:
+            return self.first.type, isinstance(first, ev.PodUpdated) and phase_in(self._updates[-1])
+        words = summary_of(first, "", self.found) if self.change is None else self.change.text
+        if self.found is not None:
+            words = " ".join((self.found.outcome, *(each.message for each in self.found.shapes)))
+        return self.first.type, frozenset(each for each in words.split() if not _PARTICULARS.search(each))
+
+    @property
+    def _updates(self) -> list[ev.PodUpdated]:
+        return [each for each in self.payloads if isinstance(each, ev.PodUpdated)]
+
     def text(self, subject: str, sees: Callable[[str], bool]) -> str:
         """One line for the story of `subject`. Events about an object that is not seen are only counted."""
         first, last = self.payloads[0], self.payloads[-1]
@@ -78,7 +140,7 @@ class Run:
             return _attempts(first, last, self.found, subject)
         if len(self.payloads) == 1 or isinstance(first, ev.VerdictObserved | ev.Advised):
             return summary_of(first, subject) + self._others(about)
-        return self._counted() + self._details()
+        return self._phases() or self._counted() + self._details()
 
     def _others(self, about: Iterable[str]) -> str:
         pods = sum(name.startswith("Pod/") for name in about)
@@ -109,13 +171,15 @@ class Run:
             case ev.BindingFailed(message=message):
                 return f"; the first: {message}"
             case _:
-                return self._phases()
+                return ""
 
     def _phases(self) -> str:
-        updates = [each for each in self.payloads if isinstance(each, ev.PodUpdated)]
-        last = {each.key: "being deleted" if each.deletion else phase_in(each) for each in updates}
+        last = {each.key: "being deleted" if each.deletion else phase_in(each) for each in self._updates}
         phases = Counter(filter(None, last.values()))
-        return f": {', '.join(f'{count} {phase}' for phase, count in phases.items())}" if phases else ""
+        return ", ".join(
+            f"{so_many(count, 'Pod')} {number_of(count, 'is', 'are')} {phase}"
+            for phase, count in phases.items()
+        )
 
 
 def runs_of(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> list[Run]:

@@ -4,7 +4,6 @@ import pytest
 
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
-from ganger.queries.story.story import MOST_REJECTIONS
 from ganger.worker.loop import Worker
 from support.objects.build import group, node, pod
 from support.running.api_world import BOOK, Api
@@ -46,23 +45,20 @@ def _pages(api, query, cursor="after"):
 
 def test_the_first_page_of_the_story_says_why_it_was_rejected(waited):
     page = waited.get(f"{HISTORY}?view=story")
-    assert [(each["type"], each["count"], "findings" in each) for each in page["items"]][:6] == [
+    assert [(each["type"], each["count"], "findings" in each) for each in page["items"]] == [
         ("PodGroupAdded", 1, False),
         ("PodAdded", 120, False),
-        ("GroupAttempted", 3, True),
-        ("GroupAttempted", 1, True),
-        ("GroupAttempted", 1, False),
+        ("GroupAttempted", 4, True),
         ("PodBound", 120, False),
     ]
-    _, created, first, second, _, bound, *_ = page["items"]
+    _, created, first, bound = page["items"]
     assert (created["text"], bound["text"]) == ("120 Pods were created", "120 Pods were bound to n1")
-    assert first["text"].startswith("attempts 1 to 3: Unschedulable: ")
+    assert first["text"].startswith("waited 2m: attempts 1 to 3: Unschedulable: ")
+    assert "; in its way: Pods other/zz" in first["text"]
     assert "Insufficient cpu" in first["text"]
-    for item in (first, second):
-        then = waited.get(HISTORY.replace("history", f"why?deadline=0&at={item['position']}"))
-        assert item["findings"] == then["findings"]
+    then = waited.get(HISTORY.replace("history", f"why?deadline=0&at={first['position']}"))
+    assert first["findings"] == then["findings"]
     assert page["next"] is None
-    assert sum(each["count"] for each in page["items"]) == len(_pages(waited, "limit=1000"))
 
 
 @pytest.mark.sampled(every=4)
@@ -83,14 +79,27 @@ def test_positions_are_positions_among_events_of_one_time(waited):
     assert (item["position"], item["text"]) == (20, "3 Pods were created")
 
 
-def test_a_page_ends_after_many_rejections_and_each_has_findings(api):
-    api.served.cluster.apply([group("big", 1), pod("big-0", cpu="100", group="big")])
-    for each in range(MOST_REJECTIONS + 1):
-        api.served.cluster.apply([node(f"n{each}", cpu="100"), pod(f"p{each}", cpu="1", node=f"n{each}")])
-        _wait(api, 30)
-    query = "view=story&type=GroupAttempted"
-    assert len(api.get(f"{HISTORY}?{query}")["items"]) == MOST_REJECTIONS
-    assert ["findings" in each for each in _pages(api, query)] == [True] * (MOST_REJECTIONS + 1)
+def test_a_gang_that_was_preempted_twenty_times_has_a_short_story(api):
+    cluster = api.served.cluster
+    high = {
+        "apiVersion": "scheduling.k8s.io/v1",
+        "kind": "PriorityClass",
+        "metadata": {"name": "high"},
+        "value": 9,
+    }
+    cluster.apply([node("n1", cpu="1"), high, group("big", 1)])
+    for each in range(20):
+        cluster.apply([pod(f"big-{each}", cpu="1", group="big")])
+        _wait(api, 60)
+        cluster.delete([(POD, f"default/urgent-{each - 1}")] if each else [], grace=0)
+        _wait(api, 60)
+        cluster.apply([pod(f"urgent-{each}", cpu="1", priorityClassName="high")])
+        _wait(api, 60)
+    texts = [each["text"] for each in api.get(f"{HISTORY}?view=story")["items"]]
+    assert len(texts) <= 10
+    assert any("18 more times" in each and "by Pod urgent-1, Pod urgent-2" in each for each in texts)
+    assert any(each.startswith("waited 18 times") and "18m in all" in each for each in texts)
+    assert "urgent-19" in texts[-1]
 
 
 @pytest.mark.parametrize("query", ["type=PodCreated", "order=latest", "view=tale", "before=0"])

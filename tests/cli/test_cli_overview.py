@@ -72,7 +72,7 @@ def test_an_exported_log_can_be_asked(ganger, book):
 
 def test_a_story_tells_a_finding_once(ganger):
     story = ganger("history", "--story", "llm", "-f", str(CLUSTERS / "audit.jsonl")).out
-    assert story.count("Unschedulable: ") == 3
+    assert story.count("Unschedulable: ") == 1
     assert story.count("(blocks)") == 1
 
 
