@@ -79,3 +79,8 @@ rules:
 - apiGroups: [workload.codeflare.dev]
   resources: [appwrappers]
   verbs: [list]
+# `ganger schedule` publishes its policy on the Lease of its --name.
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [ganger]
+  verbs: [get]

@@ -17,6 +17,7 @@ from ganger.domain.kube.kinds import (
     Kind,
 )
 from ganger.live.foreign.registry import ADAPTERS, adapter_for
+from ganger.live.read_kinds.published_policy import LEASE
 from ganger.live.read_kinds.registry import READ_KINDS
 
 _ONLY_READ: Final = tuple(each.kind for each in READ_KINDS)
@@ -48,7 +49,7 @@ _READ: Final = {(kind.group, kind.name): kind.versions for kind in (*KINDS, *_ON
 
 OWN: Final = {(kind.group, kind.name): kind for kind in KINDS}
 """The kinds that scheduling reads, by API group and name."""
-DECLARED: Final = {(each.kind.group, each.kind.name): each for each in READ_KINDS}
+DECLARED: Final = {(each.kind.group, each.kind.name): each for each in (*READ_KINDS, LEASE)}
 """The same for the kinds that are only read."""
 EVENTS: Final = frozenset({("", "Event"), ("events.k8s.io", "Event")})
 

@@ -14,6 +14,7 @@ from ganger.domain.state.state import State
 from ganger.live.advising.scheduler_verdicts import HasManifests, is_admitted, system_of
 from ganger.live.advising.unread_kinds import unread_kinds
 from ganger.live.advising.unread_objects import lacks_other_namespaces
+from ganger.live.read_kinds.published_policy import published_policy
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
@@ -31,7 +32,7 @@ _IN_SENTENCES: Final = {
     RESOURCE_CLAIMS: "its resource claims",
     QUOTA: "the quota of its queue",
     UNREAD_PODS: "the Pods of other namespaces, which were not read,",
-    "plugins of ganger": "room that ganger schedule holds for another job",
+    "plugins of ganger": "the policy of ganger schedule, not read from the Lease kube-system/ganger,",
 }
 
 
@@ -59,12 +60,23 @@ def not_judged_for(
     )
     if has_queues and not refused_then and not is_admitted(cluster, state, group):
         yield QUOTA
-    yield from unknown_plugins(copy or cluster, pods, group)
+    yield from unknown_plugins(copy or cluster, state, pods, group)
 
 
-def unknown_plugins(cluster: HasManifests, pods: Sequence[Pod], group: Group | None) -> list[str]:
-    """`plugins of NAME` for each scheduler of `pods` that ganger does not know."""
-    return [f"plugins of {name}" for name, each in _schedulers(cluster, pods, group).items() if each is None]
+def unknown_plugins(
+    cluster: HasManifests, state: State, pods: Sequence[Pod], group: Group | None
+) -> list[str]:
+    """`plugins of NAME` for each scheduler of `pods` that ganger does not know.
+
+    Of a `ganger schedule` with a published policy, only profiles that are not the default are unknown.
+    """
+    found = []
+    for name in (name for name, adapter in _schedulers(cluster, pods, group).items() if adapter is None):
+        if (policy := published_policy(state, name)) is None:
+            found.append(f"plugins of {name}")
+        elif not policy.default_profiles:
+            found.append(f"profiles of {name}")
+    return found
 
 
 def _schedulers(

@@ -91,7 +91,7 @@ class SecondScheduler:
         if advice is None or (advice.message in _LIFTED_BY_OTHER_PODS and self._may_overtake(pod)):
             return None
         group = self.state.groups.get(pod.group or "")
-        not_judged = unknown_plugins(self._cluster, [pod], group)
+        not_judged = unknown_plugins(self._cluster, self.state, [pod], group)
         if pod.spec.shape.peer is not None and lacks_other_namespaces(self.state):
             not_judged.append(UNREAD_PODS)  # its affinity may be to those
         return with_not_judged(advice, tuple(not_judged))

@@ -20,6 +20,7 @@ from ganger.live.api_server.identity import minor_of_cluster, uid_of_cluster
 from ganger.live.api_server.kubeconfig import Access, access_by, kubeconfig_files, overridden
 from ganger.live.api_server.lists import Collection, Page, objects_of, page_of
 from ganger.live.api_server.overrides import NO_OVERRIDES, Overrides
+from ganger.live.api_server.scheduler_leases import with_scheduler_leases
 from ganger.live.api_server.service_account import service_account
 from ganger.live.files import Moment, Source, Tally
 from ganger.live.foreign.registry import adapter_for
@@ -122,6 +123,7 @@ def open_cluster(
         moments = _moments(client, begun, tally)
         if meant or with_owners:
             moments = _with_owners(client, moments, [kind for kind in others if kind not in meant], tally)
+        moments = with_scheduler_leases(client, moments, tally)
         listed = [
             KindListed(kind=name, namespace=place or "")
             for (kind, place), _ in begun

@@ -14,7 +14,9 @@ from typing import Final
 
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.log.events import SchedulerConfigured
 from ganger.live.api_server.watches import number_of_version
+from ganger.live.read_kinds.published_policy import LEASES, POLICY, policy_annotation
 from ganger.live.recording.handover import LOOK_S
 from ganger.live.recording.obstacles import Obstacle
 from ganger.live.scheduling.leading import TRUSTED_S, Lead
@@ -24,7 +26,6 @@ from ganger.worker.clocks import wall_us
 from ganger.worker.peers import TTL_S, Peers
 from ganger.worker.pool import BEAT_S
 
-_LEASES: Final = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
 _APPLY: Final = "application/apply-patch+yaml"
 _OTHER_LEASES: Final = {"default-scheduler": "kube-scheduler"}
 """kube-scheduler holds the Lease of its program, not of its profile."""
@@ -48,7 +49,7 @@ class NameLease:
 
     def __init__(self, name: str, lead: Lead, requests: Requests, steady: Callable[[], float]) -> None:
         self._name = _OTHER_LEASES.get(name, name)
-        self._path = f"{_LEASES}/{self._name}"
+        self._path = f"{LEASES}/{self._name}"
         self._lead = lead
         self._requests = requests
         self._steady = steady
@@ -74,8 +75,8 @@ class NameLease:
             return None
         return self._failure or self._unanswered
 
-    def keep(self) -> None:
-        """Go on with taking or renewing the Lease. Raises NameTaken."""
+    def keep(self, config: SchedulerConfigured) -> None:
+        """Go on with taking or renewing the Lease. Each renewal publishes `config`. Raises NameTaken."""
         if self._asked is not None and self._asked[1].done():
             (method, answer), self._asked = self._asked, None
             self._read(method, answer.result())
@@ -83,7 +84,8 @@ class NameLease:
             if self._version is None:
                 self._ask(WriteRequest("GET", self._path))
             else:
-                self._ask(self._holding(self._version, self._lead.lease.holder))
+                holder = self._lead.lease.holder
+                self._ask(self._holding(self._version, holder, policy_annotation(config, holder)))
 
     def release(self) -> None:
         """Spare the next leader the wait. If that fails, it waits."""
@@ -149,16 +151,16 @@ class NameLease:
                 f"kube-system/{self._name}): use its --store and --cluster, or choose another --name"
             )
 
-    def _holding(self, version: str | None, holder: str) -> WriteRequest:
+    def _holding(self, version: str | None, holder: str, policy: str | None = None) -> WriteRequest:
         """The request which names `holder`, if the Lease still has `version`, or does not exist (None).
 
         Unlike a POST, an apply can be allowed for one name. It is in conflict with that of another manager.
+        A patch without a `policy` removes that of the last holder.
         """
         if version is None:
             return _applying(self._name, holder)
-        return WriteRequest(
-            "PATCH", self._path, {"metadata": {"resourceVersion": version}, "spec": _spec(holder)}
-        )
+        metadata = {"resourceVersion": version, "annotations": {POLICY: policy}}
+        return WriteRequest("PATCH", self._path, {"metadata": metadata, "spec": _spec(holder)})
 
 
 def lease_trial(name: str, holder: str) -> Trial:
@@ -173,7 +175,7 @@ def lease_trial(name: str, holder: str) -> Trial:
 
 def _applying(name: str, holder: str, options: str = "") -> WriteRequest:
     lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": name}}
-    path = f"{_LEASES}/{name}?fieldManager={uuid.uuid4().hex}{options}"
+    path = f"{LEASES}/{name}?fieldManager={uuid.uuid4().hex}{options}"
     return WriteRequest("PATCH", path, {**lease, "spec": _spec(holder)}, _APPLY)
 
 

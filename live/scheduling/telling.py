@@ -18,7 +18,7 @@ from ganger.domain.kube.messages import (
 )
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.gpu.reservations import against
+from ganger.domain.scheduling.gpu.reservations import against, reservations
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -163,12 +163,14 @@ class Teller:
                 self._groups.want(subject, wanted)
 
     def _find_changes(self, state: State, now: int) -> None:
-        entities = state.queue.entities
+        entities, is_any_held = state.queue.entities, bool(reservations(state, now))
         for name in (self._seen.keys() | self._refused.keys()) - entities.keys():
             for by_entity in (self._seen, self._due_us, self._refused, self._causes):
                 by_entity.pop(name, None)
         for name, entity in entities.items():
-            seen = entity.changed, entity.last_attempt, entity.errors, entity.hold
+            # A hold can begin or end without a new attempt, and the condition must follow it.
+            is_beside_held_room = is_any_held and bool(against(state, name, entity.priority, now))
+            seen = entity.changed, entity.last_attempt, entity.errors, entity.hold, is_beside_held_room
             if self._seen.get(name) != seen:
                 self._seen[name] = seen
                 self._due_us[name] = now if entity.hold is None else self._due_us.get(name, now + SETTLE_US)

@@ -80,7 +80,7 @@ class Term:
         self._lead.check()
         self._versions.note(arrivals)
         if self._lead.holds():
-            self._name.keep()
+            self._name.keep(self._cluster.state.config)
 
     def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float | Obstacle:
         """Decide what is due, and let the carriers act. Returns the seconds until more is due, or why not."""

@@ -141,6 +141,7 @@ def test_the_lease_of_another_holder_lasts_as_long_as_it_says(world, sqlite_path
         began_s = replica.steady()
         wait_until(is_taken, "the Lease is taken")
         assert replica.steady() - began_s > lasts_s / 2
+        wait_until(lambda: '"policy":' in str(world.server.lease["metadata"]), "the policy is published")
 
 
 @contextmanager

@@ -54,7 +54,7 @@ class BindingApiServer(ChangingApiServer):
             return (200 if self.lease else 404), self.lease
         if body["metadata"].get("resourceVersion") != version:
             return 409, None
-        self.lease = {"metadata": {"resourceVersion": str(int(version or 0) + 1)}, "spec": body["spec"]}
+        self.lease = {**body, "metadata": {**body["metadata"], "resourceVersion": str(int(version or 0) + 1)}}
         return 200, self.lease
 
 

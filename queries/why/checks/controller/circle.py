@@ -14,6 +14,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.state.objects import Group
 from ganger.live.jobs.reader import Order, is_active
+from ganger.live.read_kinds.published_policy import published_policy
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.scheduling_unit import Standing
 from ganger.queries.why.checks.check import Check
@@ -61,7 +62,9 @@ def _is_held_for_members(case: Case) -> bool:
 
 def _circle(case: Case, ordered: Ref, order: Order, gang: Group, first: int) -> Finding:
     remedies = []
-    if gang.followers and case.state.policy is None:  # only Pods for ganger have them
+    published = (published_policy(case.state, pod.spec.scheduler) for pod in case.job.pending[:1])
+    is_gpu = case.state.policy is not None or any(each and each.is_gpu for each in published)
+    if gang.followers and not is_gpu:  # only Pods for ganger have them
         way_out = "use --policy gpu: it binds the first Pods where the others would fit"
         document = configuration_of(replace(case.state.config, gpu=GpuPolicy()))
         edits = (Configure(document),) if case.state.schedules else ()

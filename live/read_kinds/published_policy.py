@@ -1,0 +1,68 @@
+"""The settings that `ganger schedule` publishes on its Lease, for readers that do not have its store.
+
+Anyone who may read the Lease reads them, so they have no names: neither `gpuResources` nor the profiles.
+They count only while their `holder` has the Lease, since an earlier release would leave them there.
+"""
+
+from typing import Final
+
+import msgspec
+
+from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.policy import GPU, POLICIES
+from ganger.domain.kube.profile import DEFAULT_PROFILE
+from ganger.domain.log.events import SchedulerConfigured
+from ganger.domain.state.state import State
+from ganger.live.read_kinds.declaration import ReadKind, fields
+
+POLICY: Final = "ganger.dev/policy"
+LEASE_NAMESPACE: Final = "kube-system"
+LEASES: Final = f"/apis/coordination.k8s.io/v1/namespaces/{LEASE_NAMESPACE}/leases"
+
+LEASE: Final = ReadKind(
+    Kind(name="Lease", group="coordination.k8s.io", versions=("v1",), plural="leases"),
+    fields(spec=fields(names="holderIdentity")),
+    annotations=(POLICY,),
+)
+"""It is read by its name, and is never listed or watched."""
+
+
+class PublishedPolicy(msgspec.Struct, frozen=True, rename="camel"):
+    """What an answer uses of the annotation."""
+
+    policy: str
+    holder: str
+    default_profiles: bool
+
+    @property
+    def is_gpu(self) -> bool:
+        return self.policy == GPU
+
+
+def policy_annotation(config: SchedulerConfigured, holder: str) -> str:
+    """JSON with the keys that a configuration has under `ganger`."""
+    from ganger.domain.admission.configuration.policy import written_policy
+
+    settings = {key: value for key, value in written_policy(config.gpu).items() if key != "gpuResources"}
+    is_default = all(profile == DEFAULT_PROFILE for profile in config.profiles)
+    more = {
+        "retry": config.retry,
+        "siblings": config.siblings,
+        "defaultProfiles": is_default,
+        "holder": holder,
+    }
+    return msgspec.json.encode(settings | more).decode()
+
+
+def published_policy(state: State, scheduler: str) -> PublishedPolicy | None:
+    """None if the Lease of `scheduler` was not read, or its annotation is missing, stale or invalid."""
+    lease = state.read_objects.get(LEASE.name, {}).get(f"{LEASE_NAMESPACE}/{scheduler}")
+    if lease is None:
+        return None
+    text = (lease.manifest["metadata"].get("annotations") or {}).get(POLICY, "")
+    try:
+        found = msgspec.json.decode(text, type=PublishedPolicy)
+    except (msgspec.DecodeError, RecursionError):
+        return None
+    holder = (lease.manifest.get("spec") or {}).get("holderIdentity")
+    return found if holder and found.holder == holder and found.policy in POLICIES else None

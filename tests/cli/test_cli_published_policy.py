@@ -1,0 +1,52 @@
+"""What `why --context` and a dump know of the policy of `ganger schedule` from its Lease."""
+
+import json
+
+import pytest
+
+from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
+from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.kube.profile import Profile
+from ganger.domain.log.events import SchedulerConfigured
+from ganger.live.read_kinds.published_policy import LEASES, POLICY, policy_annotation
+from support.api_servers.scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
+from support.objects.build import node, pod
+from support.running.observed import refused
+
+NO_ROOM = "0/1 nodes are available: 1 Insufficient nvidia.com/gpu."
+GPU = policy_annotation(SchedulerConfigured(gpu=GpuPolicy(gpu_resources=("team-a.example.com/gpu",))), "one")
+OWN = policy_annotation(SchedulerConfigured(profiles=(Profile(added_filters=("TeamA",)),)), "one")
+UNREAD = ("scheduling.notJudged", "not read from the Lease kube-system/ganger")
+
+
+def test_the_annotation_has_the_settings_and_no_names():
+    assert json.loads(GPU).items() >= {"policy": "gpu", "order": "fair", "holdFactor": 4}.items()
+    assert "team" not in (GPU + OWN).lower()
+
+
+@pytest.mark.parametrize(
+    ("annotation", "said", "code", "text"),
+    [
+        pytest.param(GPU, "", "scheduling.fits", "fits on n1", id="no hold"),
+        pytest.param(GPU, HELD_ROOM_MESSAGE, "scheduling.heldForAnother", "holds some", id="hold"),
+        pytest.param(OWN, "", "scheduling.notJudged", "profiles of ganger", id="own profile"),
+        pytest.param(None, "", *UNREAD, id="forbidden"),
+        pytest.param(GPU.replace("one", "two"), "", *UNREAD, id="of an earlier holder"),
+        pytest.param('{"policy": [', "", *UNREAD, id="broken"),
+    ],
+)
+def test_why_does_not_guess_at_holds(ganger, tmp_path, annotation, said, code, text):
+    waiting = refused(pod("small", gpu=1, schedulerName="ganger"), f"{NO_ROOM} {said}".strip())
+    metadata = {"name": "ganger", "namespace": "kube-system", "annotations": {POLICY: annotation}}
+    with small_cluster(ScriptedApiServer()).running() as server:
+        for path, item in (("nodes", node("n1", gpu=8)), ("pods", waiting)):
+            server.answer(f"/api/v1/{path}", made({"metadata": {}, "items": [item]}))
+        server.answer(f"{LEASES}/ganger", made({"metadata": metadata, "spec": {"holderIdentity": "one"}}))
+        server.forbid(*([] if annotation else ["ganger"]))
+        live = ("--kubeconfig", str(write_kubeconfig(tmp_path, server.url)))
+        (tmp_path / "dump.json").write_text(ganger("dump", *live).out)
+        for source in (live, ("-f", str(tmp_path / "dump.json"))):
+            findings = json.loads(ganger("why", "pod/small", "-o", "json", *source).out)["findings"]
+            (found,) = (each for each in findings if each["code"].startswith("scheduling."))
+            assert found["code"].startswith(code)
+            assert text in found["text"]
