@@ -5,7 +5,7 @@ The name of its API group tells nothing: many operators have a group that ends i
 """
 
 import re
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Mapping
 from functools import lru_cache
 from typing import Final, NamedTuple
 
@@ -97,7 +97,7 @@ def owners_of(source: Source) -> list[Named]:
 
 
 def parts_of_jobs(
-    others: dict[Named, Source], read: Iterable[Source], asked: str, listed: Container[str] = ()
+    others: Mapping[Named, Source], read: Iterable[Source], asked: str, listed: Container[str] = ()
 ) -> set[Named]:
     """Those of `others` that are jobs or below one, or above something that is `read`.
 
