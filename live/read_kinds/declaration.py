@@ -60,13 +60,16 @@ class ReadKind(NamedTuple):
     `ADMISSION_GATES` and `INFER_GANG`.
 
     `kind.versions` are those that were checked against the types of its project. Others are read, too.
-    `narrow_status` leaves out of a status what `kept` cannot tell from the rest.
+    `narrow_status` leaves out of a status what `kept` cannot tell from the rest. `if_managed` names a
+    counter in the status that changes with every Pod. It is kept only if the spec has `managedBy`, since
+    the Pods may then be in another cluster.
     """
 
     kind: Kind
     kept: Fields
     annotations: tuple[str, ...] = ()
     narrow_status: Callable[[dict[str, Any]], dict[str, Any]] | None = None
+    if_managed: str = ""
 
     @property
     def name(self) -> str:

@@ -82,10 +82,13 @@ def picked(declared: ReadKind, source: Source, version: str = "") -> Picked:
     listed_in = f"{kind.group}/{version or kind.version}".lstrip("/")
     manifest = {"apiVersion": heading.api_version or listed_in, "kind": kind.name, "metadata": metadata}
     _KINDS[id(declared)] = declared
-    for name, part in _decode_top(text).items():
+    parts = _decode_top(text)
+    is_managed = declared.if_managed and b'"managedBy"' in bytes(parts.get("spec", b""))
+    for name, part in parts.items():
         if name not in manifest and (name in declared.kept or "*" in declared.kept):
             pick = _picked_field if len(part) <= _MOST_CACHED_BYTES else _picked_field.__wrapped__
-            if (kept := pick(id(declared), name, bytes(part))) is not None:
+            left_out = declared.if_managed if name == "status" and not is_managed else ""
+            if (kept := pick(id(declared), name, bytes(part), left_out)) is not None:
                 manifest[name] = kept
     return Picked(key, metadata.uid, owner_among(metadata.owner_references), bounded(manifest))
 
@@ -138,9 +141,16 @@ def only(value: Any, kept: Fields | Value, annotations: tuple[str, ...] = (), de
 
 
 @lru_cache(maxsize=512)
-def _picked_field(identity: int, name: str, text: bytes) -> msgspec.Raw | None:
+def _picked_field(identity: int, name: str, text: bytes, left_out: str) -> msgspec.Raw | None:
     declared, value = _KINDS[identity], _decode(text)
     if name == "status" and declared.narrow_status is not None and isinstance(value, dict):
         value = declared.narrow_status(value)
     kept = declared.kept[name if name in declared.kept else "*"]
+    kept = _without(kept, left_out) if left_out else kept
     return None if value is None else msgspec.Raw(canonical(only(value, kept, declared.annotations)))
+
+
+def _without(kept: Fields | Value, field: str) -> Fields | Value:
+    if isinstance(kept, Value):
+        return kept
+    return {name: _without(inner, field) for name, inner in kept.items() if name != field}

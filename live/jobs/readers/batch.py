@@ -5,10 +5,11 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.manifests import Section, sections_of
 from ganger.live.jobs.owners import JOB_NAME
-from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, PodRole, is_active
+from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, OwnWord, PodRole, Progress, is_active
 from ganger.live.read_kinds.declaration import CONDITIONS, MIN_PARALLELISM, ReadKind, Value, fields
 
 JOB_SPEC: Final = fields(
@@ -46,9 +47,11 @@ class BatchJobReader(JobReader):
     declared = ReadKind(
         Kind(name="Job", group="batch", versions=("v1",), plural="jobs"),
         fields(
-            spec=JOB_SPEC, status=fields("startTime succeeded failed failedIndexes", conditions=CONDITIONS)
+            spec=JOB_SPEC,
+            status=fields("startTime ready succeeded failed failedIndexes", conditions=CONDITIONS),
         ),
         annotations=(MIN_PARALLELISM,),
+        if_managed="ready",
     )
     controller = "job-controller"
 
@@ -56,6 +59,8 @@ class BatchJobReader(JobReader):
         name, spec, status = sections_of(manifest)
         number = pods_at_once(spec, status.number("succeeded", 0), _given_up(status))
         suspended = spec.if_true("suspend")
+        manager, ready = spec.manager("kubernetes.io/job-controller"), status.number("ready", 0)
+        runs = OwnWord(Progress.RUNS, f"its status counts {so_many(ready, 'ready Pod')}")
         return JobFacts(
             (spec.role("main", number, {}, {JOB_NAME: name, "job-name": name}),),
             suspended=suspended,
@@ -63,7 +68,8 @@ class BatchJobReader(JobReader):
             failed=status.condition(self.controller, "Failed", "FailureTarget"),
             zero=spec.if_zero("parallelism"),
             deadline=None if suspended else spec.deadline(status.time("startTime")),
-            manager=spec.manager("kubernetes.io/job-controller"),
+            manager=manager,
+            word=runs if manager and 0 < number <= ready else None,
         )
 
     def missing(

@@ -7,7 +7,17 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.manifests import Section, sections_of
 from ganger.live.jobs.owners import JOB_SET_NAME
-from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, Order, OwnDomains, PodRole, is_active
+from ganger.live.jobs.reader import (
+    JobChild,
+    JobFacts,
+    JobReader,
+    Order,
+    OwnDomains,
+    OwnWord,
+    PodRole,
+    Progress,
+    is_active,
+)
 from ganger.live.jobs.readers.batch import JOB_SPEC, pods_at_once, pods_lacking
 from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, fields
 
@@ -41,10 +51,11 @@ class JobSetReader(JobReader):
                 failurePolicy=fields("maxRestarts"),
             ),
             status=fields(
-                "restarts", conditions=CONDITIONS, replicatedJobsStatus=fields("succeeded", "name")
+                "restarts", conditions=CONDITIONS, replicatedJobsStatus=fields("ready succeeded", "name")
             ),
         ),
         annotations=_PLACEMENT,
+        if_managed="ready",
     )
     controller = "jobset-controller"
     keeps_its_size = True
@@ -69,12 +80,16 @@ class JobSetReader(JobReader):
                 )
                 pods = pods._replace(domains=domains)
             roles.append(pods)
+        manager = spec.manager("jobset.sigs.k8s.io/jobset-controller")
+        ready = sum(each.number("ready", 0) for each in status.each("replicatedJobsStatus"))
+        runs = manager and 0 < begun - sum(succeeded.values()) <= ready
         return JobFacts(
             tuple(roles),
             suspended=spec.if_true("suspend"),
             succeeded=status.condition(self.controller, "Completed"),
             failed=status.condition(self.controller, "Failed"),
-            manager=spec.manager("jobset.sigs.k8s.io/jobset-controller"),
+            manager=manager,
+            word=OwnWord(Progress.RUNS, "its status counts all its Jobs as ready") if runs else None,
             order=_order(Section(manifest), replicated),
             restarts=status.number("restarts", 0) < spec.at("failurePolicy").number("maxRestarts", 0),
             makes={"Job.batch": begun},
