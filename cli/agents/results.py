@@ -118,7 +118,7 @@ class WhyAnswer(ToolAnswer):
     waiting_since: str | None = None
     findings: list[ToolFinding] = Field(description="The main cause is first.")
     warnings: list[ToolWarning] = Field([], description="What else is said of its objects, the newest first.")
-    would_help: list[ToolRemedy] = Field(description="Alternatives: tested ones first, the least harm first.")
+    would_help: list[ToolRemedy] = Field(description="Alternatives, the least harm first.")
     admission: ToolAdmission | None = None
     holders: list[ToolHolder] = Field([], description="The five largest.")
 

@@ -105,13 +105,15 @@ def add_remedies(
     """
     remedies, shown = remedies_of(answer), 0
     policy = [line for each in remedies[1:] if each.kind == USE_POLICY for line in _remedy(each)]
+    first_to_stop = next((each for each in remedies if each.loses), None)  # it names who has the room
     for remedy in remedies:
         if shown and remedy.kind == USE_POLICY:
             continue
         lines = list(_remedy(remedy))
         length = len(page.lines) + len("\n".join(lines).splitlines()) + 1 + answer.would_help_cut_off
         length += len(policy) if shown else 0
-        if not is_whole and (shown == _MOST_REMEDIES or length > USUAL_LINES):
+        is_spare = shown >= _MOST_REMEDIES and remedy is not first_to_stop
+        if not is_whole and (is_spare or length > USUAL_LINES):
             if shown:
                 break  # a later remedy does more harm, so it does not take the place of this one
             if must_fit:

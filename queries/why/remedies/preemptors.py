@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Sequence
 
-from ganger.domain.state.objects import Pod
+from ganger.domain.state.objects import Group, Pod
 from ganger.live.jobs.owners import owner_of
 from ganger.live.jobs.viewing import root_of
 from ganger.live.read_kinds.events import KUBE_EVENT
@@ -16,7 +16,7 @@ def has_preempted_it(case: Case, pods: Sequence[Pod]) -> bool:
     """Whether a preemption of the job names `pods` of one other job, their group or their owner."""
     if not (named := case.once(_named_in_preemptions)):
         return False
-    records = (*pods, *filter(None, (root_of(case.state, pod) for pod in pods)))
+    records: list[Pod | Group] = [*pods, *(root for pod in pods if (root := root_of(case.state, pod)))]
     owner = owner_of(case.manifests_at([pods[0].manifest])[pods[0].manifest]["metadata"])
     return owner in named or any(not named.isdisjoint((each.uid, each.key, each.subject)) for each in records)
 
