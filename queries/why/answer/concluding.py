@@ -16,6 +16,7 @@ from ganger.queries.waiting.wait import Wait, wait_of
 from ganger.queries.why.answer.conclusions import Comparison, Conclusions
 from ganger.queries.why.answer.status import OF_GANG_QUEUES, first_of, status_of
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
+from ganger.queries.why.case.group_names import titles_in_cluster
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.kueue.stored import needs_no_room
 from ganger.queries.why.case.scheduling_unit import Standing
@@ -53,6 +54,7 @@ def conclusions_of(case: Case, found: Remedied) -> Conclusions:
         comparison=_comparison(case, findings, is_quota_judged=admission is not None),
         admission=admission,
         wait=wait,
+        titles=titles_in_cluster(case),
     )
 
 

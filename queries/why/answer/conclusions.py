@@ -87,6 +87,7 @@ class Conclusions:
     admission: Admission | None = None
     wait: Wait = field(default_factory=Wait)
     before: "Conclusions | None" = None
+    titles: dict[str, str] = field(default_factory=dict)
 
     @classmethod
     def of(cls, analysis: Analysis) -> "Conclusions":
@@ -111,6 +112,7 @@ def explanation_of(
         rules=rules,
         # The answer
         job=concluded.job,
+        titles=concluded.titles or UNSET,
         started=concluded.started,
         outlook=concluded.outlook,
         findings=tuple(shown_finding(each, audience) for each in concluded.findings),

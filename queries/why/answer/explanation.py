@@ -101,6 +101,11 @@ class Brief(ExplanationPart, frozen=True, kw_only=True):
     started: bool | None = None
     outlook: Outlook | UnsetType = UNSET
     findings: tuple[ShownFinding, ...] = ()
+    titles: dict[str, str] | UnsetType = UNSET
+    """By subject: what the cluster calls the groups that ganger makes of another system's gang."""
+
+    def title_of(self, subject: str, otherwise: str) -> str:
+        return (self.titles or {}).get(subject, otherwise)
 
     @property
     def placed(self) -> bool:

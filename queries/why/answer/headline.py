@@ -43,7 +43,8 @@ class Headline(NamedTuple):
 
 def headline_of(answer: Brief) -> Headline:
     job, findings = answer.job, findings_to_tell(answer)
-    name = answer.object.title if job is None else f"{job.kind} {job.namespace}/{job.name}"
+    title = answer.title_of(answer.object.subject, answer.object.title)
+    name = title if job is None else f"{job.kind} {job.namespace}/{job.name}"
     state = _state_of_object(answer) if job is None else state_of_job(answer)
     if findings:
         main = findings[0]
@@ -66,7 +67,8 @@ def _clauses(answer: Brief, main: ShownFinding) -> tuple[str, ...]:
     if is_placement and answer.cause is not None and answer.cause.path:
         group = Ref.of(answer.cause.path[-1])
         if group.kind != "Pod" and group.subject != answer.object.subject:
-            return (f"{group.kind} {group.name}: {main.clauses[0]}", *main.clauses[1:])
+            title = answer.title_of(group.subject, f"{group.kind} {group.name}")
+            return (f"{title}: {main.clauses[0]}", *main.clauses[1:])
     return main.clauses
 
 

@@ -36,7 +36,7 @@ def titles_in_cluster(case: Case) -> dict[str, str]:
     titles = {}
     for group in case.job.groups:
         root = case.state.forest.chain(group.kind, group.key).root if group.foreign else None
-        if root is None or (whole := object_behind(case, root)) is None:
+        if root is None or group.subject in titles or (whole := object_behind(case, root)) is None:
             continue
         for each in case.state.forest.tree(root).groups():
             if whole.subject != each.subject:

@@ -90,7 +90,7 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
     return None
 
 
-def lower_label(case: Case, found: Remedy) -> Remedy | None:
+def lower_where_set(case: Case, found: Remedy) -> Remedy | None:
     """`found`, which lowers the minimum of another system's group, in the label, annotation or field in
     which its user has set that. None if an operator derives it, or the group is Kubernetes' own."""
     if (in_label := _lower_label(case, found)) is not None:

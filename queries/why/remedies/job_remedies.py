@@ -27,8 +27,8 @@ from ganger.queries.why.case.job_size import (
     can_lower_group,
     fewer_pods,
     further_step,
-    lower_label,
     lower_own_minimum,
+    lower_where_set,
 )
 from ganger.queries.why.case.planned_pods import PlannedJob, is_about_job
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
@@ -82,7 +82,7 @@ class _UsersObjects:
     def edited_by(self, change: Remedy) -> Remedy | None:
         if change.pods and (self._top is not None or self._is_planned(change)):
             return self._of_template(change)
-        if change.kind == LOWER_MINIMUM and (in_label := lower_label(self._case, change)) is not None:
+        if change.kind == LOWER_MINIMUM and (in_label := lower_where_set(self._case, change)) is not None:
             return in_label
         if change.kind == LOWER_MINIMUM and not can_lower_group(self._case, change.subjects[0]):
             fewer = fewer_pods(self._case, by=int(change.before or 0) - int(change.after or 0))

@@ -5,7 +5,7 @@ import pytest
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.times import SECOND
 from ganger.queries.why.question import why_job
-from support.questions.asking import case_of
+from support.questions.asking import answer, case_of
 
 GPU, START = "nvidia.com/gpu", "2026-01-01T10:00:00Z"
 OWNER = {"apiVersion": "batch/v1", "kind": "Job", "name": "train", "uid": "train", "controller": True}
@@ -52,9 +52,9 @@ def daemon(name):
 def told(objects):
     """The findings and remedies of the Job after an hour, as text."""
     with case_of(objects, "Job/team/train") as case:
-        answer = why_job(case.cluster, case.ref, now=case.now + 3600 * SECOND, budget=SearchBudget(40))
-    remedies = (f"{each.change}{' (tested)' * each.proved}" for each in answer.would_help)
-    return "\n".join((*(each.text for each in answer.findings), *remedies))
+        found = why_job(case.cluster, case.ref, now=case.now + 3600 * SECOND, budget=SearchBudget(40))
+    remedies = (f"{each.change}{' (tested)' * each.proved}" for each in found.would_help)
+    return "\n".join((*(each.text for each in found.findings), *remedies))
 
 
 def affinity(**wanted):
@@ -146,3 +146,15 @@ def test_a_minimum_is_named_where_it_was_set(metadata, field):
     text = told([node(), group, *pods])
     assert f"{field} asks for 4" in text
     assert f"lower {field} from 4 to 1" in text
+
+
+def test_a_subgroup_is_named_as_kai_has_it():
+    parts = {"subGroups": [{"name": "decode", "minMember": 1}]}
+    group = made("PodGroup", "g", "scheduling.run.ai/v2alpha2", spec=parts)
+    owner, pod = job(spec(schedulerName="kai-scheduler"), "no room", {"pod-group-name": "g"})
+    pod["metadata"]["labels"] = {"kai.scheduler/subgroup-name": "decode"}
+    found = answer([node(offers=()), group, owner, pod], "Job/team/train")
+    assert found.titles == {
+        "CompositePodGroup/team/g": "PodGroup team/g",
+        "PodGroup/team/g.decode": "subgroup decode",
+    }

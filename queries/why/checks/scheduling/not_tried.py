@@ -12,7 +12,7 @@ from ganger.domain.kube.wording import named
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.live.advising.same_cause import causes_in
 from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.job_size import lower_label, minimum_source
+from ganger.queries.why.case.job_size import lower_where_set, minimum_source
 from ganger.queries.why.case.kueue.stored import is_admitted, needs_no_room
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.check import Check
@@ -108,7 +108,7 @@ def _with_sizes(case: Case, unit: SchedulingUnit, found: Finding) -> Finding:
     if not 0 < has < group.min_count:
         return found
     change = Remedy(kind="matchSizes", phrase=(), subjects=(group.subject,), after=str(has))
-    if (lower := lower_label(case, change)) is None:
+    if (lower := lower_where_set(case, change)) is None:
         return found
     more = ("raise parallelism or replicas of ", job.parts[0].ref, f" by {group.min_count - has}")
     return replace(
