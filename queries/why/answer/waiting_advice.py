@@ -1,7 +1,7 @@
 """Tells "never" from "not yet": whether the end of other jobs can help, and whether waiting still can."""
 
-from collections.abc import Iterator, Sequence
-from typing import Final
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -11,7 +11,7 @@ from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.live.advising.unread_objects import unread_nodes
-from ganger.live.jobs.pods_of_jobs import facts_in
+from ganger.live.jobs.reader import JobReader
 from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
@@ -87,11 +87,16 @@ def _lock_holders(case: Case, finding: Finding) -> list[tuple[Ref]]:
     return [
         (Ref.of(f"{top.ref.kind}/{key}"),)
         for key, other in sorted(case.state.read_objects.get(top.declared.name, {}).items())
-        if key != top.ref.key
-        and (facts := facts_in(reader, other.manifest))
-        and not facts.has_ended
-        and words.intersection(facts.locks)
+        if key != top.ref.key and words.intersection(_locks_of(reader, other.manifest))
     ]
+
+
+def _locks_of(reader: JobReader, manifest: Mapping[str, Any]) -> tuple[str, ...]:
+    try:
+        facts = reader.facts(manifest)
+    except ValueError:
+        return ()  # the answer about that job says what is invalid
+    return () if facts.has_ended else facts.locks
 
 
 def _last_progress(case: Case, finding: Finding) -> int:
