@@ -95,8 +95,8 @@ def test_how_long_to_look_for_what_would_help(book: MemoryCluster, ganger: Gange
     none = json.loads(ganger(*words, "0").out)
 
     kinds = [change["kind"] for change in found["wouldHelp"]]
-    assert kinds == ["addNodes", "delete", "lowerMinimum", "raisePriority", "lowerRequest"]
-    assert found["wouldHelp"][2] == {
+    assert kinds == ["addNodes", "lowerMinimum", "lowerRequest", "delete", "raisePriority"]
+    assert found["wouldHelp"][1] == {
         "change": "lower minCount to 1",
         "proved": True,
         "kind": "lowerMinimum",
