@@ -77,6 +77,8 @@ _PARTS: dict[str, type[msgspec.Struct]] = {
 def test_the_role_in_the_docs_allows_to_list_what_is_needed() -> None:
     assert "](../deploy/cli-role.yaml)" in (DOCS / "cli.md").read_text(encoding="utf-8")
     rules = yaml.safe_load((REPO / "deploy" / "cli-role.yaml").read_text(encoding="utf-8"))["rules"]
+    lease = rules.pop()
+    assert (lease["resources"], lease["resourceNames"], lease["verbs"]) == (["leases"], ["ganger"], ["get"])
     allowed = {(group, name) for rule in rules for group in rule["apiGroups"] for name in rule["resources"]}
     assert allowed == set(RESOURCES)
     assert all(rule["verbs"] == ["list"] for rule in rules)

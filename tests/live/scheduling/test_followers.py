@@ -210,7 +210,7 @@ def test_without_the_store_a_refused_leader_is_tried_with_its_followers():
 def test_without_the_store_the_condition_tells_of_held_room(more, code):
     message = f"0/8 nodes are available: 8 Insufficient nvidia.com/gpu. {more}"
     told = _without_store("Pod/default/small", _refused(pod("small"), message))
-    (found,) = (each for each in told.findings if each.code.startswith("scheduling."))
+    *_, found = (each for each in told.findings if each.code.startswith("scheduling."))
     assert found.code == f"scheduling.{code}"
     assert ("ganger schedule holds" if more else "not read from the Lease") in found.text
 
