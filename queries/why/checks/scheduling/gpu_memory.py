@@ -63,12 +63,14 @@ def _lacks(memory: dict[str, int]) -> Iterator[tuple[str, Remedy]]:
         text = f"label {named(unknown)} with {_LABEL}, in MiB for one GPU; GPU Feature Discovery does that"
         yield (
             f"KAI compares {_ANNOTATION} with the label {_LABEL}, and finds no number on {named(unknown)}",
-            *advice("labelGpuMemory", text, kubectl("get", "nodes", "-L", _LABEL)),
+            advice("labelGpuMemory", text, kubectl("get", "nodes", "-L", _LABEL))[0],
         )
     if most := max(memory.values()):
         yield (
             f"by the label {_LABEL}, KAI counts at most {most} MiB for a GPU of a suitable node",
-            *advice("lowerGpuMemory", f"submit it again with {_ANNOTATION} of at most {most}, or whole GPUs"),
+            advice("lowerGpuMemory", f"submit it again with {_ANNOTATION} of at most {most}, or whole GPUs")[
+                0
+            ],
         )
 
 
