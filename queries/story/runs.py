@@ -80,7 +80,8 @@ class Run:
         match self.payloads[0]:
             case ev.PodEvicted() | ev.VerdictObserved(condition="DisruptionTarget", status="True"):
                 return Turn.EVICTED
-        return None if self.change is None else self.change.turn
+            case _:
+                return None if self.change is None else self.change.turn
 
     @property
     def preemptors(self) -> list[Ref]:
@@ -101,7 +102,8 @@ class Run:
                 return first.outcome == "scheduled"
             case ev.Advised() | ev.PodAssumed() | ev.PodNominated() | ev.Updated():
                 return True
-        return self.turn in (Turn.MINOR, Turn.RECOVERED)
+            case _:
+                return self.turn in (Turn.MINOR, Turn.RECOVERED)
 
     @property
     def is_routine(self) -> bool:

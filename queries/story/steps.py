@@ -81,6 +81,8 @@ def _follow_pods(pending: set[str], run: Run) -> None:
                 pending.discard(payload.pod)
             case ev.PodDeleted():
                 pending.discard(payload.key)
+            case _:
+                pass
 
 
 def _follows_from(before: Run, run: Run) -> bool:
@@ -117,9 +119,11 @@ def _has_passed(stage: Stage | None, run: Run, has_pending: bool) -> bool:
             return True
         case ev.VerdictObserved(status="True", condition=condition):
             return is_early and condition != "DisruptionTarget"
-    if run.turn is Turn.RECOVERED:
-        return stage is Stage.STARTUP
-    return run.turn in (Turn.EVICTED, Turn.ENDED) or (is_early and run.turn in (Turn.ADMITTED, Turn.RESUMED))
+        case _ if run.turn is Turn.RECOVERED:
+            return stage is Stage.STARTUP
+        case _:
+            is_released = is_early and run.turn in (Turn.ADMITTED, Turn.RESUMED)
+            return is_released or run.turn in (Turn.EVICTED, Turn.ENDED)
 
 
 def _without_repetitions(steps: Sequence[Step]) -> list[Step]:
