@@ -12,6 +12,7 @@ from ganger.domain.kube.resources import GPU_DEVICES
 from ganger.domain.log.events import HeldRoom
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_columns import Mask
+from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
 from ganger.domain.nodes.topology_counts import topology_counts
 from ganger.domain.scheduling.branches import branch_of, members_of
 from ganger.domain.scheduling.gang import Member
@@ -107,7 +108,7 @@ class Candidate:
             counts, like = sorted((each.node, each.pods) for each in shares), min(pod.key for pod in pods)
             return Choice(tuple(HeldRoom(node=node, pod=like, pods=count) for node, count in counts), end)
         if usage.claims is not None and any(_is_counted(state, pod) for pod in pods):
-            usage.claims.ignore("DynamicResources")
+            usage.claims.ignore(DynamicResources.name)
         rules = pod_rules_apply(state, pods)
         if among is None:
             among = usage.names if rules else [usage.names[row] for row in np.flatnonzero(self.eligible)]
