@@ -9,7 +9,7 @@ from typing import Final
 
 from ganger.cli.console import STYLES
 from ganger.cli.text.lines import FAINT, LABEL, LABEL_WIDTH, TextLines, shortened, wrapped
-from ganger.domain.findings.finding import Effect
+from ganger.domain.findings.finding import Effect, Stage
 from ganger.domain.findings.harm import USE_POLICY
 from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.long_messages import cut_message
@@ -87,9 +87,10 @@ def add_quotes(page: TextLines, answer: Explanation, *, is_whole: bool) -> None:
     is_unsaid = not (quotes or answer.placed or answer.before is not None)
     has_message = is_unsaid and (not answer.rules or answer.hold is not None or answer.attempt is not None)
     warnings = warnings_beside(answer, quotes, answer.summary if has_message else "")
+    has_nodes = any(each.stage is Stage.BINDING and each.holds for each in answer.findings)
     if has_message:
         page.fact("Message", message(answer.summary))
-    elif is_unsaid and answer.waiting_since is not None and not warnings:
+    elif is_unsaid and answer.waiting_since is not None and not warnings and not has_nodes:
         page.fact("Said by", "nothing is known of what its scheduler says")
     for number, (about, each) in enumerate(warnings[: None if is_whole else _MOST_WARNINGS]):
         lead = shortened(f"{about}: {each.reason}" if each.reason else about, _WIDTH)

@@ -12,7 +12,7 @@ from ganger.domain.explaining.figures import CauseKind
 
 _SIGNS: Final = {
     CauseKind.RESOURCES: r"insufficient|too many pods|enough resources|overused|resource fit|pipelined",
-    CauseKind.CORDONS: r"node\(s\) were unschedulable",
+    CauseKind.CORDONS: r"node(?:\(s\) were| is) unschedulable",
     CauseKind.TAINTS: r"taint",
     CauseKind.AFFINITY: r"(?<!volume node )(?<!volume's node )affinity|selector|requested node name",
     CauseKind.PORTS: r"free ports",

@@ -10,6 +10,7 @@ from ganger.domain.findings.finding import Effect, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding, ShownQuote, ShownWarning
 from ganger.domain.kube.long_messages import LONGEST_TEXT, cut_message
+from ganger.live.read_kinds.event_reasons import is_eviction
 from ganger.queries.why.answer.explanation import Brief, Explanation, HelpfulChange
 
 _LABELS: Final = {
@@ -185,7 +186,12 @@ def quotes_of(answer: Explanation) -> dict[ShownQuote, str]:
 def warnings_beside(
     answer: Explanation, quotes: Iterable[ShownQuote], message: str = ""
 ) -> list[tuple[str, ShownWarning]]:
-    """The newest warning of each reason that `quotes` and `message` do not tell, after `Pod a and 2 more`."""
+    """The newest warning of each reason that `quotes` and `message` do not tell, after `Pod a and 2 more`.
+
+    An eviction that a finding tells is left out, too.
+    """
+    said = (each.said for each in findings_to_tell(answer) if each.said)
+    quotes = (*quotes, *(each for each in said if is_eviction(each.reason, each.message)))
     told = [text for each in (message, *(quote.message for quote in quotes)) if (text := _bare(each))]
     by_reason: dict[str, list[ShownWarning]] = {}
     for each in answer.warnings or ():

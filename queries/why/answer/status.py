@@ -39,6 +39,9 @@ def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> St
         status = _at_another_stage(case, status, analysis, findings)
     elif not unit.is_logged:
         status = _as_reported(unit, status, findings)
+        if chosen := first_of(findings, "binding.waitsForBinder"):  # its scheduler takes no refusal back
+            verdict = VerdictKind.WAITING_ON_BINDING
+            status = replace(status, verdict=verdict, summary=chosen.summary, scheduler=None)
         if over := first_of(findings, *OF_GANG_QUEUES):
             path = (unit.record.subject,)
             status = replace(status, cause=RootCause(kind=CauseKind.QUOTA, path=path, clauses=over.clauses))

@@ -46,11 +46,13 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
             return None
         phrase = ("wait for the end of ", *few_of((Ref.of(each),) for each in remedy.subjects))
         return replace(remedy, kind="waitForJobs", phrase=phrase, commands=())
+    members = {pod.key for pod in case.job.pods}
     waiting = (
         job_of(case.cluster, case.state, pod)
         for shape, pods in case.once(_refused).items()
         if any(_could_use(shape, *room) for room in rooms)
         for pod in pods
+        if pod.key not in members
     )
     gains = {job.subject for job in waiting if job != own and job not in by_job} - set(remedy.subjects)
     loses = (_loss(job, pods, case.now) for job, pods in sorted(by_job.items()))

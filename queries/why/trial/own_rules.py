@@ -21,6 +21,7 @@ from ganger.live.read_kinds.gang_queues import HYPER_NODE, KAI_POD_GROUP, KAI_TO
 from ganger.live.read_kinds.objects import object_of
 from ganger.queries.why.trial.trial import Trial
 
+NO_SHARED_GPU: Final = "No shared GPU has room, so it needs a free one"
 _TASK: Final = "volcano.sh/task-spec"
 _SHARED_GPU: Final = "runai-gpu-group"
 """The label by which KAI names the GPU that a Pod shares."""
@@ -120,7 +121,7 @@ def _with_free_gpu(trial: Trial, pods: Sequence[Pod]) -> str:
     body = {**manifest, "spec": {**manifest["spec"], "containers": [first, *others]}}
     trial.assume([PodUpdated(key=pod.key, group=pod.group, object=Raw(canonical(body)))])
     share = f"{annotation}: {manifest['metadata']['annotations'][annotation]}"
-    return f"{pod.name} asks for a part of a GPU ({share}). No shared GPU has room, so it needs a free one"
+    return f"{pod.name} asks for a part of a GPU ({share}). {NO_SHARED_GPU}"
 
 
 def _sharing(trial: Trial, pods: Sequence[Pod]) -> Iterator[tuple[Pod, Mapping[str, Any], str]]:

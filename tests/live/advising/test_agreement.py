@@ -78,3 +78,7 @@ def test_a_refusal_is_judged_on_what_its_attempt_saw(sqlite_store: Store, second
     for second in seconds.split(","):
         record.see(*(seen[word] for word in second.split()))
     assert why(record.cluster, POD, "default/b").agrees is agrees
+
+
+def test_the_words_of_kai_for_a_cordon_are_known():
+    assert causes_in(["3 node is unschedulable."]) == causes_in(["3 node(s) were unschedulable"]) != set()

@@ -286,11 +286,10 @@ def _wait(
         jobs += [job for job in order[: last + 1] if job not in jobs]
     named = few_of((job,) for job in jobs)
     phrase = ("wait until ", *named, f" {'has' if len(jobs) == 1 else 'have'} ended")
-    if any(gap.name == POD_OBJECTS for gap in gaps) or any(job.kind in _ENDLESS for job in jobs):
-        phrase = ("remove the Pods of ", *named)
+    is_forced = any(gap.name == POD_OBJECTS for gap in gaps) or any(job.kind in _ENDLESS for job in jobs)
     yield Remedy(
-        kind="waitForJobs",
-        phrase=phrase,
+        kind="delete" if is_forced else "waitForJobs",
+        phrase=("remove the Pods of ", *named) if is_forced else phrase,
         edits=tuple(DeleteObject("Pod", key) for key, job in users.items() if job in jobs),
         subjects=tuple(job.subject for job in jobs),
     )

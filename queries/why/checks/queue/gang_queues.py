@@ -6,6 +6,7 @@ remedies for Volcano have no edits: they are never called tested.
 
 from abc import abstractmethod
 from collections.abc import Iterator, Sequence
+from difflib import get_close_matches
 from typing import ClassVar, Final
 
 from msgspec.structs import replace
@@ -93,8 +94,16 @@ class GangQueueCheck(Check):
         elif not name:
             yield self.unusable(("its PodGroup names no queue",), ("name a queue",))
         elif not chain:
-            others = few_of((each,) for each in sorted(tree.queues) if not tree.children(each))
+            leaves = [each for each in sorted(tree.queues) if not tree.children(each)]
+            others = few_of((each,) for each in leaves)
             remedy = ("create ", queue_ref(name), *((", or use one of: ", *others) if others else ()))
+            if meant := get_close_matches(name, leaves, 1, 0.8):
+                remedy = (
+                    "use ",
+                    queue_ref(meant[0]),
+                    ", which was probably meant, or create ",
+                    queue_ref(name),
+                )
             yield self.unusable((queue_ref(name), " does not exist"), remedy)
         else:
             why = (queue_ref(name), f", the parent of {chain[-1].name}, does not exist")

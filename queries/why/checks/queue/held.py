@@ -6,11 +6,13 @@ from msgspec.structs import replace
 
 from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.kube.wording import so_many
 from ganger.live.advising.same_cause import causes_in
 from ganger.live.foreign.adapter import Adapter
 from ganger.live.foreign.missing_quota import missing_quota, quota_clauses, quota_remedies
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.case.kueue.stored import stored_workload
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.queue.by_objects import (
@@ -38,6 +40,8 @@ class HeldByQueue(Check):
 def _held(case: Case, unit: SchedulingUnit, system: Adapter) -> Finding:
     name, group, refusal = system.system, unit.group, unit.reported.last_refusal
     if unit.reported.admitted:
+        if (outside := _outside_of_slices(case, unit)) is not None:
+            return outside
         released = f"it is admitted, but {name} has not released its Pods yet"
         return _finding(unit, system, "notReleased", released, Effect.WAITS)
     if (
@@ -56,6 +60,32 @@ def _held(case: Case, unit: SchedulingUnit, system: Adapter) -> Finding:
         why = f"{quorum.created} of {quorum.min_count} Pods exist, and {name} waits for all of them"
         return replace(_finding(unit, system, "notAdmitted", why), summary=("it has too few Pods",))
     return replace(_finding(unit, system, "notAdmitted", why), held_by_others=None)
+
+
+def _outside_of_slices(case: Case, unit: SchedulingUnit) -> Finding | None:
+    """Kueue places whole slices only, so the remainder of a pod set keeps its gate.
+
+    Source: Kueue, pkg/cache/scheduler/tas_flavor_snapshot.go (`count / sliceSize`).
+    """
+    for pod_set in (stored_workload(case) or {}).get("spec", {}).get("podSets", ()):
+        request, count = pod_set.get("topologyRequest", {}), pod_set.get("count", 1)
+        size = request.get("podSetSliceSize") if request.get("podSetSliceRequiredTopology") else None
+        if not (isinstance(size, int) and isinstance(count, int) and size > 0):
+            continue
+        if 0 < sum(bool(pod.spec.gates) for pod in unit.pods) <= count % size:
+            name = f"pod set {pod_set.get('name', 'main')}"
+            change = f"make the number of Pods in {name} a multiple of kueue.x-k8s.io/podset-slice-size"
+            return Finding(
+                code="queue.notReleased",
+                status=Effect.BLOCKS,
+                summary=("Kueue has admitted it, but does not release all its Pods",),
+                clauses=(
+                    (f"{name} has {so_many(count, 'Pod')}, which is no multiple of its slice size {size}",),
+                    (f"Kueue places whole slices only, which cover {count - count % size} of {count}",),
+                ),
+                remedies=(Remedy(kind="changeTemplate", phrase=(f"{change}, and submit it again",)),),
+            )
+    return None
 
 
 def _message(unit: SchedulingUnit) -> str:

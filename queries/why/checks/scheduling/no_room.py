@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 from msgspec.structs import replace
 
 from ganger.domain.explaining.figures import CauseKind, VerdictKind
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.conditions import was_refused
 from ganger.domain.state.queue import LastOutcome
@@ -68,9 +68,22 @@ class NoRoom(Check):
             never=never and status is Effect.BLOCKS,
         )
         if found.held_by_others and status is Effect.BLOCKS:
-            found = replace(found, remedies=tuple(if_policy_gpu(unit)))
+            found = replace(found, remedies=(*if_policy_gpu(unit), *_for_part_of_gpu(unit)))
         found = with_followers(unit, found)
         yield about_cause(with_domains(case, unit.pods[0], found) if unit.pods else found, told)
+
+
+def _for_part_of_gpu(unit: SchedulingUnit) -> Iterator[Remedy]:
+    """The search finds nothing for a part of a GPU, since it sees no request."""
+    if unit.is_logged or (opinion := unit.dry_run.opinion) is None or not opinion.rule:
+        return
+    from ganger.queries.why.trial.own_rules import NO_SHARED_GPU
+
+    if NO_SHARED_GPU in opinion.rule:
+        yield Remedy(
+            kind="waitForJobs", phrase=("wait until other Pods free a GPU, or enough of a shared one",)
+        )
+        yield Remedy(kind="addNodes", phrase=("add a node with a GPU",))
 
 
 def _to_flavors(case: Case) -> str:

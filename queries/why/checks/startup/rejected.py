@@ -14,7 +14,7 @@ _DEVICES: Final = (
 )
 _NUMA: Final = (
     "its CPU and topology policies cannot be met with what is free",
-    "request whole cores that fit one NUMA node, or loosen the kubelet's policy",
+    "request whole cores and devices that fit one NUMA node, or loosen the kubelet's policy",
 )
 _MEANINGS: Final = {
     "UnexpectedAdmissionError": _DEVICES,

@@ -287,3 +287,11 @@ def test_a_namespace_that_is_being_deleted_takes_no_pods(found):
     team["metadata"]["deletionTimestamp"] = CREATED
     [finding] = found(job(TWO_GPUS), team)
     assert (finding.code, finding.status) == ("creation.namespaceTerminating", Effect.BLOCKS)
+
+
+def test_to_remove_the_pods_of_another_job_is_a_deletion(found):
+    [finding] = found(*half_created()[:-1], quota({"count/pods": "4"}, {"count/pods": "4"}))
+    assert (finding.remedies[-1].kind, text(finding.remedies[-1].phrase)) == (
+        "delete",
+        "remove the Pods of Job eval",
+    )

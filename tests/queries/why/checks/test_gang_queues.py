@@ -236,3 +236,13 @@ def test_a_shared_gpu_with_room_is_not_judged():
     assert answer(found, TRAIN).not_judged[0] == "annotation gpu-fraction"
     sharing["metadata"]["annotations"]["gpu-fraction"] = "0.6"
     assert "No shared GPU has room" in answer(found, TRAIN).finding
+
+
+def test_a_part_of_a_gpu_gets_advice_that_keeps_its_scheduler():
+    told = answer(saved("kai-gpu-fraction"), TRAIN, forks=50)
+    assert [each.kind for each in told.would_help] == ["waitForJobs", "addNodes"]
+
+
+def test_a_misspelt_queue_is_corrected():
+    found = [NODE, made(VOLCANO, "Queue", "research", {}), *volcano_gang("train", "reserch", 1, "Pending")]
+    assert answer(found, TRAIN).would_help[0].change.startswith("use Queue research, which was probably")

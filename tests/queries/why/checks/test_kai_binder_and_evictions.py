@@ -9,6 +9,7 @@ import pytest
 
 from ganger.domain.findings.phrase import Audience
 from ganger.queries.lookup.jobs import all_jobs
+from ganger.queries.why.answer.headline import quotes_of, warnings_beside
 from ganger.queries.why.checks.runner import findings_of
 from ganger.queries.why.question import why_job
 from ganger.replay.exporting.redact import redact_log
@@ -120,3 +121,13 @@ def test_a_redacted_log_has_the_cause_and_no_name(name, code, words):
         shared = Cluster.open(log.store, "shared", clock=case.cluster.clock)
         told = (why_job(shared, ref) for ref in all_jobs(shared, shared.state, None))
         assert any(words in each.text for one in told for each in one.findings if each.code == code)
+
+
+def test_a_refusal_from_before_the_choice_of_nodes_is_not_quoted():
+    assert not quotes_of(answer(saved("binder-down"), TRAIN))
+
+
+def test_an_eviction_is_told_once():
+    told = answer(saved("was-reclaimed"), TRAIN)
+    assert "Evict" in {each.reason for each in told.warnings}
+    assert "Evict" not in {each.reason for _, each in warnings_beside(told, ())}
