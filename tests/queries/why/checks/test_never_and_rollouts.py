@@ -115,6 +115,7 @@ def test_a_new_pod_waits_for_the_room_of_the_old_ones():
     assert answer(rollout(3), "Pod/team/new-0").findings[0].text == told.findings[0].text
     assert told.findings[0].summary == "its rollout waits for the room of its own old Pods"
     assert told.job.wanted == 3
+    assert [each.loses[0].pods for each in told.would_help if each.kind == "changeStrategy"] == [1, 3]
     assert strategies(told)[:2] == [
         "set maxUnavailable of Deployment train to 1",
         "set the strategy of Deployment train to Recreate",
@@ -127,6 +128,7 @@ def test_a_new_pod_waits_for_the_quota_of_the_old_one():
     told = answer([*rollout(1, waiting=0), quota], "Deployment/team/train", forks=40)
     assert "its rollout waits for the quota of its own old Pod" in [each.summary for each in told.findings]
     assert "set the strategy of Deployment train to Recreate" in strategies(told)
+    assert all(each.loses for each in told.would_help if each.kind == "changeStrategy")
 
 
 def test_the_surge_cannot_fill_a_gang():
