@@ -24,6 +24,7 @@ KUBE_EVENT: Final = ReadKind(
 """Kept in one form, whichever API it comes from. Its times are in microseconds."""
 
 SLOTS: Final = range(8)
+_UNNAMED: Final = "an unnamed reporter"
 
 
 def slot_key(namespace: str, uid: str, slot: int) -> str:
@@ -39,6 +40,6 @@ def kept_events(state: State, namespace: str, uid: str) -> list[dict[str, Any]]:
 
 def events_about(state: State, namespace: str, uid: str) -> list[Quoted]:
     """The kept Events about an object, the newest first."""
-    found = kept_events(state, namespace, uid)
+    found = (each | {"by": each["by"] or _UNNAMED} for each in kept_events(state, namespace, uid))
     said = (Quoted(**{name: each[name] for name in Quoted.__struct_fields__}) for each in found)
     return sorted(said, key=lambda each: (-each.last, -each.since, each.reason, each.message))

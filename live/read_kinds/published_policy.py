@@ -8,8 +8,9 @@ from typing import Final
 
 import msgspec
 
+from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.kube.policy import GPU, POLICIES
+from ganger.domain.kube.policy import GPU, POLICIES, GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.state.state import State
@@ -33,10 +34,26 @@ class PublishedPolicy(msgspec.Struct, frozen=True, rename="camel"):
     policy: str
     holder: str
     default_profiles: bool
+    order: str | None = None
+    hold_factor: float | None = None
+    hold_after: str | None = None
 
     @property
     def is_gpu(self) -> bool:
         return self.policy == GPU
+
+    @property
+    def gpu(self) -> GpuPolicy | None:
+        """The order and the holds of the policy `gpu`; None for another policy, or for invalid settings."""
+        from ganger.domain.admission.api_types.kube_scheduler import Ganger
+        from ganger.domain.admission.configuration.policy import read_policy
+
+        own = Ganger(
+            policy=self.policy, order=self.order, hold_factor=self.hold_factor, hold_after=self.hold_after
+        )
+        faults: list[FieldError] = []
+        policy = read_policy(own, (), faults, [])
+        return None if faults else policy
 
 
 def policy_annotation(config: SchedulerConfigured, holder: str) -> str:

@@ -16,6 +16,7 @@ from support.running.observed import refused
 NO_ROOM = "0/1 nodes are available: 1 Insufficient nvidia.com/gpu."
 GPU = policy_annotation(SchedulerConfigured(gpu=GpuPolicy(gpu_resources=("team-a.example.com/gpu",))), "one")
 OWN = policy_annotation(SchedulerConfigured(profiles=(Profile(added_filters=("TeamA",)),)), "one")
+ABOUT_SMALL = {"kind": "Pod", "namespace": "default", "name": "small"}
 UNREAD = ("scheduling.notJudged", "not read from the Lease kube-system/ganger")
 
 
@@ -50,3 +51,23 @@ def test_why_does_not_guess_at_holds(ganger, tmp_path, annotation, said, code, t
             (found,) = (each for each in findings if each["code"].startswith("scheduling."))
             assert found["code"].startswith(code)
             assert text in found["text"]
+
+
+def test_remedies_are_tested_under_the_holds_of_the_published_policy(ganger, tmp_path):
+    annotation = policy_annotation(SchedulerConfigured(gpu=GpuPolicy(hold_after_us=0)), "one")
+    settings = annotation.replace('"holdFactor":4', '"holdFactor":0')
+    metadata = {"name": "ganger", "namespace": "kube-system", "annotations": {POLICY: settings}}
+    lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata}
+    warning = {"apiVersion": "v1", "kind": "Event", "type": "Warning", "reason": "Odd", "message": "odd"}
+    items = [
+        node("n1", gpu=2),
+        pod("first", gpu=1, schedulerName="ganger", nodeName="n1", restartPolicy="Never"),
+        refused(pod("large", gpu=2, schedulerName="ganger"), NO_ROOM),
+        refused(pod("small", gpu=1, schedulerName="ganger"), f"{NO_ROOM} {HELD_ROOM_MESSAGE}"),
+        lease | {"spec": {"holderIdentity": "one"}},
+        warning | {"metadata": {"name": "a", "namespace": "default"}, "involvedObject": ABOUT_SMALL},
+    ]
+    (tmp_path / "dump.json").write_text(json.dumps({"kind": "List", "items": items}))
+    told = ganger("why", "pod/small", "-o", "json", "-f", str(tmp_path / "dump.json")).out
+    assert json.loads(told)["wouldHelp"][0]["change"] == "add a node like n1"
+    assert "an unnamed reporter" in told

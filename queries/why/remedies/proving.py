@@ -120,15 +120,16 @@ class _RemedyTests:
         from ganger.queries.why.case.planned_pods import is_about_job, planned, selected_by_queue
         from ganger.queries.why.remedies.help_search import help_on, preempting_others
         from ganger.queries.why.remedies.job_remedies import only_bound_pods, remedy_of
+        from ganger.queries.why.trial.published_holds import under_published_policy
 
         case, plan = self._case, planned(self._case)
         if plan.entity is None:
             return
         own = {*plan.roles, *(pod.key for pod in case.job.pods)} if is_about_job(case) else set()
         goal = Ref.of(plan.entity.name) if own else case.ref
-        trial = plan.trial.fork()
+        trial = under_published_policy(plan.trial, plan.entity)
         if case.state.observed is not None and plan.entity.hold is None:
-            attempt = trial.decide(plan.entity).attempt
+            attempt = trial.decide(trial.state.queue.entities[plan.entity.name]).attempt
             if attempt.outcome == "scheduled":
                 return
             trial.assume([attempt])  # so it waits for what ganger finds, not for what another scheduler said
