@@ -79,10 +79,10 @@ class Tools:
                 if name
                 else found.items
             )
-            if namespace and not jobs:
-                asked.notes.extend(hint_of_others(asked.questions, name or namespace, at))
             if found.not_looked_at and not jobs:
                 asked.notes.append(found.not_looked_at)
+            if namespace and not jobs:
+                asked.notes.extend(hint_of_others(asked.questions, name or namespace, at))
         fields = {
             "notes": [*out_of_date(found.not_watched), *found.lacks],
             "total": len(jobs),

@@ -126,8 +126,9 @@ def _item(step: Step, past: _Past, audience: Audience) -> StoryItem:
     findings = past.findings_of(step) if has_findings else None
     text = step.told.text(subject, audience.sees)
     if step.stage is not None:
-        rivals = _rivals(times, findings or [], past).clauses()
-        text = "; ".join((_length(times, past.excerpt) + text, *map(audience.text, rivals)))
+        rivals = list(_rivals(times, findings or [], past).clauses())
+        text = _length(times, past.excerpt) + (text.removesuffix(".") if rivals else text)
+        text = "; ".join((text, *map(audience.text, rivals)))
     elif step.repeats:
         again = f"{so_many(len(step.repeats), 'more time')} until {rfc3339(times[-1].first.at)}"
         by = dict.fromkeys(audience.text((job,)) for each in step.repeats for job in each.told.preemptors)
