@@ -37,7 +37,8 @@ def test_without_nodes_it_cannot_tell(listed: bool, kind: Kind, tmp_path: Path) 
     assert told.scheduler is not None
     assert told.finding.startswith("cannot tell: no Node was read. Save them with `kubectl get nodes")
     assert (told.agrees, told.not_judged) == (None, ("unreadNodes",))
-    assert (told.cause, told.proof, told.shapes, told.would_help) == (None, None, (), ())
+    assert (told.cause, told.proof, told.shapes) == (None, None, ())
+    assert [(each.kind, each.proved) for each in told.would_help] == [("readWarning", False)]
 
 
 def test_a_group_that_was_not_read(tmp_path: Path) -> None:
