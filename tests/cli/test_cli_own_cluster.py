@@ -64,12 +64,14 @@ def test_every_reading_command_takes_files(
 )
 def test_names_as_kubectl_prints_them(ganger: Ganger, name: str, file: str) -> None:
     told = ganger("why", name, "--level", "0", "-f", str(EXAMPLES / f"{file}.json"))
-    assert told.out.startswith("PodGroup default/")
+    assert told.out.startswith("Workload default/" if file == "kueue" else "PodGroup default/")
 
 
 def test_a_job_as_kubectl_prints_it(ganger: Ganger) -> None:
     told = ganger("why", "job.batch/train", "--level", "0", "-f", str(EXAMPLES / "kueue.json"))
-    assert told.out == "Job default/train has not started: its queue lacks quota\n"
+    assert (
+        told.out == "Job default/train has not started: its queue lacks quota, even if all other jobs end\n"
+    )
 
 
 def test_standard_input(ganger: Ganger, folder: Path) -> None:
