@@ -42,7 +42,7 @@ def render_why(explanation: Explanation, *, level: int = 1, searched: bool = Tru
     page = _one_line(explanation) if level == 0 else _whole(explanation, level, searched=searched)
     is_short = len(page.lines) <= USUAL_LINES and not is_in_doubt(explanation)
     if level == 1 and not is_short:
-        whole = page
+        whole, left_out = page, 0
         for room in LINES_OF_CAUSES:
             page = TextLines()
             left_out = _add_answer(page, explanation, is_whole=False, searched=searched, room=room)
