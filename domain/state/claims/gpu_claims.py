@@ -18,7 +18,6 @@ from msgspec.structs import replace
 
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_claims import DeviceClassFacts
-from ganger.domain.devices.selection import selector_answer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import is_gpu
 from ganger.domain.kube.resources import GPU_DEVICES
@@ -62,6 +61,8 @@ class GpuClaims:
 
     def on_node(self, devices: DeviceObjects, node: str) -> int:
         """How many GPUs the ResourceSlices give to `node` alone."""
+        from ganger.domain.devices.selection import selector_answer  # CEL is slow to import
+
         return sum(
             any(
                 all(selector_answer(selector, device)[0] is True for selector in each.selectors)

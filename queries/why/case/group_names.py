@@ -3,7 +3,6 @@
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.live.advising.scheduler_verdicts import system_of
-from ganger.live.foreign.groups import OBJECT_NAME
 from ganger.queries.why.case.case import Case
 
 
@@ -45,6 +44,8 @@ def titles_in_cluster(case: Case) -> dict[str, str]:
 
 
 def _name(case: Case, group: Group) -> str:
+    from ganger.live.foreign.groups import OBJECT_NAME  # only gangs of other systems come here
+
     return str(annotations_of(case, group).get(OBJECT_NAME, group.name))
 
 

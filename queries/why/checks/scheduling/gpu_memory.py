@@ -10,7 +10,6 @@ from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod
-from ganger.live.foreign.kai import Kai
 from ganger.live.queues.kai import GPUS
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
@@ -27,6 +26,10 @@ class GpuMemory(Check):
     codes = ("scheduling.gpuMemory",)
 
     def applies(self, case: Case) -> bool:
+        if case.state.observed is None:
+            return False
+        from ganger.live.foreign.kai import Kai  # a simulated cluster does without
+
         return any(pod.spec.scheduler in Kai.schedulers for pod in case.job.pending)
 
     def run(self, case: Case) -> Iterator[Finding]:
