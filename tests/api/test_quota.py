@@ -153,13 +153,17 @@ def test_an_eviction_and_the_quota_before_it_are_told_after_the_jobs_are_deleted
     changes = [{"type": change, "object": each} for change in ("MODIFIED", "DELETED") for each in jobs]
     _watch(api, tmp_path, [*added(*before), *changes])
     history = f"{BOOK}/namespaces/n41/jobs/old/history"
-    for told in (
-        [each.summary for each in Excerpt(api.served.cluster, Ref("Job", "n41", "old")).entries()],
-        [each["text"] for each in api.get(f"{history}?view=story")["items"]],
+    for told, bookkeeping in (
+        (
+            [each.summary for each in Excerpt(api.served.cluster, Ref("Job", "n41", "old")).entries()],
+            ["Workload job-old-75832 deleted"],
+        ),
+        ([each["text"] for each in api.get(f"{history}?view=story")["items"]], []),
     ):
-        assert [each for each in told if each.startswith("Workload")][:2] == [
+        assert [each for each in told if each.startswith("Workload")] == [
             "Workload job-old-75832 admitted in ClusterQueue n41-a with flavor n41-h100",
             "Workload job-old-75832 preempted by Job train, which has priority in the same ClusterQueue",
+            *bookkeeping,
         ]
     story = api.get(f"{history}?view=story")["items"]
     earlier = next(each["position"] for each in story if "preempted by" in each["text"]) - 1

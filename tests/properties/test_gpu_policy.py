@@ -155,8 +155,8 @@ def test_the_machine_sees_backfill(sqlite_store):
     ]  # the longer job only once the estimate has grown
 
 
-@pytest.mark.parametrize("machine", [Crowded, Draining])
-def test_the_policy_keeps_its_promises(machine, sqlite_store):
-    examples = max(4, settings().max_examples // 5)
+@pytest.mark.parametrize(("machine", "divisor"), [(Crowded, 3), (Draining, 5)], ids=["Crowded", "Draining"])
+def test_the_policy_keeps_its_promises(machine, divisor, sqlite_store):
+    examples = max(4, settings().max_examples // divisor)
     quick = settings(max_examples=examples, stateful_step_count=15, suppress_health_check=list(HealthCheck))
     run_state_machine_as_test(lambda: machine(sqlite_store), settings=quick)

@@ -124,7 +124,7 @@ def test_a_queue_that_holds_a_gang_is_named(objects, words):
     assert "quota" not in told.not_judged
     assert told.would_help
     is_of_kai = code == "queue.overLimit" and "KAI" in told.findings[0].text
-    assert is_of_kai or not any(each.proved for each in told.would_help)
+    assert [each.kind for each in told.would_help if each.proved] == (["raiseQuota"] if is_of_kai else [])
 
 
 @pytest.mark.parametrize(
@@ -223,7 +223,7 @@ def test_a_node_outside_the_hyper_nodes_is_no_tested_remedy():
 def test_a_topology_that_was_not_read_is_not_judged(name, without, unread):
     told = answer(saved(name, without), TRAIN, forks=50)
     assert (told.not_judged[0], told.agrees, told.proof) == (unread, None, None)
-    assert {each.kind for each in told.would_help} <= {"readWarning"}
+    assert [each.kind for each in told.would_help] == (["readWarning"] if name.startswith("kai") else [])
 
 
 def test_a_shared_gpu_with_room_is_not_judged():

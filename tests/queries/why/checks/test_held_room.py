@@ -55,8 +55,9 @@ def holding():
 def test_a_job_that_is_kept_off_is_told_for_whom(ask, sqlite_store):
     cluster = holding().submit(job("small", 1))
     told = ask(cluster, "Pod/small", level=3, budget=SearchBudget(200))
-    assert told.findings[0].text.startswith(
-        "it is kept off held nodes: n[0-1] are held for PodGroup big, which has waited 13h; it could start"
+    assert told.findings[0].text == (
+        "it is kept off held nodes: n[0-1] are held for PodGroup big, which has waited 13h; "
+        "it could start now if its deadline were 2026-01-02T02:00:00Z or earlier"
     )
     assert list(texts(told)) == ["heldForAnother", "holdsLater"]
     assert texts(told)["holdsLater"].endswith("from 2026-01-01T14:00:00Z at the earliest")
@@ -79,8 +80,9 @@ def test_a_tenant_is_not_told_the_name_of_the_holder(ask):
 def test_a_holder_is_told_what_is_left_by_the_figures_of_now(ask):
     cluster = holding()
     told = ask(cluster, "PodGroup/big", level=2)
-    assert texts(told)["holdsNodes"].startswith(
-        "it holds 1 of the 2 nodes that it needs: Pod default/b is left on n1;"
+    assert texts(told)["holdsNodes"] == (
+        "it holds 1 of the 2 nodes that it needs: Pod default/b is left on n1; "
+        "it has held nodes since 2026-01-01T01:00:00Z"
     )
     assert "it needs 2 nodes with 8 nvidia.com/gpu free, 1 has that" in told.findings[0].text
     assert told.note == "retried as soon as it can start; it holds 2 nodes"
@@ -233,7 +235,8 @@ def test_under_ganger_schedule_the_jobs_are_named(sqlite_store):
     def told(name):
         return texts(why(world.cluster, kind_named("Pod"), f"ns/{name}-0", budget=SearchBudget(20)))
 
-    assert told("big")["holdsNodes"].startswith(
-        "it holds 1 of the 2 nodes that it needs: Job ns/old is left on a;"
+    assert told("big")["holdsNodes"] == (
+        "it holds 1 of the 2 nodes that it needs: Job ns/old is left on a; "
+        "it has held nodes since 2026-01-01T00:00:00Z"
     )
     assert "b is held for Job big, which has waited" in told("small")["heldForAnother"]

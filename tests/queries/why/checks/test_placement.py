@@ -164,7 +164,10 @@ def test_agreement_needs_the_same_cause(reason, agrees, not_judged):
 
 
 def test_the_finding_about_single_pods_speaks_of_their_job():
-    assert answer(report("taint"), "Job/team-bi/tune").findings[0].summary.startswith("its 2 Pods do not fit")
+    assert (
+        answer(report("taint"), "Job/team-bi/tune").findings[0].summary
+        == "its 2 Pods do not fit, even if all other jobs end"
+    )
 
 
 def test_a_job_that_was_not_read_has_started_if_all_its_pods_run():
