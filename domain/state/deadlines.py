@@ -18,8 +18,8 @@ import msgspec
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.domain.state.wanted_pods import JOB_NAME
 
-_JOB_NAME: Final = "batch.kubernetes.io/job-name"
 _JOBS: Final = "Job.batch"
 _WORKLOADS: Final = "Workload.kueue.x-k8s.io"
 
@@ -80,7 +80,7 @@ def _limits(state: State, pod: Pod, now: int) -> Iterator[_Limit]:
         yield _Limit(now if started is None else started, pod.spec.deadline_s)
     if not state.read_objects:
         return
-    name = dict(pod.labels).get(_JOB_NAME)
+    name = dict(pod.labels).get(JOB_NAME)
     job = name and state.read_objects.get(_JOBS, {}).get(f"{pod.namespace}/{name}")
     if job and (of_job := _limit_of_job(job.body)):
         start, seconds = of_job

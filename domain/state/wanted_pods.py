@@ -8,7 +8,7 @@ import msgspec
 from ganger.domain.state.objects import Pod, Vacancy
 from ganger.domain.state.read_objects import ReadObjects
 
-_JOB_NAME: Final = "batch.kubernetes.io/job-name"
+JOB_NAME: Final = "batch.kubernetes.io/job-name"
 _JOB_SET_NAME: Final = "jobset.sigs.k8s.io/jobset-name"
 
 
@@ -35,7 +35,7 @@ class _Controller(msgspec.Struct):
 
 def controller_of(pod: Pod) -> str | None:
     """The subject of the service or the Job that replaces `pod`."""
-    job = dict(pod.labels).get(_JOB_NAME)
+    job = dict(pod.labels).get(JOB_NAME)
     return pod.service or (job and f"Job/{pod.namespace}/{job}")
 
 

@@ -19,7 +19,7 @@ SPARK_NAME: Final = "sparkoperator.k8s.io/app-name"
 TRAINING_JOB_NAME: Final = "training.kubeflow.org/job-name"
 VOLCANO_JOB_NAME: Final = "volcano.sh/job-name"
 _RAY_ORIGIN: Final = "ray.io/originated-from-cr-name"
-_TEMPLATE_HASH: Final = "pod-template-hash"
+TEMPLATE_HASH: Final = "pod-template-hash"
 
 LABELS: Final[Mapping[str, str]] = {
     "jaxjob": TRAINING_JOB_NAME,
@@ -56,7 +56,7 @@ KIND_WORDS: Final = frozenset({*LABELS, *_SHORT.values(), "appwrapper"})
 
 VOLCANO_JOB: Final = "Job.batch.volcano.sh"
 
-_TELLING: Final = (*sorted(set(LABELS.values())), JOB_UID, _TEMPLATE_HASH)
+_TELLING: Final = (*sorted(set(LABELS.values())), JOB_UID, TEMPLATE_HASH)
 _LABELLED_ABOVE: Final = {
     "Job": ("JobSet.jobset.x-k8s.io", JOB_SET_NAME),
     "RayCluster": ("RayJob.ray.io", _RAY_ORIGIN),
@@ -107,8 +107,8 @@ class Maker(NamedTuple):
     def above(self, owner: Owner) -> Owner | None:
         """What has made `owner`, if the labels say so."""
         labels = dict(self.labels)
-        if owner.kind == "ReplicaSet" and _TEMPLATE_HASH in labels:
-            return Owner("Deployment.apps", owner.name.removesuffix(f"-{labels[_TEMPLATE_HASH]}"))
+        if owner.kind == "ReplicaSet" and TEMPLATE_HASH in labels:
+            return Owner("Deployment.apps", owner.name.removesuffix(f"-{labels[TEMPLATE_HASH]}"))
         kind, label = _LABELLED_ABOVE.get(owner.kind, ("", ""))
         return Owner(kind, as_name(labels[label])) if label in labels else None
 

@@ -28,7 +28,6 @@ UNITS: Final = {GPU: 1000, CPU: 1, MEMORY: 10**6}
 NODE_POOL: Final = "kai.scheduler/node-pool"
 """A shard of KAI's scheduler sees only the objects that have its value in this label."""
 NO_QUEUE: Final = "QueueDoesNotExist"
-BATCH_MINIMUM: Final = "kai.scheduler/batch-min-member"
 NO_PAST_USE: Final = "KAI has its default configuration, without time-based fair share"
 
 _UNLIMITED: Final = -1

@@ -18,7 +18,6 @@ from ganger.live.jobs.reader import (
 )
 from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
 
-TEMPLATE_HASH: Final = "pod-template-hash"
 _REVISION: Final = "deployment.kubernetes.io/revision"
 _CLAIM: Final = fields("accessModes volumeMode", "storageClassName", resources=fields(requests=Value.AMOUNTS))
 _ORDERED_READY: Final = Order(

@@ -18,7 +18,8 @@ from ganger.domain.quota.kai import QUOTA, kai_overruns
 from ganger.domain.quota.kai_reclaim import Victim, candidates, over_share, reclaimable, sides, use_of
 from ganger.domain.quota.kai_shares import Shares, fair_shares
 from ganger.domain.state.objects import POD_GROUP
-from ganger.live.queues.kai import BATCH_MINIMUM, NO_PAST_USE, in_spec
+from ganger.live.kept_objects import KAI_MINIMUM
+from ganger.live.queues.kai import NO_PAST_USE, in_spec
 from ganger.live.queues.kai_shares import shares_in
 from ganger.live.read_kinds.gang_queues import KAI_QUEUE
 from ganger.queries.why.case.case import Case
@@ -206,7 +207,7 @@ class Reclaim:
         if (remedy := fewer_pods(case, by=by)) is None:  # the minimum does not follow the size
             if (after := case.after([edit])) is None or (remedy := fewer_pods(after, by=by)) is None:
                 return
-            where = f"the annotation {BATCH_MINIMUM}" if case.ref.kind == "Job" else "its minimum"
+            where = f"the annotation {KAI_MINIMUM}" if case.ref.kind == "Job" else "its minimum"
             phrase = (*remedy.phrase[:3], f", and {where} too, and submit it again")
             remedy = replace(remedy, phrase=phrase, commands=())
         yield _evicting(replace(remedy, edits=(edit, *remedy.edits)), self._with_only(size) or ())

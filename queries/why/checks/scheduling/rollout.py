@@ -20,8 +20,9 @@ from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import Pod
+from ganger.live.jobs.owners import TEMPLATE_HASH
 from ganger.live.jobs.reader import JobPart, RollingUpdate
-from ganger.live.jobs.readers.apps import TEMPLATE_HASH, revision_of
+from ganger.live.jobs.readers.apps import revision_of
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.scheduling_unit import Standing
