@@ -5,6 +5,7 @@ from collections.abc import Sequence
 import msgspec
 
 from ganger.domain.kube.times import SECOND
+from ganger.queries.report.waits import percentile
 
 
 class WaitSeconds(msgspec.Struct, frozen=True, rename="camel"):
@@ -22,5 +23,5 @@ def wait_seconds(waits: Sequence[tuple[int, int]]) -> WaitSeconds:
         return WaitSeconds()
     ordered = sorted(wait for wait, _ in waits)
     weighted = sum(wait * gpus for wait, gpus in waits) // max(sum(gpus for _, gpus in waits), 1)
-    figures = sum(ordered) // len(ordered), ordered[-(-len(ordered) * 95 // 100) - 1], ordered[-1], weighted
+    figures = sum(ordered) // len(ordered), percentile(ordered, 95), ordered[-1], weighted
     return WaitSeconds(*(round(each / SECOND, 3) for each in figures))

@@ -16,6 +16,7 @@ from ganger.domain.log.events import (
     SchedulerConfigured,
 )
 from ganger.domain.state.state import State
+from ganger.queries.report.waits import percentile
 from ganger.replay.simulating.traces import GPU, Job, Trace
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
@@ -174,7 +175,4 @@ class _Tally:
 
 
 def _percentiles(ordered: Sequence[int]) -> Waits:
-    def rank(percent: int) -> int:
-        return ordered[-(-len(ordered) * percent // 100) - 1]
-
-    return Waits(p50_us=rank(50), p95_us=rank(95), max_us=ordered[-1])
+    return Waits(p50_us=percentile(ordered, 50), p95_us=percentile(ordered, 95), max_us=ordered[-1])

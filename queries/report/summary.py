@@ -1,0 +1,63 @@
+"""A report in three or four sentences, and its figures as people read them."""
+
+from msgspec.structs import astuple
+
+from ganger.domain.kube.ages import duration
+from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import number_of
+from ganger.queries.report.totals import GpuHours, Report, ReportGroup
+
+
+def summary_of(report: Report) -> list[str]:
+    """How many GPU-hours jobs had, how long jobs waited and for what, and what was wasted."""
+    hours, total = report.gpu_hours, report.total
+    share = f" ({percent(hours.allocated, hours.allocatable)})" if hours.allocatable else ""
+    used = (
+        f"From {report.since} to {report.until}, jobs had {readable_hours(hours.allocated)} "
+        f"of the cluster's {readable_hours(hours.allocatable)} GPU-hours{share}."
+    )
+    return [used, *_waits(total), _waste(hours)]
+
+
+def readable_hours(hours: float) -> str:
+    """`15,200`, `41.5`, `0.07`, `<0.01`, `0`."""
+    if 0 < hours < 0.005:
+        return "<0.01"
+    return f"{hours:,.{0 if hours >= 100 or not hours else 1 if hours >= 10 else 2}f}"
+
+
+def readable_wait(seconds: float) -> str:
+    """As kubectl writes an age: `45s`, `3m10s`, `15h`."""
+    return duration(round(seconds) * SECOND)
+
+
+def percent(part: float, whole: float) -> str:
+    """`72%`; `-` if `whole` is 0."""
+    return f"{part / whole:.0%}" if whole else "-"
+
+
+def _waits(total: ReportGroup) -> list[str]:
+    if not total.jobs:
+        return ["No job was created in that time."]
+    median, longest = map(readable_wait, (total.wait_seconds.median, total.wait_seconds.max))
+    created = f"{total.jobs:,} {number_of(total.jobs, 'job was', 'jobs were')} created"
+    if total.not_started:
+        created += (
+            f", of which {total.not_started:,} {number_of(total.not_started, 'has', 'have')} not started"
+        )
+    parts = total.wait_hours
+    if not (waited := parts.queue + parts.scheduling + parts.startup):
+        return [f"{created}, and no job waited."]
+    queue, scheduling, startup = (percent(each, waited) for each in astuple(parts))
+    return [
+        f"{created}; the median wait was {median}, and the longest {longest}.",
+        f"Jobs spent {queue} of the waits in a queue, {scheduling} in scheduling, and {startup} in startup.",
+    ]
+
+
+def _waste(hours: GpuHours) -> str:
+    return (
+        f"{readable_hours(hours.idle_while_jobs_waited)} GPU-hours were idle while jobs waited, "
+        f"{readable_hours(hours.allocated_before_start)} were allocated to jobs before their start, "
+        f"and {readable_hours(hours.lost_to_preemption)} were lost to preemption."
+    )

@@ -1,0 +1,69 @@
+"""What a report says: the JSON of `ganger report`. Hours have six decimals, and seconds have three."""
+
+from typing import Final, Literal, TypeAlias, get_args
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+GroupBy: TypeAlias = Literal["namespace", "queue", "size", "job"]
+GROUPINGS: Final[tuple[GroupBy, ...]] = get_args(GroupBy)
+
+
+class GpuHours(msgspec.Struct, frozen=True, rename="camel"):
+    """`allocatable` is that of the whole cluster. The last two are parts of `allocated`."""
+
+    allocatable: float
+    allocated: float
+    idle_while_jobs_waited: float
+    allocated_before_start: float
+    lost_to_preemption: float
+
+
+class WaitFigures(msgspec.Struct, frozen=True, gc=False):
+    """In seconds. A job that has not started counts with its wait so far. Without jobs, all are 0."""
+
+    mean: float = 0
+    median: float = 0
+    p95: float = 0
+    max: float = 0
+
+
+class WaitHours(msgspec.Struct, frozen=True, gc=False):
+    """The sum of all waits, by their parts."""
+
+    queue: float
+    scheduling: float
+    startup: float
+
+
+class ReportGroup(msgspec.Struct, frozen=True, rename="camel", gc=False):
+    """`gpuHours` include those of older jobs. All else is about the jobs that were created in the window.
+
+    The fields from `namespace` on are there only if the group is one job.
+    """
+
+    name: str
+    jobs: int
+    not_started: int
+    preemptions: int
+    gpu_hours: float
+    wait_seconds: WaitFigures
+    wait_hours: WaitHours
+    namespace: str | UnsetType = UNSET
+    kind: str | UnsetType = UNSET
+    queue: str | UnsetType | None = UNSET
+    gpus: int | UnsetType = UNSET
+    created: str | UnsetType = UNSET
+    started: str | UnsetType | None = UNSET
+    ended: str | UnsetType | None = UNSET
+
+
+class Report(msgspec.Struct, frozen=True, rename="camel"):
+    """`since` and `until` are the part of the window that the source has."""
+
+    since: str
+    until: str
+    gpu_hours: GpuHours
+    groups: tuple[ReportGroup, ...]
+    total: ReportGroup
+    notes: tuple[str, ...]

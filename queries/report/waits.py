@@ -1,0 +1,24 @@
+"""How `report` and `plan` sum up waits, and group jobs by size."""
+
+from collections.abc import Sequence
+from typing import Final
+
+_BY_MOST_GPUS: Final = {0: "0", 1: "1", 4: "2-4", 8: "5-8", 32: "9-32"}
+SIZES: Final = (*_BY_MOST_GPUS.values(), "33+")
+"""The smallest first."""
+
+
+def size_of(gpus: int) -> str:
+    """The one of `SIZES` for a job with so many GPUs."""
+    for most, size in _BY_MOST_GPUS.items():
+        if gpus <= most:
+            return size
+    return SIZES[-1]
+
+
+def percentile(ordered: Sequence[int], percent: int) -> int:
+    """The smallest value that at least `percent` of the values do not exceed (the nearest rank).
+
+    `ordered` is sorted, and not empty.
+    """
+    return ordered[-(-len(ordered) * percent // 100) - 1]
