@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from alembic.config import Config
     from alembic.script import ScriptDirectory
 
-REVISION: Final = "0009"
+REVISION: Final = "0010"
 """The newest migration; a test holds it equal to what Alembic finds."""
 
 _SCRIPTS = Path(__file__).resolve().parent.parent / "migrations"

@@ -5,9 +5,7 @@ later. `sweep` deletes what is before the beginning and is not carried, in short
 valid after each of them, so a sweep that was killed only leaves rows for the next one.
 """
 
-import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
 from typing import Final, TypeVar
 
 from sqlalchemy import Column, Connection, bindparam, delete, exists, func, select, update
@@ -16,13 +14,16 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.hash_chain import GENESIS, chain
 from ganger.store.beginnings import Start, checksum_of, read_checksums, write_start
+from ganger.store.brief_lock import briefly_locked
 from ganger.store.errors import StoreLocked
 from ganger.store.log import PAGE, EventLog
+from ganger.store.report_cache import delete_unused_jobs
 from ganger.store.tables import (
     beginnings,
     events,
     idempotency,
     objects,
+    report_checkpoints,
     samples,
     snapshots,
     streams,
@@ -58,6 +59,7 @@ def cut(log: EventLog, start: Start, carried: Sequence[int], *, expected: int) -
             raise CorruptLog("the event is missing", position=min(set(carried) - set(checksums)))
         connection.execute(delete(beginnings).where(own))
         write_start(connection, stream_id, start, start_hash, checksums)
+        connection.execute(delete(report_checkpoints).where(report_checkpoints.c.stream_id == stream_id))
 
 
 def sweep(log: EventLog, progress: Progress | None = None) -> None:
@@ -69,6 +71,7 @@ def sweep(log: EventLog, progress: Progress | None = None) -> None:
     if carried is not None:
         rows.delete_all(idempotency.c.key, position=idempotency.c.last)
         rows.delete_all(samples.c.position, position=samples.c.position)
+        delete_unused_jobs(log)
         for page in rows.event_positions():
             rows.delete_events([position for position in page if position not in carried])
             if progress is not None:
@@ -102,7 +105,7 @@ class _OldRows:
     def delete_all(self, key: Column[Key], *, position: Column[int]) -> None:
         """Delete the old rows of the table that has these two columns."""
         for page in self._pages(key, position):
-            with self._locked() as connection:
+            with briefly_locked(self._log) as connection:
                 self._delete(connection, key, page)
 
     def delete_events(self, positions: Sequence[int]) -> None:
@@ -116,7 +119,7 @@ class _OldRows:
         ]
         named = sorted({subject for subject, _ in entries})
         entry = delete(subjects).where(*(column == bindparam(column.name) for column in subjects.c))
-        with self._locked() as connection:
+        with briefly_locked(self._log) as connection:
             self._delete(connection, events.c.position, positions)
             ids = self._log.store.backend.object_ids(connection, self._id, named)
             keys = [
@@ -139,7 +142,7 @@ class _OldRows:
             positions = sorted(connection.scalars(query), reverse=True)
         first_of_span = {each // OLD_SPACING: each for each in positions if each > self._begins}
         for position in set(positions) - set(first_of_span.values()):
-            with self._locked() as connection:  # one at a time, since they are large
+            with briefly_locked(self._log) as connection:  # one at a time, since they are large
                 self._delete(connection, snapshots.c.position, [position])
 
     def _forget(self, connection: Connection, named: Sequence[str]) -> None:
@@ -165,13 +168,3 @@ class _OldRows:
 
     def _delete(self, connection: Connection, key: Column[Key], values: Sequence[Key]) -> None:
         connection.execute(delete(key.table).where(key.table.c.stream_id == self._id, key.in_(values)))
-
-    @contextmanager
-    def _locked(self) -> Iterator[Connection]:
-        """A transaction with the stream locked, then a pause as long: SQLite has no queue for its writers."""
-        store = self._log.store
-        with store.writing() as connection:
-            store.backend.lock_stream(connection, self._log.stream)
-            since = time.monotonic()
-            yield connection
-        time.sleep(time.monotonic() - since)

@@ -1,0 +1,19 @@
+"""Long work on a stream is done in short transactions, between which other processes can append."""
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from sqlalchemy import Connection
+
+from ganger.store.log import EventLog
+
+
+@contextmanager
+def briefly_locked(log: EventLog) -> Iterator[Connection]:
+    """A transaction with the stream locked, then a pause as long: SQLite has no queue for its writers."""
+    with log.store.writing() as connection:
+        log.store.backend.lock_stream(connection, log.stream)
+        since = time.monotonic()
+        yield connection
+    time.sleep(time.monotonic() - since)
