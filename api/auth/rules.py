@@ -32,7 +32,7 @@ QUESTIONS_BY_POST: Final = frozenset({f"{_OWN}/whatif", f"{_OWN}/replay"})
 
 READER_PATHS: Final = (
     _PAGES.path,
-    *(f"{_OWN}/{name}" for name in "queue quota timeline attempts diff log config why".split()),
+    *(f"{_OWN}/{name}" for name in "queue quota report timeline attempts diff log config why".split()),
 )
 """The non-resource URLs for readers of single namespaces. Their answers name only what the user sees."""
 
@@ -54,7 +54,7 @@ def access_rules() -> Mapping[str, AccessRule]:
             for place in (_IN_NAMESPACE, "{kind}/{name}")
             for subresource in ("why", "history", "map", "whatif")
         },
-        f"GET {_OWN}/why": _overview,
+        **{f"GET {_OWN}/{name}": partial(_of_namespaces, name) for name in ("why", "report")},
         **{
             f"GET {_OWN}/{_IN_NAMESPACE}/{each}": partial(_also_of_job, [each]) for each in ("why", "history")
         },
@@ -68,7 +68,7 @@ def access_rules() -> Mapping[str, AccessRule]:
         f"POST {_OWN}/whatif": _always(ResourceRight("create", "pods", subresource="whatif"), right_to_see()),
         **{f"GET {path}": _always(_PAGES) for path in ("/", "/ui/clusters", "/ui/find", "/ui/decisions")},
         "GET /ui": lambda request: [_PAGES, *_to_see_asked(request)],
-        "GET /ui/why": lambda request: [_PAGES, *_overview(request)],
+        "GET /ui/why": lambda request: [_PAGES, *_of_namespaces("why", request)],
         "GET /ui/quota": _always(_PAGES, PathRight("get", f"{_OWN}/quota")),
         "GET /ui/{kind}": _list_page,
         f"GET /ui/{_IN_NAMESPACE}": partial(_also_of_job, ["why", "history", "map"]),
@@ -112,8 +112,8 @@ def _subresources(names: Sequence[str], request: Request) -> list[Right]:
     return _on(kind, "get", request, names)
 
 
-def _overview(request: Request) -> list[Right]:
-    return [PathRight("get", f"{_OWN}/why"), *_to_see_asked(request)]
+def _of_namespaces(route: str, request: Request) -> list[Right]:
+    return [PathRight("get", f"{_OWN}/{route}"), *_to_see_asked(request)]
 
 
 def _to_see_asked(request: Request) -> Iterator[Right]:

@@ -11,7 +11,9 @@ from itertools import zip_longest
 from operator import attrgetter, iadd
 from typing import Final
 
+import numpy as np
 from msgspec.structs import replace
+from numpy.typing import NDArray
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
@@ -49,14 +51,16 @@ def report_of(
         raise BadRequest(f"since: Invalid value: {rfc3339(first)}: must not be after until, {rfc3339(last)}")
     begin, end = (min(max(edge, projection.begin), projection.end) for edge in (first, last))
     is_shown, group_of = cache(is_shown), _GROUP_OF[by]
-    gpus = _GpusInTime(projection, begin, end)
+    allocated: list[Period] = []
+    waiting: list[Period] = []
     sums: defaultdict[str, _Sums] = defaultdict(_Sums)
     before_start = lost = older = 0
     for job in projection.jobs:
-        used = gpus.count(job.allocated, gpus.free, -1)
+        allocated += job.allocated
         if not is_shown(job.namespace):
             continue
-        gpus.count(job.waiting, gpus.wanted, 1)
+        waiting += job.waiting
+        used = _gpu_time(job.allocated, begin, end)
         belongs = first <= job.created < last
         if not (belongs or used):
             continue
@@ -69,11 +73,14 @@ def report_of(
         if job.lost:
             lost += _gpu_time(job.lost, begin, end)
     total = _Sums.of_all(sums.values())
+    steps = zip_longest(projection.capacity, projection.capacity[1:])
+    capacity = [Period(step.at, following.at if following else None, step.gpus) for step, following in steps]
+    allocatable, idle = _gpu_time(capacity, begin, end), _idle(capacity, allocated, waiting, (begin, end))
     notes = [*_window_notes(projection, since, until, older), *projection.notes]
     return Report(
         since=rfc3339(begin),
         until=rfc3339(end),
-        gpu_hours=GpuHours(*map(_hours, (gpus.allocatable, total.used, gpus.idle(), before_start, lost))),
+        gpu_hours=GpuHours(*map(_hours, (allocatable, total.used, idle, before_start, lost))),
         groups=_groups(sums, by, projection.jobs),
         total=total.group("total"),
         notes=tuple(notes),
@@ -126,47 +133,41 @@ class _Sums:
         )
 
 
-class _GpusInTime:
-    """By how much the `free` GPUs, and those `wanted` by waiting jobs, change at each time of a window."""
+def _idle(
+    capacity: Sequence[Period],
+    allocated: Sequence[Period],
+    waiting: Sequence[Period],
+    window: tuple[int, int],
+) -> int:
+    """The sum over time of the smaller of the free GPUs and those that jobs wait for.
 
-    def __init__(self, projection: Projection, begin: int, end: int) -> None:
-        self._begin, self._end = begin, end
-        self.free: dict[int, int] = {}
-        self.wanted: dict[int, int] = {}
-        steps = zip_longest(projection.capacity, projection.capacity[1:])
-        periods = (Period(step.at, following and following.at, step.gpus) for step, following in steps)
-        self.allocatable = self.count(periods, self.free, 1)
+    Each period changes one of the two amounts at its begin, and takes that back at its end. With the changes
+    in the order of time, running sums give both amounts. They are Python's integers, which cannot overflow.
+    """
+    periods = [*capacity, *allocated, *waiting]
+    edges = [each.begin for each in periods] + [LATEST if each.end is None else each.end for each in periods]
+    times = np.array(edges, np.int64).clip(*window)
+    order = times.argsort(kind="stable")
 
-    def count(self, periods: Iterable[Period], changes: dict[int, int], sign: int) -> int:
-        """Add the parts of `periods` within the window to `changes`, and return their GPU time."""
-        total, first, last = 0, self._begin, self._end
-        for period in periods:
-            begin = period.begin if period.begin > first else first
-            end = last if period.end is None or period.end > last else period.end
-            if begin < end:
-                changes[begin] = changes.get(begin, 0) + sign * period.gpus
-                changes[end] = changes.get(end, 0) - sign * period.gpus
-                total += (end - begin) * period.gpus
-        return total
+    def amounts(changes: list[int]) -> NDArray[np.object_]:
+        at_begin = np.array(changes, object)
+        return np.concatenate((at_begin, -at_begin))[order[:-1]].cumsum()
 
-    def idle(self) -> int:
-        """The sum over time of the smaller of the free and the wanted GPUs."""
-        total = free = wanted = before = 0
-        for at in sorted([*self.free, *(at for at in self.wanted if at not in self.free)]):
-            if free > 0 and wanted > 0:  # Pods can outlast their nodes, so `free` can be negative
-                total += min(free, wanted) * (at - before)
-            free += self.free.get(at, 0)
-            wanted += self.wanted.get(at, 0)
-            before = at
-        return total
+    free = amounts([each.gpus for each in capacity] + [-each.gpus for each in allocated] + [0] * len(waiting))
+    wanted = amounts([0] * (len(capacity) + len(allocated)) + [each.gpus for each in waiting])
+    idle = np.minimum(free, wanted)
+    counts = idle > 0  # Pods can outlast their nodes, so `free` can be negative
+    return int(idle[counts] @ np.diff(times[order])[counts].astype(object))
 
 
 def _gpu_time(periods: Iterable[Period], begin: int, end: int) -> int:
+    """GPUs times microseconds, from `begin` to `end`. It runs for each job: `min` and `max` are slower."""
     total = 0
     for each in periods:
-        if each.begin < end:
-            stop = end if each.end is None else min(each.end, end)
-            total += max(stop - max(each.begin, begin), 0) * each.gpus
+        first = each.begin if each.begin > begin else begin
+        last = end if each.end is None or each.end > end else each.end
+        if first < last:
+            total += (last - first) * each.gpus
     return total
 
 

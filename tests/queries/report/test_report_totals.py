@@ -1,0 +1,161 @@
+"""The sums of a report: by hand, against counting hour by hour, and as they add up."""
+
+from itertools import accumulate
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from msgspec.structs import astuple
+
+from ganger.domain.errors import BadRequest
+from ganger.domain.kube.times import SECOND
+from ganger.queries.report.report import report_of
+from ganger.queries.report.rows import Capacity, JobRow, Period, Projection
+from ganger.queries.report.summary import summary_of
+from ganger.queries.report.totals import GROUPINGS
+from ganger.queries.report.waits import size_of
+from ganger.replay.planning.waits import wait_seconds
+
+H = 3600 * SECOND
+
+
+def _job(name, namespace, gpus, *hours, queue="", preempted=False):
+    """`hours` are those of its creation, admission, binding, start and end, as far as it came."""
+    times = [None if each is None else each * H for each in (*hours, *[None] * (5 - len(hours)))]
+    created, _, bound, _, ended = times
+    allocated = () if bound is None else (Period(bound, ended, gpus),)
+    waiting = (Period(created, ended if bound is None else bound, gpus),)
+    lost = allocated if preempted else ()
+    return JobRow(
+        name, "Job", namespace, name, queue, gpus, *times, (created,) * preempted, allocated, lost, waiting
+    )
+
+
+DAY = Projection(
+    begin=0,
+    end=10 * H,
+    jobs=[
+        _job("first", "a", 6, 0, 0, 0, 1, 4, preempted=True),
+        _job("second", "b", 8, 1, 3, 4, 5, queue="q"),
+        _job("gave-up", "a", 1, 5, None, None, None, 7),
+        _job("waits", "a", 2, 7, 8),
+    ],
+    capacity=[Capacity(0, 8), Capacity(9 * H, 16)],
+)
+
+
+def test_a_day_by_hand():
+    report = report_of(DAY)
+    # `second` waits for 3 hours beside 2 free GPUs, and `waits` for 1 hour with its 2 beside 8.
+    assert astuple(report.gpu_hours) == (9 * 8 + 16, 24 + 48, 6 + 2, 6 + 8, 24)
+    groups = [(*astuple(each)[:5], *astuple(each.wait_hours)) for each in (*report.groups, report.total)]
+    assert groups == [
+        ("b", 1, 0, 0, 48, 2, 1, 1),
+        ("a", 3, 2, 1, 24, 3, 2, 1),
+        ("total", 4, 2, 1, 72, 5, 3, 2),
+    ]
+    assert summary_of(report) == [
+        (
+            "From 1970-01-01T00:00:00Z to 1970-01-01T10:00:00Z, "
+            "jobs had 72.0 of the cluster's 88.0 GPU-hours (82%)."
+        ),
+        "4 jobs were created, of which 2 have not started; the median wait was 120m, and the longest 4h.",
+        "Jobs spent 50% of the waits in a queue, 30% in scheduling, and 20% in startup.",
+        (
+            "8.00 GPU-hours were idle while jobs waited, 14.0 were allocated to jobs before their start, "
+            "and 24.0 were lost to preemption."
+        ),
+    ]
+
+
+def test_a_window_has_the_whole_waits_of_its_jobs_and_a_part_of_older_gpu_hours():
+    groups = report_of(DAY, since=H, until=2 * H, by="job").groups
+    found = [(each.name, each.jobs, each.gpu_hours, each.wait_seconds.max, each.queue) for each in groups]
+    assert found == [("first", 0, 6, 0, None), ("second", 1, 0, 4 * 3600, "q")]
+
+
+def test_percentiles_of_the_waits_of_1_to_100_seconds():
+    waits = [(each * 37 % 100 + 1) * SECOND for each in range(100)]
+    jobs = [JobRow(str(wait), "Job", "a", "x", "", 1, 0, wait, wait, wait) for wait in waits]
+    assert astuple(report_of(Projection(0, H, jobs, [])).total.wait_seconds) == (50.5, 50, 95, 100)
+    assert astuple(wait_seconds([(wait, 1) for wait in waits])) == (50.5, 95, 100, 50.5)
+    assert wait_seconds([(each * SECOND, 1) for each in range(1, 11)]).p95 == 10
+
+
+def test_the_edges_of_sizes():
+    assert list(map(size_of, (0, 1, 2, 4, 5, 8, 9, 32, 33))) == "0 1 2-4 2-4 5-8 5-8 9-32 9-32 33+".split()
+
+
+@pytest.mark.parametrize(
+    ("since", "until", "allocated", "ending"),
+    [
+        (2, 2, 0, "The window is empty: it ends when it begins."),
+        (11, None, 0, "and the window is outside of that time."),
+        (None, -1, 0, "and the window is outside of that time."),
+        (-1, 1, 6, "so a part of the window is missing."),
+        (9, 12, 8, "so a part of the window is missing."),
+    ],
+)
+def test_a_window_that_the_source_lacks(since, until, allocated, ending):
+    report = report_of(DAY, since=since and since * H, until=until and until * H)
+    (note,) = report.notes
+    assert (report.gpu_hours.allocated, note[-len(ending) :]) == (allocated, ending)
+    assert len(summary_of(report)) >= 3
+
+
+def test_a_window_cannot_end_before_it_begins():
+    with pytest.raises(BadRequest, match=r"since: .*T02:00:00Z: must not be after until, .*T01:00:00Z"):
+        report_of(DAY, since=2 * H, until=H)
+
+
+@st.composite
+def _projections(draw):
+    """Of the hours from 2 to 20. Some jobs are older."""
+    jobs = []
+    for number in range(draw(st.integers(0, 6))):
+        *steps, ended = accumulate(draw(st.lists(st.integers(0, 4), min_size=5, max_size=5)))
+        reached, has_ended, gpus = draw(st.tuples(st.integers(1, 4), st.booleans(), st.integers(0, 40)))
+        hours = *steps[:reached], *[None] * (4 - reached), ended if has_ended else None
+        namespace, queue = draw(st.sampled_from("ab")), draw(st.sampled_from(["", "q", "r"]))
+        jobs.append(_job(str(number), namespace, gpus, *hours, queue=queue, preempted=number % 2 == 1))
+    steps = draw(st.dictionaries(st.integers(0, 20), st.integers(0, 64), max_size=3))
+    return Projection(2 * H, 20 * H, jobs, [Capacity(at * H, steps[at]) for at in sorted(steps)])
+
+
+def _sums(group):
+    return group.jobs, group.not_started, group.preemptions, group.gpu_hours, *astuple(group.wait_hours)
+
+
+@settings(max_examples=60)
+@given(_projections(), st.sampled_from(GROUPINGS), st.integers(0, 22))
+def test_groups_and_adjacent_windows_add_up(projection, by, cut):
+    reports = [report_of(projection, by=by, **edge) for edge in ({}, {"until": cut * H}, {"since": cut * H})]
+    for report in reports:
+        assert tuple(map(sum, zip([0] * 7, *map(_sums, report.groups), strict=True))) == _sums(report.total)
+    whole, *halves = ((*_sums(each.total), *astuple(each.gpu_hours)) for each in reports)
+    assert tuple(map(sum, zip(*halves, strict=True))) == whole
+    assert reports[0].total.jobs == len(projection.jobs)
+
+
+@settings(max_examples=60)
+@given(_projections(), st.sampled_from(["a", "ab"]))
+def test_gpu_hours_are_those_counted_hour_by_hour(projection, shown):
+    def gpus(jobs, field, at):
+        periods = (each for job in jobs for each in getattr(job, field))
+        return sum(each.gpus for each in periods if each.begin <= at and (each.end is None or at < each.end))
+
+    def figures(at):
+        own = [job for job in projection.jobs if job.namespace in shown]
+        offered = [0, *(each.gpus for each in projection.capacity if each.at <= at)][-1]
+        idle = min(max(offered - gpus(projection.jobs, "allocated", at), 0), gpus(own, "waiting", at))
+        starting = [job for job in own if job.started is None or at < job.started]
+        return (
+            offered,
+            gpus(own, "allocated", at),
+            idle,
+            gpus(starting, "allocated", at),
+            gpus(own, "lost", at),
+        )
+
+    counted = map(sum, zip(*map(figures, range(projection.begin, projection.end, H)), strict=True))
+    assert astuple(report_of(projection, is_shown=lambda each: each in shown).gpu_hours) == tuple(counted)
