@@ -1,7 +1,7 @@
 """Who owns what in one namespace of a State: an index that is built once for each position."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.phrase import Ref
@@ -50,7 +50,79 @@ class JobNode:
             yield from child.below()
 
 
-class Ownership:
+class OwnerLines:
+    """The jobs above single objects of a namespace. It looks only at the owners of what it is asked about.
+
+    `read` gives the object of a job by its kind and name, and `maker_of` the maker of a Pod by its subject.
+    """
+
+    def __init__(
+        self,
+        namespace: str,
+        read: Callable[[tuple[str, str]], ReadObject | None],
+        maker_of: Callable[[str], Maker | None],
+    ) -> None:
+        self._namespace = namespace
+        self._read = read
+        self._maker_of = maker_of
+        self._nodes: dict[tuple[str, str, bool], JobNode] = {}
+
+    def owning(self, maker: Maker, depth: int = 0) -> JobNode | None:
+        """The job that owns an object. A Pod that owns others, as a Spark driver does, stands for its job."""
+        owner = maker.owners[0] if maker.owners else None
+        if depth > _DEEPEST:
+            return None
+        if owner is not None and owner.qualified != POD.name:
+            return self._node(owner, maker, depth)
+        pod = None if owner is None else self._maker_of(f"{POD.name}/{self._namespace}/{owner.name}")
+        if pod is not None and (node := self.owning(pod, depth + 1)) is not None:
+            return node
+        labelled = Maker((), maker.labels)
+        for kind in READER_OF if maker.labels else ():
+            for name in labelled.names(kind_word(kind)):
+                if self._read((kind, name)) and not self._is_orphan(maker):
+                    return self._node(Owner(kind, name), maker, depth)
+        return None
+
+    def _is_orphan(self, maker: Maker) -> bool:
+        """Whether an earlier Job with the name of a present one has left the object behind."""
+        labels = dict(maker.labels)
+        job = self._read(("Job.batch", labels.get(JOB_NAME, "")))
+        return job is not None and job.uid not in (labels.get(JOB_UID, job.uid), job.key, "")
+
+    def _node(self, owner: Owner, below: Maker, depth: int) -> JobNode:
+        """The node of `owner`, with those above it. `below` is the maker of something that it owns."""
+        if "." not in owner.qualified:
+            kinds = (kind for kind in READER_OF if kind.startswith(f"{owner.kind}."))
+            owner = owner._replace(qualified=next(kinds, owner.kind))
+        read = self._read((owner.qualified, owner.name))
+        if read is not None and owner.uid and read.uid not in (owner.uid, read.key, ""):
+            read = None
+        key = owner.qualified, owner.name, read is None
+        if key in self._nodes:
+            return self._nodes[key]
+        is_ambiguous = owner.qualified == VOLCANO_JOB and self._read(("Job.batch", owner.name))
+        ref = Ref(owner.qualified if is_ambiguous else owner.kind, self._namespace, owner.name)
+        node = self._nodes[key] = JobNode(ref, owner._replace(uid=read.uid) if read else owner, read)
+        parent = self._parent(node, below, depth + 1)
+        if parent is not None and node in parent.line:
+            for each in parent.line:
+                each.is_in_cycle = True
+        elif parent is not None and len(parent.line) < _DEEPEST:
+            node.parent = parent
+            parent.children.append(node)
+        return node
+
+    def _parent(self, node: JobNode, below: Maker, depth: int) -> JobNode | None:
+        if node.read is not None:
+            maker = Maker.of(node.read.manifest["metadata"])
+            return self.owning(maker, depth) if maker.owners else None
+        named = (each for each in named_above(node.owner) if self._read((each.qualified, each.name)))
+        above = below.above(node.owner) or next(named, None)
+        return None if above is None else self._node(above, below, depth)
+
+
+class Ownership(OwnerLines):
     """The jobs of a namespace as trees. `node_of` has the direct owner of each Pod and group, by subject.
 
     `refused` are the jobs that only an Event names, which says that they could not make a Pod.
@@ -66,10 +138,7 @@ class Ownership:
         self.node_of: dict[str, JobNode] = {}
         self.members: dict[str, list[Pod]] = {}
         """The Pods that name each PodGroup, also those that have ended."""
-        self._namespace = namespace
-        self._read = read
-        self._made = made
-        self._nodes: dict[tuple[str, str, bool], JobNode] = {}
+        super().__init__(namespace, read.get, lambda pod: made[pod].maker if pod in made else None)
         for (kind, name), found in sorted(read.items()):
             self._node(Owner(kind, name, found.uid), Maker((), ()), 0)
         direct: dict[Maker, JobNode | None] = {}
@@ -77,7 +146,7 @@ class Ownership:
             if isinstance(record, Pod) and record.group is not None:
                 self.members.setdefault(record.group, []).append(record)
             if maker not in direct:
-                direct[maker] = self._owning(maker, 0)
+                direct[maker] = self.owning(maker)
             if (node := direct[maker]) is not None:
                 node.records.append(record)
                 self.node_of[subject] = node
@@ -89,61 +158,7 @@ class Ownership:
         """An object that was read hides what is left of an earlier one with its name."""
         for node in sorted(self._nodes.values(), key=lambda each: each.read is None):
             self.jobs.setdefault(node.ref, node)
-        self._made = {}
-
-    def _owning(self, maker: Maker, depth: int) -> JobNode | None:
-        """The job that owns an object. A Pod that owns others, as a Spark driver does, stands for its job."""
-        owner = maker.owners[0] if maker.owners else None
-        if depth > _DEEPEST:
-            return None
-        if owner is not None and owner.qualified != POD.name:
-            return self._node(owner, maker, depth)
-        pod = None if owner is None else self._made.get(f"{POD.name}/{self._namespace}/{owner.name}")
-        if pod is not None and (node := self._owning(pod.maker, depth + 1)) is not None:
-            return node
-        labelled = Maker((), maker.labels)
-        for kind in READER_OF if maker.labels else ():
-            for name in labelled.names(kind_word(kind)):
-                if (kind, name) in self._read and not self._is_orphan(maker):
-                    return self._node(Owner(kind, name), maker, depth)
-        return None
-
-    def _is_orphan(self, maker: Maker) -> bool:
-        """Whether an earlier Job with the name of a present one has left the object behind."""
-        labels = dict(maker.labels)
-        job = self._read.get(("Job.batch", labels.get(JOB_NAME, "")))
-        return job is not None and job.uid not in (labels.get(JOB_UID, job.uid), job.key, "")
-
-    def _node(self, owner: Owner, below: Maker, depth: int) -> JobNode:
-        """The node of `owner`, with those above it. `below` is the maker of something that it owns."""
-        if "." not in owner.qualified:
-            kinds = (kind for kind in READER_OF if kind.startswith(f"{owner.kind}."))
-            owner = owner._replace(qualified=next(kinds, owner.kind))
-        read = self._read.get((owner.qualified, owner.name))
-        if read is not None and owner.uid and read.uid not in (owner.uid, read.key, ""):
-            read = None
-        key = owner.qualified, owner.name, read is None
-        if key in self._nodes:
-            return self._nodes[key]
-        is_ambiguous = owner.qualified == VOLCANO_JOB and ("Job.batch", owner.name) in self._read
-        ref = Ref(owner.qualified if is_ambiguous else owner.kind, self._namespace, owner.name)
-        node = self._nodes[key] = JobNode(ref, owner._replace(uid=read.uid) if read else owner, read)
-        parent = self._parent(node, below, depth + 1)
-        if parent is not None and node in parent.line:
-            for each in parent.line:
-                each.is_in_cycle = True
-        elif parent is not None and len(parent.line) < _DEEPEST:
-            node.parent = parent
-            parent.children.append(node)
-        return node
-
-    def _parent(self, node: JobNode, below: Maker, depth: int) -> JobNode | None:
-        if node.read is not None:
-            maker = Maker.of(node.read.manifest["metadata"])
-            return self._owning(maker, depth) if maker.owners else None
-        named = (each for each in named_above(node.owner) if (each.qualified, each.name) in self._read)
-        above = below.above(node.owner) or next(named, None)
-        return None if above is None else self._node(above, below, depth)
+        del self._maker_of  # it would keep `made` in memory
 
 
 class _MadeRecord(NamedTuple):

@@ -49,7 +49,10 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Capacity(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """From this time on, the nodes have so many allocatable GPUs."""
+    """From this time on, the nodes have so many allocatable GPUs. Of steps with one time, the last counts.
+
+    Nodes that are older than the log count from the time 0.
+    """
 
     at: int
     gpus: int

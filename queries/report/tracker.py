@@ -1,0 +1,511 @@
+"""The fold from events to the rows of a report.
+
+Each Pod, group and object of a job is a *member* of one TrackedJob. It is filed when it is first seen, by the
+rules of `job_of`. Objects arrive in any order, so a member is filed again when its group or an owner arrives
+later. A job that loses its last member in that way never was one, and leaves its past to the other job.
+
+A row is closed when its job has no member left, or when the log has seen it run and end for good.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
+from typing import Any, Final
+
+import msgspec
+from msgspec import UNSET
+
+from ganger.domain.kube.kinds import POD
+from ganger.domain.log import events as ev
+from ganger.domain.state.group_forest import Tree
+from ganger.domain.state.objects import COMPOSITE, DISRUPTION_TARGET, POD_GROUP, Group, Pod
+from ganger.domain.state.read_objects import ReadObject
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import moment
+from ganger.live.jobs.makers import Makers
+from ganger.live.jobs.owners import Maker, Owner
+from ganger.live.jobs.ownership import OwnerLines
+from ganger.live.jobs.registry import READER_OF
+from ganger.live.jobs.viewing import root_of
+from ganger.live.other_kinds import other_kind_named
+from ganger.live.read_kinds.kueue import LOCAL_QUEUE
+from ganger.live.verdicts import ADMITTED
+from ganger.queries.observed_preemptions import PREEMPTION_REASONS
+from ganger.queries.report.gpu_counts import GpuCounts
+from ganger.queries.report.parts import QUEUED_KINDS, Part, PodLife, Seen, Stage
+from ganger.queries.report.rows import Capacity, JobRow, Period
+from ganger.queries.report.tracked_job import TrackedJob
+from ganger.worker.cluster import Cluster
+
+FORMAT: Final = 1
+"""Of the rows and of what `save` gives. Raise it when the same log gives others."""
+
+
+class _Saved(msgspec.Struct):
+    """`unsettled` are the ids of the jobs that events with the last time have changed."""
+
+    jobs: dict[str, TrackedJob] = {}
+    unsettled: dict[str, None] = {}
+    closed: list[JobRow] = []
+    gpus: GpuCounts = msgspec.field(default_factory=GpuCounts)
+    node_of_slice: dict[str, str] = {}
+    last_id: int = 0
+
+
+class _Head(msgspec.Struct):
+    metadata: dict[str, Any]
+
+
+_decode_head: Final = msgspec.json.Decoder(_Head).decode
+
+
+class JobTracker:
+    """Begins at `state`, which it then changes. `saved` is what `save` gave at the position of `state`."""
+
+    FORMAT: Final = FORMAT
+
+    def __init__(self, cluster: Cluster, state: State, saved: bytes | None = None) -> None:
+        self.state = state
+        self._kept = kept = _Saved() if saved is None else msgspec.json.decode(saved, type=_Saved)
+        self._job_of = {each: job for job in kept.jobs.values() for each in (*job.pods, *job.parts)}
+        self._named: dict[str, list[TrackedJob]] = {}
+        for job in kept.jobs.values():
+            self._named.setdefault(job.subject, []).append(job)
+        self._seen = self._seen_at(state.at)
+        if saved is None and state.position:
+            self._begin(cluster)
+
+    def follow(self, events: Iterable[ev.Event]) -> None:
+        """Fold `events` into the State, and note what they do. Raises CorruptLog as `fold` does."""
+        fold(self.state, self._noting(events))
+
+    def take_closed(self) -> tuple[list[JobRow], list[Capacity]]:
+        """The rows that can never change again, and the new steps of the capacity. Both are forgotten."""
+        kept = self._kept
+        taken, kept.closed, kept.gpus.steps = (kept.closed, kept.gpus.steps), [], []
+        return taken
+
+    def open_rows(self) -> list[JobRow]:
+        """The rows of all jobs that are not closed."""
+        return [self._open_row(job) for job in self._kept.jobs.values()]
+
+    def row_of(self, record: Pod | Group) -> JobRow | None:
+        """The row of its job; None once that is closed. It costs as much as the job has Pods."""
+        job = self._job_of.get(record.subject)
+        return None if job is None else self._open_row(job)
+
+    def save(self) -> bytes:
+        return msgspec.json.encode(self._kept)
+
+    def _open_row(self, job: TrackedJob) -> JobRow:
+        other = job.unsettled_copy()
+        if job.id in self._kept.unsettled:
+            other.settle()
+        return self._row(other)
+
+    def _row(self, job: TrackedJob) -> JobRow:
+        queue = job.queue
+        if not queue and job.local_queue:
+            key = f"{job.subject.split('/')[1]}/{job.local_queue}"
+            if (found := self.state.read_objects.get(LOCAL_QUEUE.name, {}).get(key)) is not None:
+                queue = found.manifest.get("spec", {}).get("clusterQueue", "")
+        return job.row(queue)
+
+    # The fold
+
+    def _seen_at(self, at: int) -> Seen:
+        is_list = self.state.observed is not None and self.state.observed.source == "objects"
+        return Seen(at, 0) if is_list else Seen(at)
+
+    def _begin(self, cluster: Cluster) -> None:
+        """Take what the State has as a list."""
+        state = self.state
+        for node in sorted(state.node_records):
+            self._kept.gpus.count_node(state, node, state.at, is_late=True)
+        for kind, objects in sorted(state.read_objects.items()):
+            for key in sorted(objects) if _is_job_kind(kind) else ():
+                self._add_object(kind, objects[key])
+        groups = sorted([*state.composites.values(), *state.groups.values()], key=lambda each: each.arrival)
+        manifests = cluster.manifests_at([group.manifest for group in groups]) if groups else {}
+        for group in groups:
+            self._add_group(group, manifests[group.manifest])
+        pods = sorted(state.pods.values(), key=lambda each: each.arrival)
+        for pod, maker in Makers(cluster.manifests_at, {}).each(pods):
+            assert isinstance(pod, Pod)
+            life = self._add_pod(pod, maker)
+            if (said := pod.disruption) and said.status == "True" and said.reason in PREEMPTION_REASONS:
+                life.preempted = said.since
+
+    def _noting(self, events: Iterable[ev.Event]) -> Iterator[ev.Event]:
+        """`events`. When the next one is asked for, `fold` has taken the last one, which is then noted."""
+        for event in events:
+            if event.at != self._seen.at:
+                self._settle()
+                self._seen = self._seen_at(event.at)
+            yield event
+            if (note := _NOTES.get(type(event.payload))) is not None:
+                note(self, event.payload)
+
+    def _settle(self) -> None:
+        kept = self._kept
+        for job in [kept.jobs[each] for each in kept.unsettled]:
+            job.settle()
+            if job.ended is not None and (not (job.pods or job.parts) or self._is_final(job)):
+                kept.closed.append(self._row(job))
+                self._forget(job)
+        kept.unsettled.clear()
+
+    def _is_final(self, job: TrackedJob) -> bool:
+        """The rest of a list can still bring Pods of a job that ended earlier."""
+        if job.started is None or job.ended != self._seen.at:
+            return False
+        if job.subject.startswith(f"{POD.name}/"):
+            return True
+        return any(part.is_top and part.ended and not part.is_group for part in job.parts.values())
+
+    def _touch(self, job: TrackedJob, at: int) -> None:
+        self._kept.unsettled[job.id] = None
+        job.changed = max(job.changed, at)
+
+    # Which job a member belongs to
+
+    def _job_for(self, subject: str, namespace: str, maker: Maker) -> TrackedJob:
+        node = None
+        if maker.owners or maker.labels:
+            lines = OwnerLines(namespace, lambda name: self._object(namespace, *name), self._maker_of)
+            node = lines.owning(maker)
+        if node is not None:
+            top = node.line[-1]
+            return self._job_named(f"{top.ref.kind}/{namespace}/{top.ref.name}", top.owner.uid)
+        kind, _, key = subject.partition("/")
+        record = self.state.pods[key] if kind == POD.name else self.state.groups_of(kind)[key]
+        root = root_of(self.state, record) or record
+        return self._job_of.get(root.subject) or self._job_named(root.subject, root.uid)
+
+    def _object(self, namespace: str, kind: str, name: str) -> ReadObject | None:
+        found = self.state.read_objects.get(kind, {}).get(f"{namespace}/{name}")
+        return found if found is not None and _is_job_kind(kind) else None
+
+    def _maker_of(self, pod: str) -> Maker | None:
+        return self._job_of[pod].pods[pod].maker if pod in self._job_of else None
+
+    def _job_named(self, subject: str, uid: str) -> TrackedJob:
+        """With another uid, a name is that of another job."""
+        named = self._named.setdefault(subject, [])
+        for job in reversed(named):
+            if job.uid == uid or not uid or not (job.uid or job.is_deleted):
+                job.uid = job.uid or uid
+                return job
+        self._kept.last_id += 1
+        job = TrackedJob(f"{self.state.position}-{self._kept.last_id}", subject, uid)
+        self._kept.jobs[job.id] = job
+        named.append(job)
+        return job
+
+    def _file(self, subject: str, member: PodLife | Part, job: TrackedJob) -> None:
+        self._job_of[subject] = job
+        job.born = min(job.born or member.created, member.created)
+        if isinstance(member, PodLife):
+            job.pods[subject] = member
+            job.count(member, 1)
+        else:
+            job.parts[subject] = member
+        if isinstance(member, PodLife) or not member.is_standing:
+            job.begin_by(member.created)
+        self._touch(job, member.created)
+
+    def _file_again(self, subject: str, new: TrackedJob | None = None) -> None:
+        if (old := self._job_of.get(subject)) is None:
+            return
+        member = old.pods.get(subject) or old.parts[subject]
+        new = new or self._job_for(subject, subject.split("/")[1], member.maker)
+        if new is old:
+            return
+        self._take_out(subject, old)
+        if isinstance(member, Part):
+            member.is_top = False
+        self._file(subject, member, new)
+        self._touch(new, old.changed)
+        if not (old.pods or old.parts):
+            new.preempted += old.preempted
+            new.allocated += old.allocated
+            new.lost += old.lost
+            new.undated += old.undated
+            self._kept.unsettled.pop(old.id)
+            self._forget(old)
+
+    def _take_out(self, subject: str, job: TrackedJob) -> None:
+        del self._job_of[subject]
+        if job.parts.pop(subject, None) is None:
+            job.count(job.pods.pop(subject), -1)
+        self._touch(job, 0)
+
+    def _forget(self, job: TrackedJob) -> None:
+        del self._kept.jobs[job.id]
+        for subject in (*job.pods, *job.parts):
+            del self._job_of[subject]
+        if others := [each for each in self._named.pop(job.subject) if each is not job]:
+            self._named[job.subject] = others
+
+    def _gone(self, subject: str) -> None:
+        if (job := self._job_of.get(subject)) is None:
+            return
+        if job.started is None and job.id in self._kept.unsettled:
+            job.settle()  # it may have started at this very time
+        pod, at = job.pods.get(subject), self._seen.at
+        if pod is not None and pod.stage is Stage.ON_NODE:
+            job.release(pod, pod.bound or at, at)
+        if pod is None and (part := job.parts[subject]).is_top:
+            job.is_deleted = True
+            if job.started is None and part.ran is not None:
+                row = job.unsettled_copy().row("")
+                job.bound, job.started, job.waiting = row.bound, row.started, list(row.waiting)
+        self._take_out(subject, job)
+        self._touch(job, at)
+
+    # Pods
+
+    def _pod_added(self, added: ev.PodAdded) -> None:
+        self._add_pod(self.state.pods[added.key], Maker.of(_decode_head(added.object).metadata))
+
+    def _add_pod(self, pod: Pod, maker: Maker) -> PodLife:
+        seen, subject = self._seen, pod.subject
+        life = PodLife(
+            maker, seen.when(pod.created_us), pod.group, gpus=self._kept.gpus.of_pod(self.state, pod)
+        )
+        life.read(pod, seen)
+        job = self._job_for(subject, pod.namespace, maker)
+        self._file(subject, life, job)
+        self._touch(job, life.bound or 0)
+        if pod.terminal and life.bound is not None and life.gpus:
+            job.undated += (Period(life.bound, None, life.gpus),)
+        if job.subject.startswith("DaemonSet/") or (life.created < seen.at and pod.service):
+            job.is_old_service = True
+        if maker.owners and pod.group is not None:
+            self._adopt_group(pod, job)
+        return life
+
+    def _adopt_group(self, pod: Pod, job: TrackedJob) -> None:
+        """A group without an owner belongs to the job that makes its Pods."""
+        root = root_of(self.state, pod)
+        own = None if root is None else self._job_of.get(root.subject)
+        if root is not None and own is not None and own.subject == root.subject and not own.pods:
+            for subject in list(own.parts):
+                self._file_again(subject, job)
+
+    def _pod_updated(self, updated: ev.PodUpdated) -> None:
+        life = self._pod_changed(updated.key)
+        if life is None:
+            return
+        if updated.spared:
+            life.preempted = None
+        is_adopted = updated.object is not UNSET and not life.maker.owners
+        if is_adopted:
+            life.maker = Maker.of(_decode_head(updated.object).metadata)
+        has_new_group = updated.group not in (None, life.group)
+        if has_new_group or (is_adopted and life.maker.owners):
+            life.group = updated.group or life.group
+            self._join_group(self.state.pods[updated.key])
+
+    def _join_group(self, pod: Pod) -> None:
+        self._file_again(pod.subject)
+        if (job := self._job_of.get(pod.subject)) is not None:
+            self._adopt_group(pod, job)
+
+    def _pod_changed(self, key: str) -> PodLife | None:
+        subject = f"Pod/{key}"
+        if (job := self._job_of.get(subject)) is None:
+            return None
+        life, pod, seen = job.pods[subject], self.state.pods[key], self._seen
+        stage, bound, started = life.stage, life.bound, life.started
+        job.count(life, -1)
+        if bound is None:
+            life.gpus = self._kept.gpus.of_pod(self.state, pod)
+        life.read(pod, seen)
+        job.count(life, 1)
+        if stage is not life.stage or started != life.started:
+            self._touch(job, life.bound or 0 if life.stage is Stage.ON_NODE else seen.at)
+            if stage <= Stage.ON_NODE and life.stage is not Stage.ON_NODE and (since := life.bound or bound):
+                job.release(life, since, seen.at)
+        return life
+
+    def _pod_evicted(self, evicted: ev.PodEvicted) -> None:
+        if (life := self._pod_changed(evicted.pod)) is not None and not evicted.released:
+            life.preempted = self._seen.when(evicted.at)
+
+    def _verdict(self, verdict: ev.VerdictObserved) -> None:
+        if (job := self._job_of.get(verdict.subject)) is None:
+            return
+        at, is_true = self._seen.when(verdict.since), verdict.status == "True"
+        if (life := job.pods.get(verdict.subject)) is not None:
+            if is_true and verdict.reason in PREEMPTION_REASONS:
+                life.preempted = life.preempted or at
+            elif verdict.condition == DISRUPTION_TARGET and not is_true:
+                life.preempted = None
+        elif verdict.condition == ADMITTED:
+            part = job.parts[verdict.subject]
+            if verdict.reason in PREEMPTION_REASONS and part.admitted and not part.holds:
+                part.preemptions += 1
+                job.preempt(at, verdict.subject.partition("/")[2])
+            if part.holds == is_true:
+                part.hold(not is_true, self._seen)
+                self._touch(job, at)
+
+    # Groups and the objects of jobs
+
+    def _group_seen(self, seen: ev.Added | ev.Updated) -> None:
+        group = self.state.groups_of(ev.kind_of(seen))[seen.key]
+        if isinstance(seen, ev.Added):
+            self._add_group(group, msgspec.json.decode(seen.object))
+        elif (job := self._job_of.get(group.subject)) is not None and seen.object is not UNSET:
+            self._read_group(job, group, msgspec.json.decode(seen.object))
+
+    def _add_group(self, group: Group, manifest: Mapping[str, Any]) -> None:
+        state, subject = self.state, group.subject
+        part = Part(Maker.of(manifest["metadata"]), self._seen.when(group.created_us), is_group=True)
+        job = self._job_for(subject, group.namespace, part.maker)
+        part.is_top = job.subject == subject
+        self._file(subject, part, job)
+        self._read_group(job, group, manifest)
+        for kind in QUEUED_KINDS if group.foreign else ():
+            self._queued_seen(kind, group.key)
+        for below in _groups_in(state.forest.tree(group)) if group.kind == COMPOSITE else (group,):
+            if below is not group and below.subject in self._job_of:
+                self._job_of[below.subject].parts[below.subject].needs = 0
+                self._file_again(below.subject)
+            if below.kind == POD_GROUP and (members := state.members.get(below.key)) is not None:
+                for key in sorted((*members.pending, *members.bound, *members.foreign)):
+                    self._join_group(state.pods[key])
+
+    def _read_group(self, job: TrackedJob, group: Group, manifest: Mapping[str, Any]) -> None:
+        job.parts[group.subject].read_group(self.state, manifest["spec"])
+        root = group if group.parent is None else root_of(self.state, group) or group
+        if (above := self._job_of.get(root.subject)) is not None:
+            needs = root.min_count if root.kind == POD_GROUP else _needs(self.state.forest.tree(root))
+            above.parts[root.subject].needs = needs
+        self._touch(job, 0)
+
+    def _queued_seen(self, kind: str, key: str) -> None:
+        found = self.state.read_objects.get(kind, {}).get(key)
+        group = self.state.composites.get(key) or self.state.groups.get(key)
+        if found is None or group is None or (job := self._job_of.get(group.subject)) is None:
+            return
+        part = job.parts[group.subject]
+        with suppress(ValueError, msgspec.DecodeError):  # `why` says what is wrong; the verdicts still count
+            for at in part.read_queued(kind, found, self._seen):
+                job.preempt(at, key)
+        self._touch(job, 0 if part.created < self._seen.at and job.wants_since is None else self._seen.at)
+
+    def _object_seen(self, seen: ev.ObjectObserved) -> None:
+        if seen.kind in QUEUED_KINDS:
+            self._queued_seen(seen.kind, seen.key)
+        elif _is_job_kind(seen.kind):
+            subject, found = f"{seen.kind}/{seen.key}", self.state.read_objects[seen.kind][seen.key]
+            if found.arrival == found.revision:
+                self._gone(subject)
+                self._add_object(seen.kind, found)
+            elif (job := self._job_of.get(subject)) is not None:
+                part = job.parts[subject]
+                was_standing = part.is_standing and not part.pods
+                self._read_object(part, seen.kind, found.manifest)
+                if was_standing and part.pods and job.created is None:
+                    job.begin_by(self._seen.at)
+                self._touch(job, part.ended or self._seen.at)
+
+    def _add_object(self, kind: str, found: ReadObject) -> None:
+        manifest, seen = found.manifest, self._seen
+        namespace, _, name = found.key.partition("/")
+        part = Part(Maker((Owner(kind, name, found.uid),), ()), seen.at, is_group=False)
+        with suppress(ValueError):  # a file can have any text there, which then tells nothing
+            part.created = seen.when(moment(manifest["metadata"].get("creationTimestamp"), seen.at))
+        part.is_standing = kind.endswith(".apps") and part.created < seen.at
+        self._read_object(part, kind, manifest)
+        own = f"{kind.partition('.')[0]}/{found.key}"
+        job = self._job_for(own, namespace, part.maker)
+        part.is_top = job.subject in (own, f"{kind}/{found.key}") and job.uid == found.uid
+        if part.is_top and job.placed:
+            job.bound = job.started = None  # only now is it known how many Pods it needs
+        self._file(f"{kind}/{found.key}", part, job)
+        for early in [each for each in self._named.get(own, ()) if each is not job and each.uid == found.uid]:
+            for subject in (*early.parts, *early.pods):
+                self._file_again(subject, job)
+
+    def _read_object(self, part: Part, kind: str, manifest: Mapping[str, Any]) -> None:
+        with suppress(ValueError):  # `why` says what is wrong with it; its Pods still count
+            part.read_job(self.state, READER_OF[kind], manifest, self._seen)
+
+    # Nodes
+
+    def _count_nodes(self, nodes: Iterable[str], manifest: object) -> None:
+        seen, is_late = self._seen, False
+        if isinstance(manifest, msgspec.Raw) and not self._kept.gpus.changed:
+            created = moment(_decode_head(manifest).metadata.get("creationTimestamp"), seen.at)
+            is_late = not seen.slack or seen.when(created) < seen.at
+        for node in nodes:
+            self._kept.gpus.count_node(self.state, node, seen.at, is_late=is_late)
+
+    def _node_seen(self, seen: ev.Added | ev.Updated | ev.Deleted) -> None:
+        self._count_nodes((seen.key,), seen.object if isinstance(seen, ev.Added) else None)
+
+    def _slice_seen(self, seen: ev.Added | ev.Updated | ev.Deleted) -> None:
+        known, manifest = self._kept.node_of_slice, getattr(seen, "object", None)
+        if isinstance(manifest, msgspec.Raw) and (
+            node := msgspec.json.decode(manifest)["spec"].get("nodeName")
+        ):
+            known[seen.key] = node
+        node = known.pop(seen.key, None) if isinstance(seen, ev.Deleted) else known.get(seen.key)
+        self._count_nodes([node] if node else sorted(self.state.node_records), manifest)
+
+    def _rules_seen(self, seen: ev.Fact) -> None:
+        self._count_nodes(sorted(self.state.node_records), getattr(seen, "object", None))
+
+    def _source_seen(self, _: ev.ClusterObserved) -> None:
+        self._seen = self._seen_at(self._seen.at)
+
+
+def _is_job_kind(kind: str) -> bool:
+    return kind in READER_OF or other_kind_named(kind) is not None
+
+
+def _groups_in(tree: Tree) -> Iterator[Group]:
+    yield tree.group
+    for child in tree.children:
+        yield from _groups_in(child)
+
+
+def _needs(tree: Tree) -> int:
+    """The fewest Pods with which it has its minimum."""
+    if tree.group.kind == POD_GROUP:
+        return tree.group.min_count
+    return sum(sorted(map(_needs, tree.children))[: tree.group.min_count])
+
+
+_NOTES: Final[Mapping[type, Callable[[JobTracker, Any], object]]] = {
+    ev.PodAdded: JobTracker._pod_added,
+    ev.PodUpdated: JobTracker._pod_updated,
+    ev.PodEvicted: JobTracker._pod_evicted,
+    ev.VerdictObserved: JobTracker._verdict,
+    ev.ObjectObserved: JobTracker._object_seen,
+    ev.ClusterObserved: JobTracker._source_seen,
+    ev.ObjectGone: lambda tracker, gone: _is_job_kind(gone.kind) and tracker._gone(f"{gone.kind}/{gone.key}"),
+    **dict.fromkeys(
+        (ev.PodBound, ev.PodPlaced, ev.PodAssumed, ev.BindingCompleted, ev.BindingFailed),
+        lambda tracker, changed: tracker._pod_changed(changed.pod),
+    ),
+    **dict.fromkeys(
+        (ev.PodDeleted, ev.PodGroupDeleted, ev.CompositePodGroupDeleted),
+        lambda tracker, deleted: tracker._gone(f"{ev.kind_of(deleted)}/{deleted.key}"),
+    ),
+    **dict.fromkeys(
+        (ev.PodGroupAdded, ev.PodGroupUpdated, ev.CompositePodGroupAdded, ev.CompositePodGroupUpdated),
+        JobTracker._group_seen,
+    ),
+    **dict.fromkeys((ev.NodeAdded, ev.NodeUpdated, ev.NodeDeleted), JobTracker._node_seen),
+    **dict.fromkeys(
+        (ev.ResourceSliceAdded, ev.ResourceSliceUpdated, ev.ResourceSliceDeleted), JobTracker._slice_seen
+    ),
+    **dict.fromkeys(
+        (ev.SchedulerConfigured, ev.DeviceClassAdded, ev.DeviceClassUpdated, ev.DeviceClassDeleted),
+        JobTracker._rules_seen,
+    ),
+}
