@@ -1,0 +1,154 @@
+"""The projection of a cluster: the jobs that the store's cache has, and those of the events since.
+
+The log is folded into a State of its own, so the cluster's lock is never taken. After every `STEP` events,
+the jobs that are over go into the cache with a checkpoint. A first build that is killed goes on from there.
+A reader that cannot write, or that another process has overtaken, folds the same way and saves nothing.
+"""
+
+from collections.abc import Iterator, Sequence
+from operator import attrgetter
+from typing import Final
+
+import msgspec
+
+from ganger.domain.errors import Expired
+from ganger.domain.explaining.waiting.not_watched import gap_sentence
+from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.wording import so_many
+from ganger.domain.log.events import Event
+from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.state.state import State
+from ganger.queries.past.gaps import OVERDUE_US, gaps_between
+from ganger.queries.report.rows import Capacity, JobRow, Projection
+from ganger.queries.report.tracker import FORMAT, JobTracker
+from ganger.queries.times.time_window import until_now
+from ganger.store.errors import StoreError
+from ganger.store.log import EventLog
+from ganger.store.recorder_pages import recorded_until
+from ganger.store.report_cache import ReportCache
+from ganger.worker.cluster import Cluster, first_state
+from ganger.worker.listed_cluster import ListedCluster
+
+STEP: Final = 20_000
+"""Events between two checkpoints. Writing the jobs that end in so many takes some hundredths of a second."""
+
+MOST_GAPS: Final = 3
+"""So many gaps of a record get a note of their own."""
+
+DELETED: Final = "Only the jobs that the cluster still has are counted: jobs that were deleted are missing."
+
+_encode = msgspec.json.Encoder().encode  # unlike msgpack, it has no largest integer
+_decode_job = msgspec.json.Decoder(JobRow).decode
+_decode_capacity = msgspec.json.Decoder(list[Capacity]).decode
+
+_Folded = tuple[State, list[JobRow], list[Capacity]]
+
+
+def projection_of(cluster: Cluster, since: int | None = None, until: int | None = None) -> Projection:
+    """At least the jobs that were created in a window, or used or wanted GPUs in it. Times are microseconds.
+
+    The cache is brought up to date if the store can be written. Notes name no namespace and no job.
+    """
+    log, is_listed = cluster.log, isinstance(cluster, ListedCluster)
+    state, jobs, capacity = _of_list(cluster) if is_listed else _of_log(cluster, since or 0)
+    jobs.sort(key=attrgetter("created", "id"))
+    begin, end = until_now(cluster)
+    notes = []
+    if is_listed:
+        begin = min([begin, *(each.created for each in jobs[:1]), *(each.at for each in capacity[:1])])
+        notes.append(DELETED)
+    elif state.observed is not None:
+        # A record knows nothing of the time after its recorder's last heartbeat, or after its import.
+        heartbeat = recorded_until(log.store, log.stream)
+        if heartbeat is None or heartbeat + OVERDUE_US <= end:
+            end = max(state.at, heartbeat or 0)
+            if heartbeat is not None and (until is None or until > end):
+                notes.append(f"Nothing has been recorded since {rfc3339(end)}, so the report ends there.")
+    if log.begins_after() and (since is None or since < begin):
+        notes.append(
+            f"The events before {rfc3339(begin)} were pruned or not exported, so that time is missing."
+        )
+    notes += _gap_notes(log, begin if since is None else since, until)
+    return Projection(begin, end, jobs, capacity, tuple(notes))
+
+
+def _of_list(cluster: Cluster) -> _Folded:
+    state = State()
+    tracker = JobTracker(cluster, state)
+    tracker.follow(map(cluster.event, range(1, cluster.position + 1)))
+    closed, capacity = tracker.take_closed()
+    return state, closed + tracker.open_rows(), capacity
+
+
+def _of_log(cluster: Cluster, since: int) -> _Folded:
+    while True:
+        begins = cluster.log.begins_after()
+        try:
+            return _caught_up(cluster, begins, since)
+        except Expired:
+            if cluster.log.begins_after() == begins:  # else it was pruned meanwhile
+                raise
+
+
+def _caught_up(cluster: Cluster, begins: int, since: int) -> _Folded:
+    log = cluster.log
+    cache, may_save = ReportCache(log, begins=begins, format=FORMAT), not log.store.read_only
+    try:
+        kept = cache.load(since)
+    except StoreError as error:  # as for a role without rights on these tables
+        kept, may_save = None, False
+        _note(cluster, f"the cache of reports was not read: {error}")
+    if kept is None:
+        state, saved, jobs, capacity = first_state(log), None, [], []
+    else:
+        steps, _, saved = kept.body.partition(b"\n")
+        state, jobs = cluster.state_at(kept.position), list(map(_decode_job, kept.jobs))
+        capacity = _decode_capacity(steps)
+    tracker, head = JobTracker(cluster, state, saved), log.head().position
+    while True:
+        before = state.position
+        tracker.follow(_events(log, before, min(before + STEP, head)))
+        closed, new_steps = tracker.take_closed()
+        jobs += (each for each in closed if _latest(each) >= since)
+        capacity += new_steps
+        if may_save and state.position > before:
+            may_save = _save(
+                cluster, cache, state.position, _encode(capacity) + b"\n" + tracker.save(), closed
+            )
+        if state.position >= head:
+            return state, jobs + tracker.open_rows(), capacity
+
+
+def _events(log: EventLog, after: int, until: int) -> Iterator[Event]:
+    return (CURRENT.event(each.type, each.line) for each in log.read(after, until))
+
+
+def _save(cluster: Cluster, cache: ReportCache, position: int, body: bytes, closed: Sequence[JobRow]) -> bool:
+    """Whether the checkpoint was saved."""
+    try:
+        last = cluster.log.get(position)
+        cluster.log.head()  # raises if `last` is of another history than what was folded
+        rows = [(_latest(each), _encode(each)) for each in closed]
+        return last is not None and cache.save(position, last.hash, body, rows)
+    except StoreError as error:
+        _note(cluster, f"the cache of reports was not saved: {error}")
+        return False
+
+
+def _note(cluster: Cluster, text: str) -> None:
+    if text not in cluster.notes:
+        cluster.notes.append(text)
+
+
+def _latest(job: JobRow) -> int:
+    """The latest time in the row of a job that is over. A window that begins after it does not need it."""
+    ends = [each.end or 0 for each in job.allocated + job.waiting]
+    return max(job.created, job.ended or 0, *ends, *job.preempted)
+
+
+def _gap_notes(log: EventLog, since: int, until: int | None) -> list[str]:
+    gaps = [each.gap for each in gaps_between(log, since, until)]
+    notes = [f"The record has a gap: {gap_sentence(gap)}." for gap in gaps[:MOST_GAPS]]
+    if len(gaps) > MOST_GAPS:
+        notes.append(f"The record has {so_many(len(gaps) - MOST_GAPS, 'more gap')} in this time.")
+    return notes
