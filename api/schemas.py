@@ -23,6 +23,7 @@ from ganger.queries.disagreements.listing import DisagreementList
 from ganger.queries.overview_items import UnstartedJobs
 from ganger.queries.past.timeline import Timeline
 from ganger.queries.quota.listing import QuotaListing
+from ganger.queries.report.totals import Report
 from ganger.queries.story.items import StoryPage
 from ganger.queries.why.answer.explanation import Brief, Explanation
 from ganger.replay.comparing.tried_help import TriedHelp
@@ -179,6 +180,7 @@ _ANSWERS: Final = (
     Timeline,
     DisagreementList,
     QuotaListing,
+    Report,
     NodeMap,
     TriedHelp,
     UnstartedJobs,

@@ -51,6 +51,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "why": "Explain why a job has not started, or why a Pod or a group is not scheduled.",
         "history": "Print all events and scheduling attempts of an object.",
         "timeline": "Print charts of a cluster over time: what is in use, and what waits.",
+        "report": "Print who had the GPUs, who waited and for what, and how many GPUs were idle meanwhile.",
         "config": "Show or set the scheduler configuration.",
     },
     "Event log": {

@@ -4,6 +4,8 @@ Times without a zone are in that of this machine.
 """
 
 import re
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
@@ -26,6 +28,7 @@ class MomentText(click.ParamType):
     """A moment. A local time becomes RFC 3339, and a note says which one was meant."""
 
     name = "MOMENT"
+    may_be_future = False
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
         """`value` as stores and servers take it."""
@@ -38,7 +41,7 @@ class MomentText(click.ParamType):
             if _OF_STORES.fullmatch(value) is None:
                 self.fail(f"{value!r} must be {FORMS}", param, ctx)
             return value
-        if meant > now:
+        if meant > now and not self.may_be_future:
             self.fail(f"{value!r} is {_written(meant)}, which is in the future", param, ctx)
         note(f"{value} is {_written(meant)}")
         return meant.astimezone(UTC).isoformat().replace("+00:00", "Z")
@@ -50,6 +53,12 @@ class AgeOrMoment(MomentText):
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
         """`value` as stores and servers take it."""
         return super().convert(f"-{value}" if _OF_STORES.fullmatch(f"-{value}") else value, param, ctx)
+
+
+class WindowEdge(AgeOrMoment):
+    """An edge of a window of time, such as a month that is not over."""
+
+    may_be_future = True
 
 
 class Retention(click.ParamType):
@@ -78,8 +87,22 @@ def moment_of(
         return None
     from ganger.queries.times import moments
 
-    try:
+    with _as_usage_error(text, option):
         return moments.moment_of(cluster, text, may_precede=may_precede)
+
+
+def time_of(cluster: "Cluster", text: str | None, option: str) -> int | None:
+    """The time in `text`, in microseconds. It may be outside of the log. Otherwise as `moment_of`."""
+    from ganger.queries.times import moments
+
+    with _as_usage_error(text, option):
+        return None if text is None else moments.time_of(cluster, text)
+
+
+@contextmanager
+def _as_usage_error(text: str | None, option: str) -> Iterator[None]:
+    try:
+        yield
     except ValueError as error:
         context = click.get_current_context(silent=True)
         raise click.BadParameter(f"{text!r} {error}", context, param_hint=option) from error

@@ -189,6 +189,17 @@ class QuotaAnswer(ToolAnswer):
     items: list[ToolQueue] = Field(description="Each is followed by those below it.")
 
 
+class ReportAnswer(ToolAnswer):
+    """`total` and each item are a group of jobs. `waitHours` is the sum of its waits, by their parts."""
+
+    summary: list[str]
+    since: str
+    until: str
+    gpu_hours: dict[str, float] = Field(description="What Pods requested, not what they computed.")
+    total: dict[str, Any]
+    items: list[dict[str, Any]] = Field(description="By job, the longest waits are first.")
+
+
 class ToolSubmission(ToolData):
     """A job among the manifests."""
 

@@ -1,5 +1,6 @@
 """The MCP server: the tools, what a client is told about them, and errors as results."""
 
+import re
 from inspect import getdoc, signature
 from typing import Any, Final
 
@@ -14,7 +15,7 @@ from ganger.domain.errors import GangerError
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.queries.tables.unsafe_characters import visible
 
-TOOLS: Final = ("why", "pending", "history", "quota", "whatif")
+TOOLS: Final = ("why", "pending", "history", "quota", "whatif", "report")
 
 _INSTRUCTIONS: Final = """\
 ganger tells why a Kubernetes job has not started, and which changes would start it. It only reads.
@@ -65,7 +66,7 @@ def _text_of(failure: ToolError) -> str | None:
         case ValidationError() if not isinstance(failure, UnexpectedToolError):
             return _faults(error)
         case click.ClickException():
-            return error.format_message().replace("--at", "at")
+            return re.sub("--(?=at|since|until)", "", error.format_message())
         case _:
             return None
 

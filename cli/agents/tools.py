@@ -1,9 +1,11 @@
-"""The five tools. Each asks what a command asks, and picks from the answer. Agents read their docstrings."""
+"""The tools. Each asks what a command asks, and picks from the answer. Agents read their docstrings."""
 
 from collections import Counter
 from typing import Annotated, Any, Final
 
 from mcp.types import CallToolResult, TextContent
+from msgspec import to_builtins
+from msgspec.structs import replace
 from pydantic import Field
 
 from ganger.cli.agents import results
@@ -16,6 +18,8 @@ from ganger.cli.errors import CannotDo
 from ganger.cli.files import PastedText, read_manifests
 from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
 from ganger.cli.targets import AskedName, AskedPeriod, parse_named
+from ganger.queries.report.summary import summary_of
+from ganger.queries.report.totals import GroupBy
 from ganger.queries.why.trial.read_edits import declared_for
 from ganger.replay.comparing.deleted_jobs import kind_to_delete
 
@@ -177,6 +181,32 @@ class Tools:
             )
             found = asked.questions.whatif(Simulation(changes, at))
         return _reply(asked, results.WhatIfAnswer, whatif_view(found, about), max_kb)
+
+    def report(
+        self,
+        name: Annotated[str | None, Field(description="Only `items` with this in their name.")] = None,
+        namespace: Within = None,
+        since: At = None,
+        until: At = None,
+        by: GroupBy = "namespace",
+        offset: Offset = 0,
+        max_kb: MostKb = MOST_KB,
+    ) -> Annotated[CallToolResult, results.ReportAnswer]:
+        """Who had the GPUs in a window of time, how long jobs waited, and how many GPUs were idle meanwhile.
+
+        A wait is from the creation of a job to its first start. Default: all the time of the source.
+        """
+        with self._source.asked() as asked:
+            found = asked.questions.report(AskedPeriod(since, until), by=by, namespace=namespace or None)
+        groups = [each for each in found.groups if (name or "") in each.name]
+        if by == "job":
+            groups.sort(key=lambda job: -job.wait_seconds.max)
+        fields = {
+            **to_builtins(replace(found, groups=())),
+            "summary": summary_of(found),
+            "items": to_builtins(groups[offset:][: max_kb * _ITEMS_PER_KB]),
+        }
+        return _reply(asked, results.ReportAnswer, fields, max_kb, _after(offset, len(groups)))
 
     def _target(self, name: str, namespace: str | None) -> AskedName:
         return AskedName(tuple(name.split()), namespace or self._namespace, only=bool(namespace))

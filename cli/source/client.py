@@ -33,6 +33,7 @@ from ganger.queries.overview_items import UnstartedJobs
 from ganger.queries.past.history import Entry, entries
 from ganger.queries.past.timeline import Timeline
 from ganger.queries.quota.listing import QuotaListing
+from ganger.queries.report.totals import Report
 from ganger.queries.story.items import StoryItem, StoryPage
 from ganger.queries.why.answer.explanation import Explanation
 from ganger.replay.comparing.whatif import WhatIf
@@ -162,6 +163,10 @@ class Client:
     def quota(self, *, at: str | None, queue: str | None) -> QuotaListing:
         """The tree of queues, or the part around `queue`, now or as of `at`. Raises FromServer."""
         return self.read(f"{_OWN}/quota", QuotaListing, at=at, queue=queue)
+
+    def report(self, query: Query) -> Report:
+        """GPU-hours and waits. Raises FromServer."""
+        return self.request("GET", f"{_OWN}/report", Report, query)
 
     def diff(self, since: str, until: str | None) -> StateDifference:
         """The differences between two moments; `until` None: now. Raises FromServer."""

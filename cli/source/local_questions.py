@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from ganger.cli.moments import moment_of
+from ganger.cli.moments import moment_of, time_of
 from ganger.cli.named_objects import find_asked, find_object, job_in
 from ganger.cli.targets import AskedName, AskedPeriod, split_name
 from ganger.domain.findings.phrase import Ref
@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from ganger.queries.overview_items import UnstartedJobs
     from ganger.queries.past.history import Entry
     from ganger.queries.quota.listing import QuotaListing
+    from ganger.queries.report.totals import GroupBy, Report
     from ganger.queries.story.excerpt import Excerpt
     from ganger.queries.story.items import StoryPage
     from ganger.queries.why.answer.explanation import Explanation
@@ -59,6 +60,18 @@ class LocalQuestions:
         else:
             found = quota_of(cluster, cluster.state_at(moment.position), moment.now)
         return part_of(found, queue=queue)
+
+    def report(self, period: AskedPeriod, *, by: "GroupBy", namespace: str | None) -> "Report":
+        """GPU-hours and waits of the jobs in `namespace`, or of all jobs."""
+        from ganger.queries.report.projection import projection_of
+        from ganger.queries.report.report import report_of
+
+        cluster = self.cluster
+        since, until = time_of(cluster, period.since, "--since"), time_of(cluster, period.until, "--until")
+        rows = projection_of(cluster, since, until)
+        return report_of(
+            rows, since=since, until=until, by=by, is_shown=lambda each: namespace in (None, each)
+        )
 
     def history(self, target: AskedName, period: AskedPeriod) -> "Iterable[Entry]":
         """The oldest first."""

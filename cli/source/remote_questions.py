@@ -8,6 +8,7 @@ from ganger.cli.source.client import Client
 from ganger.cli.targets import AskedName, AskedPeriod, parse_target
 from ganger.domain.kube.kinds import Kind
 from ganger.queries.past.history import Entry
+from ganger.queries.report.totals import GroupBy, Report
 from ganger.queries.story.items import StoryPage
 from ganger.queries.why.answer.explanation import Explanation
 from ganger.replay.comparing.whatif import WhatIf
@@ -29,6 +30,9 @@ class RemoteQuestions:
     ) -> tuple[Explanation, bool]:
         told = self._client.why(*_in_path(target), at=at, level=max(level, 1), deadline=deadline)
         return told, job_in(target.words) is not None and told.job is not None
+
+    def report(self, period: AskedPeriod, *, by: GroupBy, namespace: str | None) -> Report:
+        return self._client.report({**period._asdict(), "by": by, "namespace": namespace})
 
     def history(self, target: AskedName, period: AskedPeriod) -> Iterable[Entry]:
         return self._client.history(*_in_path(target), since=period.since, until=period.until)

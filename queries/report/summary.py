@@ -39,7 +39,7 @@ def percent(part: float, whole: float) -> str:
 def _waits(total: ReportGroup) -> list[str]:
     if not total.jobs:
         return ["No job was created in that time."]
-    median, longest = map(readable_wait, (total.wait_seconds.median, total.wait_seconds.max))
+    mean, longest = map(readable_wait, (total.wait_seconds.mean, total.wait_seconds.max))
     created = f"{total.jobs:,} {number_of(total.jobs, 'job was', 'jobs were')} created"
     if total.not_started:
         created += (
@@ -50,7 +50,7 @@ def _waits(total: ReportGroup) -> list[str]:
         return [f"{created}, and no job waited."]
     queue, scheduling, startup = (percent(each, waited) for each in astuple(parts))
     return [
-        f"{created}; the median wait was {median}, and the longest {longest}.",
+        f"{created}; the mean wait was {mean}, and the longest {longest}.",
         f"Jobs spent {queue} of the waits in a queue, {scheduling} in scheduling, and {startup} in startup.",
     ]
 
@@ -58,6 +58,6 @@ def _waits(total: ReportGroup) -> list[str]:
 def _waste(hours: GpuHours) -> str:
     return (
         f"{readable_hours(hours.idle_while_jobs_waited)} GPU-hours were idle while jobs waited, "
-        f"{readable_hours(hours.allocated_before_start)} were allocated to jobs before their start, "
-        f"and {readable_hours(hours.lost_to_preemption)} were lost to preemption."
+        f"{readable_hours(hours.allocated_before_start)} allocated before a start, "
+        f"and {readable_hours(hours.lost_to_preemption)} lost to preemption."
     )

@@ -134,6 +134,8 @@ def test_all_tools_answer_through_a_server_and_a_name_needs_no_kind(ganger, fold
         for name in ("train", "tra", "research/train", "Job research/train"):
             assert remote.ask("why", name=name)["job"] == local.ask("why", name=name)["job"]
         assert remote.ask("quota")["items"] == local.ask("quota")["items"]
+        assert remote.ask("report")["items"][0]["jobs"] == local.ask("report", by="job")["total"]["jobs"] == 2
+        assert [each["name"] for each in local.ask("report", by="job", name="tra")["items"]] == ["train"]
         steps = (each.ask("history", name="job/train")["items"] for each in (remote, local))
         assert [each["type"] for each in next(steps)] == [each["type"] for each in next(steps)]
         holder = local.ask("quota", name="team-b")["items"][-1]["holders"][0]["job"]
@@ -146,7 +148,7 @@ def test_all_tools_answer_through_a_server_and_a_name_needs_no_kind(ganger, fold
 def test_the_tools_are_typed_only_read_and_take_no_file_url_or_command():
     with in_process(LENT) as agent:
         tools = agent.tools()
-    assert [each.name for each in tools] == ["why", "pending", "history", "quota", "whatif"]
+    assert [each.name for each in tools] == ["why", "pending", "history", "quota", "whatif", "report"]
     page = (REPO / "docs" / "agents.md").read_text()
     for tool in tools:
         assert tool.annotations.read_only_hint

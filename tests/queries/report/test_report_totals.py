@@ -59,11 +59,11 @@ def test_a_day_by_hand():
             "From 1970-01-01T00:00:00Z to 1970-01-01T10:00:00Z, "
             "jobs had 72.0 of the cluster's 88.0 GPU-hours (82%)."
         ),
-        "4 jobs were created, of which 2 have not started; the median wait was 120m, and the longest 4h.",
+        "4 jobs were created, of which 2 have not started; the mean wait was 150m, and the longest 4h.",
         "Jobs spent 50% of the waits in a queue, 30% in scheduling, and 20% in startup.",
         (
-            "8.00 GPU-hours were idle while jobs waited, 14.0 were allocated to jobs before their start, "
-            "and 24.0 were lost to preemption."
+            "8.00 GPU-hours were idle while jobs waited, 14.0 allocated before a start, "
+            "and 24.0 lost to preemption."
         ),
     ]
 

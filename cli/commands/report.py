@@ -1,0 +1,50 @@
+"""`ganger report`."""
+
+import click
+
+from ganger.cli import options
+from ganger.cli.console import note, print_json
+from ganger.cli.moments import WindowEdge
+from ganger.cli.open_cluster import may_keep_caches
+from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.source.choose import open_questions
+from ganger.cli.targets import AskedPeriod
+from ganger.cli.text.report import report_csv, report_lines
+from ganger.queries.report.totals import GROUPINGS, GroupBy
+
+
+@click.command()
+@click.option("--since", type=WindowEdge(), help="Start at this time, age (30d) or position.")
+@click.option("--until", type=WindowEdge(), help="End just before this time, age or position.")
+@click.option(
+    "--by", type=click.Choice(GROUPINGS), default="namespace", show_default=True, help="What a row is."
+)
+@click.option("-n", "--namespace", type=options.NamespaceName(), help="Only this namespace. Default: all.")
+@options.output_option("json", "csv")
+@options.server_option
+@options.observed_options("-f")
+@pass_settings
+def command(
+    settings: Settings,
+    since: str | None,
+    until: str | None,
+    by: GroupBy,
+    namespace: str | None,
+    output: str | None,
+    server: str | None,
+) -> None:
+    """Print who had the GPUs, who waited and for what, and how many GPUs were idle meanwhile.
+
+    JOBS are those created in the window. A wait is from the creation of a job to its first start, and has
+    three parts: IN QUEUE until the job is admitted or resumed, SCHEDULING until its Pods have nodes, and
+    STARTUP until they run. GPU-HOURS are what Pods on nodes requested in the window, also for older jobs.
+    """
+    only = namespace if options.is_given("namespace") else None  # not that of the kubeconfig's context
+    with open_questions(settings, server, writable=server is None and may_keep_caches(settings)) as questions:
+        found = questions.report(AskedPeriod(since, until), by=by, namespace=only)
+    if output == "json":
+        print_json(found)
+        return
+    print(report_csv(found, by) if output == "csv" else "\n".join(report_lines(found, by)))
+    for sentence in found.notes:
+        note(sentence)

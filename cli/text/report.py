@@ -1,0 +1,84 @@
+"""A report as a table with a summary, and as CSV."""
+
+import csv
+from collections.abc import Iterator, Sequence
+from io import StringIO
+from textwrap import wrap
+from typing import Final
+
+from msgspec.structs import astuple
+
+from ganger.cli.console import align, one_line
+from ganger.queries.report.summary import percent, readable_hours, readable_wait, summary_of
+from ganger.queries.report.totals import GroupBy, Report, ReportGroup
+
+_WIDTH: Final = 110
+_WAITS: Final = ("MEAN WAIT", "MEDIAN", "P95", "MAX")
+_PARTS: Final = ("IN QUEUE", "SCHEDULING", "STARTUP")
+_OF_GROUP: Final = ("JOBS", "NOT STARTED", "PREEMPTIONS", "GPU-HOURS", *_WAITS, *_PARTS)
+_OF_JOB: Final = ("NAMESPACE", "JOB", "QUEUE", "GPUS", "CREATED", "STATE", "PREEMPTIONS", "GPU-HOURS", "WAIT")
+
+_CSV_OF_GROUP: Final = (
+    *("name", "jobs", "not_started", "preemptions", "gpu_hours"),
+    *(f"wait_{each}_seconds" for each in ("mean", "median", "p95", "max")),
+    *(f"wait_{each}_hours" for each in ("queue", "scheduling", "startup")),
+)
+_CSV_OF_JOB: Final = ("namespace", "kind", "queue", "gpus", "created", "started", "ended")
+_FORMULA: Final = ("=", "+", "-", "@", "\t", "\r", "\n")
+"""A spreadsheet takes a cell that begins so for a formula (OWASP, CSV Injection)."""
+
+
+def report_lines(report: Report, by: GroupBy) -> Iterator[str]:
+    """The table, if there are groups, and the summary below it."""
+    if report.groups and by == "job":
+        yield from (*align([(*_OF_JOB, *_PARTS), *map(_job_row, report.groups)]), "")
+    elif report.groups:
+        header = ("GPUS PER JOB" if by == "size" else by.upper(), *_OF_GROUP)
+        yield from (*align([header, *map(_group_row, (*report.groups, report.total))]), "")
+    for sentence in summary_of(report):
+        yield from wrap(sentence, _WIDTH, break_on_hyphens=False)
+
+
+def _group_row(group: ReportGroup) -> Sequence[str]:
+    counts = map(str, (group.jobs, group.not_started, group.preemptions))
+    parts = astuple(group.wait_hours)
+    lengths = (readable_wait(each) if group.jobs else "-" for each in astuple(group.wait_seconds))
+    shares = (percent(each, sum(parts)) for each in parts)
+    return group.name, *counts, readable_hours(group.gpu_hours), *lengths, *shares
+
+
+def _job_row(job: ReportGroup) -> Sequence[str]:
+    """An older job has only its GPU-hours in the window."""
+    state = (
+        ("ended" if job.started else "never started")
+        if job.ended
+        else ("started" if job.started else "waiting")
+    )
+    waits = job.wait_seconds.max, *(hours * 3600 for hours in astuple(job.wait_hours))
+    return (
+        *map(str, (job.namespace, f"{job.kind}/{job.name}", job.queue or "-", job.gpus, job.created, state)),
+        str(job.preemptions) if job.jobs else "-",
+        readable_hours(job.gpu_hours),
+        *(readable_wait(each) if job.jobs else "-" for each in waits),
+    )
+
+
+def report_csv(report: Report, by: GroupBy) -> str:
+    """A line for each group. There is none for the total, so that a column can be summed."""
+    of_job = _CSV_OF_JOB if by == "job" else ()
+    text = StringIO()
+    writer = csv.writer(text, lineterminator="\n")
+    writer.writerow((*_CSV_OF_GROUP, *of_job))
+    for group in report.groups:
+        counts = group.name, group.jobs, group.not_started, group.preemptions, group.gpu_hours
+        waits = *astuple(group.wait_seconds), *astuple(group.wait_hours)
+        writer.writerow(map(_cell, (*counts, *waits, *(getattr(group, each) for each in of_job))))
+    return text.getvalue().removesuffix("\n")
+
+
+def _cell(value: str | float | None) -> str:
+    if value is None:
+        return ""
+    if not isinstance(value, str):
+        return f"{value:f}".rstrip("0").removesuffix(".")  # never with an exponent
+    return ("'" if value.startswith(_FORMULA) else "") + one_line(value)

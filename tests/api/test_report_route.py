@@ -1,0 +1,35 @@
+"""What the route of reports gives to a tenant, and what it refuses."""
+
+import pytest
+
+from ganger.domain.kube.times import SECOND
+from support.objects.build import node, pod
+from support.running.api_world import BOOK
+from support.running.tokens import bearer, require_tokens
+
+REPORT = f"{BOOK}/report"
+
+
+@pytest.mark.parametrize("by", ["namespace", "queue", "size", "job"])
+def test_a_tenant_gets_the_totals_of_the_own_jobs(api, tmp_path, by):
+    require_tokens(api, tmp_path, ada={"namespaces": ["default"]}, root={"namespaces": ["*"]})
+    theirs = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "zz"}}
+    pods = pod("zzrun", namespace="zz", gpu=5), pod("run", gpu=1), pod("large", gpu=16)
+    api.served.cluster.apply([node("n", gpu=8), theirs, *pods])
+    api.settle()
+    api.clock.advance_to(api.clock.now() + 3600 * SECOND)
+
+    own = api.get(f"{REPORT}?by={by}", **bearer("ada"))
+
+    hours = [round(own["gpuHours"][each]) for each in ("allocatable", "allocated", "idleWhileJobsWaited")]
+    assert (hours, own["total"]["jobs"]) == ([8, 1, 2], 2)
+    assert own.pop("notes") == ["The report has only the namespaces in which you may list Pods."]
+    assert api.get(f"{REPORT}?by={by}&namespace=default", **bearer("root")) == {**own, "notes": []}
+    assert api.get(f"{REPORT}?by={by}", **bearer("root"))["total"]["jobs"] == 3
+    assert api.client.get(f"{REPORT}?namespace=zz", headers=bearer("ada")).status_code == 403
+
+
+@pytest.mark.parametrize("query", ["by=team", "since=soon", "until=x", "since=-1h&until=-2h", "at=1"])
+def test_a_refusal_names_the_parameter(api, query):
+    reply = api.client.get(f"{REPORT}?{query}")
+    assert (reply.status_code, reply.json()["message"].partition(":")[0]) == (400, query.partition("=")[0])
