@@ -33,6 +33,7 @@ MODULES = {
     "schedule": ("P70", "P74", "P75"),
     "schedule_memory": ("P76",),
     "plan": ("P80", "P81", "P82", "P83"),
+    "report": ("P90", "P91"),
     "policies": ("P84",),
     "plan_error": ("P85",),
     "metrics": ("P71", "P72", "P73"),

@@ -1,7 +1,7 @@
 """Sample logs: gangs of four that are created, start, run and end, one after the other."""
 
 from collections.abc import Callable, Iterator
-from itertools import islice
+from itertools import count, islice
 from typing import Any
 from uuid import NAMESPACE_OID, uuid5
 
@@ -24,6 +24,7 @@ from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.log.upcasters import CURRENT, draft
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.store.append import EventBatch
 from ganger.store.log import EventLog
 
 GANG = 4
@@ -56,6 +57,19 @@ def running(nodes: int, gangs: int) -> Iterator[Draft]:
             yield draft(payload, actor="bench")
 
 
+def gpu_jobs() -> Iterator[EventBatch]:
+    """One batch a minute without end, in which a gang starts and an old one ends. Each Pod has one GPU."""
+    position = 0
+    for gang in count():
+        at = parse_rfc3339(BORN) + gang * 60 * SECOND
+        payloads = [] if gang else [_node_added(number, _GPU_NODE) for number in range(NODES)]
+        payloads += _one_gang(gang, position + len(payloads), born=rfc3339(at), template=_GPU_POD)
+        if gang >= LIVE_GANGS:
+            payloads += _end_of_gang(gang - LIVE_GANGS)
+        position += len(payloads)
+        yield EventBatch(drafts=[draft(payload, actor="bench") for payload in payloads], at=at)
+
+
 def filled(log: EventLog, drafts: Iterator[Draft]) -> EventLog:
     """`log`, with `drafts` appended in large batches."""
     while batch := list(islice(drafts, 10_000)):
@@ -84,18 +98,22 @@ def _payloads(others: Callable[[], int]) -> Iterator[Any]:
         gang += 1
 
 
-def _node_added(number: int) -> NodeAdded:
-    return NodeAdded(key=_node(number), object=_manifest("Node", _node(number), None, {}, _ALLOCATABLE))
+def _node_added(number: int, status: dict[str, Any] | None = None) -> NodeAdded:
+    return NodeAdded(
+        key=_node(number), object=_manifest("Node", _node(number), None, {}, status or _ALLOCATABLE)
+    )
 
 
-def _one_gang(gang: int, position: int, nodes: int = NODES, born: str = BORN) -> Iterator[Any]:
+def _one_gang(
+    gang: int, position: int, nodes: int = NODES, born: str = BORN, template: dict[str, Any] | None = None
+) -> Iterator[Any]:
     name = f"job-{gang:06}"
     group = f"default/{name}"
     policy = {"schedulingPolicy": {"gang": {"minCount": GANG}}, **_PRIORITY, "disruptionMode": {"single": {}}}
     yield PodGroupAdded(key=group, object=_manifest("PodGroup", name, "default", policy, {}, born))
     pods = [f"{name}-{index}" for index in range(GANG)]
     for pod in pods:
-        spec = {**_POD, "schedulingGroup": {"podGroupName": name}}
+        spec = {**(template or _POD), "schedulingGroup": {"podGroupName": name}}
         yield PodAdded(
             key=f"default/{pod}", group=group, object=_manifest("Pod", pod, "default", spec, {}, born)
         )
@@ -144,6 +162,11 @@ _POD = {
     "schedulerName": "default-scheduler",
     "terminationGracePeriodSeconds": 30,
     **_PRIORITY,
+}
+_GPU_NODE = {"allocatable": {**_ALLOCATABLE["allocatable"], "nvidia.com/gpu": "8"}}
+_GPU_POD = {
+    **_POD,
+    "containers": [{"name": "main", "image": "app", "resources": {"requests": {"nvidia.com/gpu": "1"}}}],
 }
 
 

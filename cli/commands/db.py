@@ -13,6 +13,7 @@ from ganger.cli.options import STANDARD, output_option
 from ganger.cli.settings import Settings, pass_settings
 
 if TYPE_CHECKING:
+    from ganger.store.engine import Store
     from ganger.store.files.backup import Saved
 
 FILE = click.Path(path_type=Path)
@@ -115,7 +116,7 @@ def current(settings: Settings) -> int:
 @command.command()
 @pass_settings
 def upgrade(settings: Settings) -> None:
-    """Upgrade the schema of the store, or create it. Snapshots of another version are replaced."""
+    """Upgrade the schema of the store, or create it. Snapshots and the cache of reports are renewed."""
     from ganger.cli.open_cluster import save_snapshots
     from ganger.store.engine import open_store, upgrade_store
     from ganger.store.log import stream_names
@@ -124,6 +125,25 @@ def upgrade(settings: Settings) -> None:
     print(f"{now} (up to date already)" if before == now else f"{before or 'none'} -> {now}")
     with closing(open_store(settings.store, create=False)) as store:
         save_snapshots(store, stream_names(store))
+        for name in stream_names(store):
+            _save_report_cache(store, name)
+
+
+def _save_report_cache(store: "Store", name: str) -> None:
+    """For readers that cannot write. It is a cache, so a failure is only a note."""
+    from ganger.domain.errors import GangerError
+    from ganger.queries.report.projection import projection_of
+    from ganger.worker.clocks import SystemClock
+    from ganger.worker.cluster import Cluster
+
+    try:
+        cluster = Cluster.open(store, name, clock=SystemClock())
+        projection_of(cluster, since=cluster.clock.now())
+    except GangerError as error:
+        note(f"the cache of reports of cluster {name!r} was not saved: {error}")
+        return
+    for each in cluster.notes:
+        note(each)
 
 
 @contextmanager
