@@ -46,6 +46,8 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The parts of `allocated` that ended in a preemption."""
     waiting: tuple[Period, ...] = ()
     """The GPUs that it requested and did not have, except while a user had suspended it."""
+    needs: int = 1
+    """How many of its Pods need nodes for it to be `bound`."""
 
 
 class Capacity(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -56,6 +56,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     allocated: list[Period] = []
     lost: list[Period] = []
     waiting: list[Period] = []
+    needs: int = 1
 
     def count(self, pod: PodLife, sign: int) -> None:
         """Add `pod` to the counts, or with -1 take it out before it changes."""
@@ -129,10 +130,13 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             if self.admitted is None and not is_held and (admitted or self.was_held):
                 self.admitted = admitted or self.changed
             self.gpus = max(gpus, present) or self.gpus or sum(self.gpus_by)
+            if groups and (not wanted or (groups == 1 and 1 < gang < wanted)):
+                wanted = gang
+            needed = 1 if self.is_old_service else needs or wanted or self.active or 1
+            if not had_nodes:  # it needs no fewer because it is being deleted
+                self.needs = needed if wanted or self.placed else max(needed, self.needs)
             if self.placed:
-                if groups and (not wanted or (groups == 1 and 1 < gang < wanted)):
-                    wanted = gang
-                self._note_start(1 if self.is_old_service else needs or wanted or self.active or 1)
+                self._note_start(needed)
         elif not gpus:
             self.gpus = max(self.gpus, present)
         self._note_end(top, is_held)
@@ -245,6 +249,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             allocated=tuple(self.allocated),
             lost=tuple(self.lost),
             waiting=tuple(each for each in waiting if each.end is None or each.begin < each.end),
+            needs=self.needs,
         )
 
 

@@ -89,10 +89,10 @@ class JobTracker:
         """The rows of all jobs that are not closed."""
         return [self._open_row(job) for job in self._kept.jobs.values()]
 
-    def row_of(self, record: Pod | Group) -> JobRow | None:
-        """The row of its job; None once that is closed. It costs as much as the job has Pods."""
+    def id_of(self, record: Pod | Group) -> str | None:
+        """The id of the row of its job; None once that is closed."""
         job = self._job_of.get(record.subject)
-        return None if job is None else self._open_row(job)
+        return None if job is None else job.id
 
     def save(self) -> bytes:
         return msgspec.json.encode(self._kept)
