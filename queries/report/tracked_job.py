@@ -132,11 +132,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             self.gpus = max(gpus, present) or self.gpus or sum(self.gpus_by)
             if groups and (not wanted or (groups == 1 and 1 < gang < wanted)):
                 wanted = gang
-            needed = 1 if self.is_old_service else needs or wanted or self.active or 1
-            if not had_nodes:  # it needs no fewer because it is being deleted
-                self.needs = needed if wanted or self.placed else max(needed, self.needs)
-            if self.placed:
-                self._note_start(needed)
+            self._note_start(needs or wanted)
         elif not gpus:
             self.gpus = max(self.gpus, present)
         self._note_end(top, is_held)
@@ -157,8 +153,14 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         is_over = is_paused or self.is_deleted or self.ended is not None or self.created is None
         self._want(0 if is_over else gpus, self.ended or self.changed)
 
-    def _note_start(self, needed: int) -> None:
-        """Pods that fail or leave count only while no other waits, since that may be their successor."""
+    def _note_start(self, told: int) -> None:
+        """It needs as many Pods as its parts have `told`, else all that it has.
+
+        Pods that fail or leave count only while no other waits, since that may be their successor.
+        """
+        needed = 1 if self.is_old_service else told or self.active or 1
+        if self.bound is None:  # it needs no fewer because it is being deleted
+            self.needs = needed if told or self.placed else max(needed, self.needs)
         if (self.placed if self.bound is None else self.ran) < needed:
             return
         waits = self.counts[Stage.GATED] + self.counts[Stage.PENDING]
