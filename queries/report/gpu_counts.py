@@ -1,7 +1,10 @@
 """How many GPUs a Pod requests and the nodes have, whichever scheduler decides."""
 
+from functools import lru_cache
+
 import msgspec
 
+from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.state.claims.gpu_claims import GpuClaims
 from ganger.domain.state.objects import Pod
@@ -21,7 +24,7 @@ class GpuCounts(msgspec.Struct):
     def of_pod(self, state: State, pod: Pod) -> int:
         """Those that it requests, and those that it claims of a DRA driver."""
         spec = pod.spec
-        gpus = gpus_in(spec.shape.requests, state.gpu_claims.named) if spec.extended else 0
+        gpus = _requested(spec.shape, state.gpu_claims.named) if spec.extended else 0
         if state.devices.classes and (spec.entries or spec.extended):
             claimed = self._claims(state).count(state.devices, pod)
             gpus += 0 if claimed is None else claimed.gpus
@@ -48,3 +51,8 @@ class GpuCounts(msgspec.Struct):
         claims.named, claims.most_on_a_node = state.gpu_claims.named, self.most
         claims.find_classes(state.devices.classes.values())
         return claims
+
+
+@lru_cache(maxsize=1024)
+def _requested(shape: PodShape, named: tuple[str, ...]) -> int:
+    return gpus_in(shape.requests, named)

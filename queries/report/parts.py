@@ -3,11 +3,12 @@
 All times follow one rule, that of `Seen.when`.
 """
 
-import enum
+import re
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
+from zlib import crc32
 
 import msgspec
 
@@ -20,7 +21,7 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import moment
 from ganger.live.jobs.owners import Maker
 from ganger.live.jobs.reader import JobReader, Progress
-from ganger.live.jobs.readers.batch import CronJobReader
+from ganger.live.jobs.readers.batch import BatchJobReader, CronJobReader
 from ganger.live.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
 
@@ -28,6 +29,7 @@ QUEUED_KINDS: Final = (KUEUE_WORKLOAD.name, VOLCANO_POD_GROUP.name, KAI_POD_GROU
 """A log has each of these objects twice under one key: as it was read, and as a group."""
 
 _QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
+_TELLS_MORE: Final = re.compile(rb'"type":"(?!Suspended)|"ready":')
 _ADMISSION_GATE: Final = "kueue.x-k8s.io/admission"
 
 
@@ -42,14 +44,8 @@ class Seen(NamedTuple):
         return own if own is not None and own < self.at - self.slack else self.at
 
 
-class Stage(enum.IntEnum):
-    """Of a Pod. One that is `OVER` has failed, or is being deleted without a node."""
-
-    GATED = 0
-    PENDING = 1
-    ON_NODE = 2
-    SUCCEEDED = 3
-    OVER = 4
+GATED, PENDING, ON_NODE, SUCCEEDED, OVER = STAGES = range(5)
+"""Of a Pod. One that is OVER has failed, or is being deleted without a node."""
 
 
 class PodLife(msgspec.Struct, array_like=True, gc=False):
@@ -58,7 +54,7 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
     maker: Maker
     created: int
     group: str | None = None
-    stage: Stage = Stage.OVER
+    stage: int = OVER
     gpus: int = 0
     bound: int | None = None
     started: int | None = None
@@ -71,24 +67,22 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
         self.is_leaving = phase == "Failed" or pod.deletion is not None
         if pod.node is None:
             self.bound = None
-            waits = Stage.GATED if _ADMISSION_GATE in pod.spec.gates else Stage.PENDING
-            self.stage = Stage.OVER if self.is_leaving or pod.terminal else waits
+            waits = GATED if _ADMISSION_GATE in pod.spec.gates else PENDING
+            self.stage = OVER if self.is_leaving or pod.terminal else waits
             return
-        self.stage = _ENDED.get(phase, Stage.ON_NODE)
+        self.stage = _ENDED.get(phase, ON_NODE)
         if self.started is not None:
             return
         has_run = phase in ("Running", "Succeeded") or (phase == "Failed" and own and not pod.deletion)
         if self.bound is None or self.bound == seen.at:
-            if own is None and has_run and self.bound is None:
-                own = pod.created_us
-            told = seen.when(own) if pod.condition is None else min(seen.when(own), pod.condition.since)
-            self.bound = max(self.created, told)
-            self.started = max(self.bound, seen.when(own)) if has_run else None
+            taken = seen.when(pod.created_us if own is None and has_run and self.bound is None else own)
+            self.bound = max(self.created, min(taken, pod.condition.since) if pod.condition else taken)
+            self.started = max(self.bound, taken) if has_run else None
         elif has_run:
             self.started = seen.at if phase == "Running" else max(self.bound, own or 0)
 
 
-_ENDED: Final = {"Succeeded": Stage.SUCCEEDED, "Failed": Stage.OVER}
+_ENDED: Final = {"Succeeded": SUCCEEDED, "Failed": OVER}
 
 
 class Part(msgspec.Struct, array_like=True, gc=False):
@@ -115,6 +109,7 @@ class Part(msgspec.Struct, array_like=True, gc=False):
     queue: str = ""
     local_queue: str = ""
     preemptions: int = 0
+    digest: int = 0
 
     def hold(self, holds: bool, seen: Seen, own: int | None = None) -> None:
         """Note whether it holds its job now. `own` is when its object says that it was admitted."""
@@ -123,6 +118,13 @@ class Part(msgspec.Struct, array_like=True, gc=False):
         elif not holds and own is not None and self.admitted == seen.at:
             self.admitted = seen.when(own)  # the verdict came first, and had no time
         self.holds = holds
+
+    def is_news(self, kind: str, found: ReadObject) -> bool:
+        """Half of the versions of a Job only count its Pods, or repeat that it is suspended or resumed."""
+        if kind != BatchJobReader.declared.name:
+            return True
+        before, self.digest = self.digest, crc32(_decode_spec(found.body).spec)
+        return before != self.digest or _TELLS_MORE.search(found.body) is not None
 
     def read_job(self, state: State, reader: JobReader, manifest: Mapping[str, Any], seen: Seen) -> None:
         """Raises ValueError if the object is not what its kind says."""
@@ -192,6 +194,11 @@ class _Queued(msgspec.Struct):
     status: dict[str, Any] = {}
 
 
+class _WithSpec(msgspec.Struct):
+    spec: msgspec.Raw = msgspec.Raw()
+
+
+_decode_spec: Final = msgspec.json.Decoder(_WithSpec).decode
 _decode_queued: Final = msgspec.json.Decoder(_Queued).decode
 
 

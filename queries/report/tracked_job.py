@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 
 from ganger.domain.kube.times import SECOND
-from ganger.queries.report.parts import Part, PodLife, Stage
+from ganger.queries.report.parts import GATED, ON_NODE, PENDING, STAGES, SUCCEEDED, Part, PodLife
 from ganger.queries.report.rows import JobRow, Period
 
 _TOGETHER_US: Final = 60 * SECOND
@@ -22,9 +22,10 @@ _TOGETHER_US: Final = 60 * SECOND
 class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     """`pods` and `parts` are those that exist, by subject. `uid` is empty if only labels name the job.
 
-    `counts` and `gpus_by` are by Stage; `placed` and `ran` count the Pods with these times. `changed` is the
+    `counts` and `gpus_by` are by stage; `placed` and `ran` count the Pods with these times. `changed` is the
     latest time of a change. It `wants` so many GPUs since `wants_since`. `undated` are Pods that had ended
     when they were first seen. It `is_old_service` if its first Pods may be gone since before the log began.
+    `awaited` are Pods that own a member and were not seen yet.
     """
 
     id: str
@@ -32,8 +33,8 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     uid: str
     pods: dict[str, PodLife] = {}
     parts: dict[str, Part] = {}
-    counts: list[int] = msgspec.field(default_factory=lambda: [0] * len(Stage))
-    gpus_by: list[int] = msgspec.field(default_factory=lambda: [0] * len(Stage))
+    counts: list[int] = msgspec.field(default_factory=lambda: [0] * len(STAGES))
+    gpus_by: list[int] = msgspec.field(default_factory=lambda: [0] * len(STAGES))
     placed: int = 0
     ran: int = 0
     changed: int = 0
@@ -47,6 +48,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     bound: int | None = None
     started: int | None = None
     ended: int | None = None
+    awaited: tuple[str, ...] = ()
     is_deleted: bool = False
     is_old_service: bool = False
     wants: int = 0
@@ -89,19 +91,19 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         """A queue has taken back what it gave to `group`."""
         self.preempted.append(at)
         for pod in self.pods.values():
-            if pod.stage is Stage.ON_NODE and pod.group in (group, None) and (pod.bound or 0) <= at:
+            if pod.stage == ON_NODE and pod.group in (group, None) and (pod.bound or 0) <= at:
                 pod.preempted = at
 
     @property
     def active(self) -> int:
         """How many of its Pods wait or are on nodes."""
-        return sum(self.counts[: Stage.SUCCEEDED])
+        return sum(self.counts[:SUCCEEDED])
 
     def settle(self) -> None:
         """Draw the conclusions from the changes so far."""
         top, wanted, needs, gpus, admitted = None, 0, 0, 0, 0
         groups, gang, gang_gpus = 0, 0, 0
-        is_queued, is_suspended, is_inactive = self.counts[Stage.GATED] > 0, False, False
+        is_queued, is_suspended, is_inactive = self.counts[GATED] > 0, False, False
         # 1. What its parts say. Only the highest ones that want Pods count, as they include those below.
         for part in self.parts.values():
             top = part if part.is_top else top
@@ -120,8 +122,8 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         gpus = gpus or gang_gpus
         is_held = is_queued or is_suspended
         is_paused = is_inactive or (is_suspended and not self.local_queue)
-        pending = self.gpus_by[Stage.GATED] + self.gpus_by[Stage.PENDING]
-        present = pending + self.gpus_by[Stage.ON_NODE]
+        pending = self.gpus_by[GATED] + self.gpus_by[PENDING]
+        present = pending + self.gpus_by[ON_NODE]
 
         # 2. The steps of its wait.
         had_nodes = self.bound is not None
@@ -141,7 +143,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
 
         # 3. What it waits for. Once it has started, only a queue keeps its controller from making Pods.
         if self.bound is None or is_held:
-            pending += max(0, gpus - present - self.gpus_by[Stage.SUCCEEDED])
+            pending += max(0, gpus - present - self.gpus_by[SUCCEEDED])
         self._note_demand(pending, had_nodes=had_nodes, is_paused=is_paused)
 
     def _note_demand(self, gpus: int, *, had_nodes: bool, is_paused: bool) -> None:
@@ -150,7 +152,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             self.wants, self.wants_since = 0 if is_paused else self.gpus, 0
         if self.bound is not None and not had_nodes:
             self._want(0, self.bound)
-        is_over = is_paused or self.is_deleted or self.ended is not None or self.created is None
+        is_over = is_paused or self.is_deleted or self.ended is not None
         self._want(0 if is_over else gpus, self.ended or self.changed)
 
     def _note_start(self, told: int) -> None:
@@ -163,7 +165,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             self.needs = needed if told or self.placed else max(needed, self.needs)
         if (self.placed if self.bound is None else self.ran) < needed:
             return
-        waits = self.counts[Stage.GATED] + self.counts[Stage.PENDING]
+        waits = self.counts[GATED] + self.counts[PENDING]
         pods = [pod for pod in self.pods.values() if not (waits and pod.is_leaving and needed > 1)]
         bound = sorted(pod.bound for pod in pods if pod.bound is not None)
         started = sorted(pod.started for pod in pods if pod.started is not None)
@@ -213,8 +215,8 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         """Its row, once it is settled. It adds what is still open to its own lists."""
         created = self.born if self.created is None else self.created
         bound, started = self.bound, self.started
-        on_nodes = (pod for pod in self.pods.values() if pod.stage is Stage.ON_NODE)
-        for pod in on_nodes if self.counts[Stage.ON_NODE] else ():
+        on_nodes = (pod for pod in self.pods.values() if pod.stage == ON_NODE)
+        for pod in on_nodes if self.counts[ON_NODE] else ():
             if pod.preempted is not None:
                 self._note_victim(pod.preempted, pod.bound or 0)
             if pod.gpus:
@@ -223,8 +225,9 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             self.waiting.append(Period(self.wants_since or 0, None, self.wants))
         until = None
         if started is None:  # it has wanted nothing yet, or has run although the log lacks enough of its Pods
-            ran = [part.ran for part in self.parts.values() if part.ran is not None and part.is_top]
-            if ran or self.created is None:
+            tops = [part for part in self.parts.values() if part.is_top]
+            ran = [top.ran for top in tops if top.ran is not None]
+            if ran or (self.created is None and not any(top.pods for top in tops)):
                 seen = [pod.started for pod in self.pods.values() if pod.started is not None]
                 until = started = max(created, self.admitted or 0, min(seen or ran or [0]))
         admitted = self.admitted or (None if self.was_held else created)

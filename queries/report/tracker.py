@@ -7,21 +7,25 @@ later. A job that loses its last member in that way never was one, and leaves it
 A row is closed when its job has no member left, or when the log has seen it run and end for good.
 """
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
+from functools import lru_cache, partial
+from operator import attrgetter
 from typing import Any, Final
 
 import msgspec
 from msgspec import UNSET
 
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import COMPOSITE, DISRUPTION_TARGET, POD_GROUP, Group, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import moment
+from ganger.domain.state.stored_manifests import moment, read_metadata
 from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.owners import Maker, Owner
 from ganger.live.jobs.ownership import OwnerLines
@@ -32,13 +36,17 @@ from ganger.live.read_kinds.kueue import LOCAL_QUEUE
 from ganger.live.verdicts import ADMITTED
 from ganger.queries.observed_preemptions import PREEMPTION_REASONS
 from ganger.queries.report.gpu_counts import GpuCounts
-from ganger.queries.report.parts import QUEUED_KINDS, Part, PodLife, Seen, Stage
+from ganger.queries.report.parts import ON_NODE, QUEUED_KINDS, Part, PodLife, Seen
 from ganger.queries.report.rows import Capacity, JobRow, Period
 from ganger.queries.report.tracked_job import TrackedJob
 from ganger.worker.cluster import Cluster
 
 FORMAT: Final = 1
 """Of the rows and of what `save` gives. Raise it when the same log gives others."""
+
+_NAMES_JOB: Final = re.compile(rb'"ownerReferences"|"labels"')
+_OLD_US: Final = 3600 * SECOND
+_SERVICES: Final = ("Deployment/", "LeaderWorkerSet/", "ReplicaSet/", "StatefulSet/")
 
 
 class _Saved(msgspec.Struct):
@@ -52,11 +60,15 @@ class _Saved(msgspec.Struct):
     last_id: int = 0
 
 
-class _Head(msgspec.Struct):
-    metadata: dict[str, Any]
+class _Owners(msgspec.Struct, gc=False, rename={"owners": "ownerReferences"}):
+    owners: msgspec.Raw = msgspec.Raw(b"[]")
 
 
-_decode_head: Final = msgspec.json.Decoder(_Head).decode
+class _Owned(msgspec.Struct, gc=False):
+    metadata: _Owners
+
+
+_decode_owned: Final = msgspec.json.Decoder(_Owned).decode
 
 
 class JobTracker:
@@ -69,8 +81,11 @@ class JobTracker:
         self._kept = kept = _Saved() if saved is None else msgspec.json.decode(saved, type=_Saved)
         self._job_of = {each: job for job in kept.jobs.values() for each in (*job.pods, *job.parts)}
         self._named: dict[str, list[TrackedJob]] = {}
+        self._awaiting: dict[str, list[TrackedJob]] = {}
         for job in kept.jobs.values():
             self._named.setdefault(job.subject, []).append(job)
+            for pod in job.awaited:
+                self._awaiting.setdefault(pod, []).append(job)
         self._seen = self._seen_at(state.at)
         if saved is None and state.position:
             self._begin(cluster)
@@ -165,29 +180,53 @@ class JobTracker:
 
     def _touch(self, job: TrackedJob, at: int) -> None:
         self._kept.unsettled[job.id] = None
-        job.changed = max(job.changed, at)
+        if at > job.changed:
+            job.changed = at
 
     # Which job a member belongs to
 
-    def _job_for(self, subject: str, namespace: str, maker: Maker) -> TrackedJob:
-        node = None
-        if maker.owners or maker.labels:
-            lines = OwnerLines(namespace, lambda name: self._object(namespace, *name), self._maker_of)
-            node = lines.owning(maker)
-        if node is not None:
+    def _job_for(self, subject: str, maker: Maker) -> TrackedJob:
+        """The job of a member. That of the object of a job has itself as its `maker`."""
+        if not (maker.owners or maker.labels):
+            return self._job_without_owner(subject)
+        namespace, unseen = subject.split("/")[1], list[str]()
+        if maker.owners and subject not in self._job_of:  # most often the owner is a member already
+            kind, name, uid = maker.owners[0]
+            owner = f"{kind}/{namespace}/{name}"
+            job = self._job_of.get(owner) if "." in kind else None
+            if job is not None and job.parts[owner].maker.owners[0].uid == uid:
+                return job
+
+        def maker_of(pod: str) -> Maker | None:
+            if pod not in self._job_of:
+                unseen.append(pod)
+                return None
+            return self._job_of[pod].pods[pod].maker
+
+        node = OwnerLines(namespace, partial(self._object, namespace), maker_of).owning(maker)
+        if node is None:
+            job = self._job_without_owner(subject)
+        else:
             top = node.line[-1]
-            return self._job_named(f"{top.ref.kind}/{namespace}/{top.ref.name}", top.owner.uid)
+            job = self._job_named(f"{top.ref.kind}/{namespace}/{top.ref.name}", top.owner.uid)
+        for pod in unseen:
+            if pod not in job.awaited:
+                job.awaited += (pod,)
+                self._awaiting.setdefault(pod, []).append(job)
+        return job
+
+    def _job_without_owner(self, subject: str) -> TrackedJob:
         kind, _, key = subject.partition("/")
         record = self.state.pods[key] if kind == POD.name else self.state.groups_of(kind)[key]
+        if isinstance(record, Pod) and (job := self._job_of.get(f"{POD_GROUP}/{record.group}")) is not None:
+            return job
         root = root_of(self.state, record) or record
         return self._job_of.get(root.subject) or self._job_named(root.subject, root.uid)
 
-    def _object(self, namespace: str, kind: str, name: str) -> ReadObject | None:
+    def _object(self, namespace: str, named: tuple[str, str]) -> ReadObject | None:
+        kind, name = named
         found = self.state.read_objects.get(kind, {}).get(f"{namespace}/{name}")
         return found if found is not None and _is_job_kind(kind) else None
-
-    def _maker_of(self, pod: str) -> Maker | None:
-        return self._job_of[pod].pods[pod].maker if pod in self._job_of else None
 
     def _job_named(self, subject: str, uid: str) -> TrackedJob:
         """With another uid, a name is that of another job."""
@@ -204,13 +243,15 @@ class JobTracker:
 
     def _file(self, subject: str, member: PodLife | Part, job: TrackedJob) -> None:
         self._job_of[subject] = job
-        job.born = min(job.born or member.created, member.created)
         if isinstance(member, PodLife):
             job.pods[subject] = member
             job.count(member, 1)
-        else:
-            job.parts[subject] = member
-        if isinstance(member, PodLife) or not member.is_standing:
+            job.begin_by(member.created)
+            self._touch(job, member.bound or member.created)
+            return
+        job.parts[subject] = member
+        job.born = min(job.born or member.created, member.created)
+        if not member.is_standing:
             job.begin_by(member.created)
         self._touch(job, member.created)
 
@@ -218,10 +259,10 @@ class JobTracker:
         if (old := self._job_of.get(subject)) is None:
             return
         member = old.pods.get(subject) or old.parts[subject]
-        new = new or self._job_for(subject, subject.split("/")[1], member.maker)
+        new = new or self._job_for(subject, member.maker)
         if new is old:
             return
-        self._take_out(subject, old)
+        self._take_out(subject, old, 0)
         if isinstance(member, Part):
             member.is_top = False
         self._file(subject, member, new)
@@ -231,21 +272,23 @@ class JobTracker:
             new.allocated += old.allocated
             new.lost += old.lost
             new.undated += old.undated
+            new.is_old_service |= old.is_old_service
             self._kept.unsettled.pop(old.id)
             self._forget(old)
 
-    def _take_out(self, subject: str, job: TrackedJob) -> None:
+    def _take_out(self, subject: str, job: TrackedJob, at: int) -> None:
         del self._job_of[subject]
         if job.parts.pop(subject, None) is None:
             job.count(job.pods.pop(subject), -1)
-        self._touch(job, 0)
+        self._touch(job, at)
 
     def _forget(self, job: TrackedJob) -> None:
         del self._kept.jobs[job.id]
         for subject in (*job.pods, *job.parts):
             del self._job_of[subject]
-        if others := [each for each in self._named.pop(job.subject) if each is not job]:
-            self._named[job.subject] = others
+        for index, key in ((self._named, job.subject), *((self._awaiting, pod) for pod in job.awaited)):
+            if others := [each for each in index.pop(key) if each is not job]:
+                index[key] = others
 
     def _gone(self, subject: str) -> None:
         if (job := self._job_of.get(subject)) is None:
@@ -253,20 +296,20 @@ class JobTracker:
         if job.started is None and job.id in self._kept.unsettled:
             job.settle()  # it may have started at this very time
         pod, at = job.pods.get(subject), self._seen.at
-        if pod is not None and pod.stage is Stage.ON_NODE:
+        if pod is not None and pod.stage == ON_NODE:
             job.release(pod, pod.bound or at, at)
         if pod is None and (part := job.parts[subject]).is_top:
             job.is_deleted = True
             if job.started is None and part.ran is not None:
                 row = job.unsettled_copy().row("")
                 job.bound, job.started, job.waiting = row.bound, row.started, list(row.waiting)
-        self._take_out(subject, job)
-        self._touch(job, at)
+        self._take_out(subject, job, at)
 
     # Pods
 
     def _pod_added(self, added: ev.PodAdded) -> None:
-        self._add_pod(self.state.pods[added.key], Maker.of(_decode_head(added.object).metadata))
+        pod = self.state.pods[added.key]
+        self._add_pod(pod, _maker_in(added.object, pod.labels))
 
     def _add_pod(self, pod: Pod, maker: Maker) -> PodLife:
         seen, subject = self._seen, pod.subject
@@ -274,19 +317,29 @@ class JobTracker:
             maker, seen.when(pod.created_us), pod.group, gpus=self._kept.gpus.of_pod(self.state, pod)
         )
         life.read(pod, seen)
-        job = self._job_for(subject, pod.namespace, maker)
+        job = self._job_for(subject, maker)
         self._file(subject, life, job)
-        self._touch(job, life.bound or 0)
-        if pod.terminal and life.bound is not None and life.gpus:
+        if life.stage > ON_NODE and life.bound is not None and life.gpus:
             job.undated += (Period(life.bound, None, life.gpus),)
-        if job.subject.startswith("DaemonSet/") or (life.created < seen.at and pod.service):
-            job.is_old_service = True
-        if maker.owners and pod.group is not None:
+        if maker.owners:
+            job.is_old_service |= maker.owners[0].kind == "DaemonSet" or (
+                self._is_old_service(job.subject, life.created)
+            )
             self._adopt_group(pod, job)
+        for early in sorted(self._awaiting.pop(subject, ()), key=attrgetter("id")) if self._awaiting else ():
+            early.awaited = tuple(each for each in early.awaited if each != subject)
+            for member in (*early.parts, *early.pods):
+                self._file_again(member)
         return life
+
+    def _is_old_service(self, subject: str, created: int) -> bool:
+        """Whether the log first sees a service so late that its first Pods may have been replaced."""
+        return created < self._seen.at - _OLD_US and subject.startswith(_SERVICES)
 
     def _adopt_group(self, pod: Pod, job: TrackedJob) -> None:
         """A group without an owner belongs to the job that makes its Pods."""
+        if pod.group is None or self._job_of.get(f"{POD_GROUP}/{pod.group}") is job:
+            return
         root = root_of(self.state, pod)
         own = None if root is None else self._job_of.get(root.subject)
         if root is not None and own is not None and own.subject == root.subject and not own.pods:
@@ -299,11 +352,10 @@ class JobTracker:
             return
         if updated.spared:
             life.preempted = None
-        is_adopted = updated.object is not UNSET and not life.maker.owners
-        if is_adopted:
-            life.maker = Maker.of(_decode_head(updated.object).metadata)
-        has_new_group = updated.group not in (None, life.group)
-        if has_new_group or (is_adopted and life.maker.owners):
+        had_owner = bool(life.maker.owners)
+        if updated.object is not UNSET and not had_owner:
+            life.maker = _maker_in(updated.object, self.state.pods[updated.key].labels)
+        if updated.group not in (None, life.group) or (life.maker.owners and not had_owner):
             life.group = updated.group or life.group
             self._join_group(self.state.pods[updated.key])
 
@@ -319,13 +371,13 @@ class JobTracker:
         life, pod, seen = job.pods[subject], self.state.pods[key], self._seen
         stage, bound, started = life.stage, life.bound, life.started
         job.count(life, -1)
-        if bound is None:
+        if bound is None and self.state.devices.classes:  # its claims may have come meanwhile
             life.gpus = self._kept.gpus.of_pod(self.state, pod)
         life.read(pod, seen)
         job.count(life, 1)
-        if stage is not life.stage or started != life.started:
-            self._touch(job, life.bound or 0 if life.stage is Stage.ON_NODE else seen.at)
-            if stage <= Stage.ON_NODE and life.stage is not Stage.ON_NODE and (since := life.bound or bound):
+        if stage != life.stage or started != life.started:
+            self._touch(job, life.bound or 0 if life.stage == ON_NODE else seen.at)
+            if stage <= ON_NODE and life.stage != ON_NODE and (since := life.bound or bound):
                 job.release(life, since, seen.at)
         return life
 
@@ -356,14 +408,15 @@ class JobTracker:
     def _group_seen(self, seen: ev.Added | ev.Updated) -> None:
         group = self.state.groups_of(ev.kind_of(seen))[seen.key]
         if isinstance(seen, ev.Added):
-            self._add_group(group, msgspec.json.decode(seen.object))
+            is_plain = not group.foreign and _NAMES_JOB.search(seen.object) is None
+            self._add_group(group, {"metadata": {}} if is_plain else msgspec.json.decode(seen.object))
         elif (job := self._job_of.get(group.subject)) is not None and seen.object is not UNSET:
             self._read_group(job, group, msgspec.json.decode(seen.object))
 
     def _add_group(self, group: Group, manifest: Mapping[str, Any]) -> None:
         state, subject = self.state, group.subject
         part = Part(Maker.of(manifest["metadata"]), self._seen.when(group.created_us), is_group=True)
-        job = self._job_for(subject, group.namespace, part.maker)
+        job = self._job_for(subject, part.maker)
         part.is_top = job.subject == subject
         self._file(subject, part, job)
         self._read_group(job, group, manifest)
@@ -378,7 +431,8 @@ class JobTracker:
                     self._join_group(state.pods[key])
 
     def _read_group(self, job: TrackedJob, group: Group, manifest: Mapping[str, Any]) -> None:
-        job.parts[group.subject].read_group(self.state, manifest["spec"])
+        if group.foreign:
+            job.parts[group.subject].read_group(self.state, manifest["spec"])
         root = group if group.parent is None else root_of(self.state, group) or group
         if (above := self._job_of.get(root.subject)) is not None:
             needs = root.min_count if root.kind == POD_GROUP else _needs(self.state.forest.tree(root))
@@ -404,8 +458,9 @@ class JobTracker:
             if found.arrival == found.revision:
                 self._gone(subject)
                 self._add_object(seen.kind, found)
-            elif (job := self._job_of.get(subject)) is not None:
-                part = job.parts[subject]
+            elif (job := self._job_of.get(subject)) and (part := job.parts[subject]).is_news(
+                seen.kind, found
+            ):
                 was_standing = part.is_standing and not part.pods
                 self._read_object(part, seen.kind, found.manifest)
                 if was_standing and part.pods and job.created is None:
@@ -414,19 +469,20 @@ class JobTracker:
 
     def _add_object(self, kind: str, found: ReadObject) -> None:
         manifest, seen = found.manifest, self._seen
-        namespace, _, name = found.key.partition("/")
+        name, own = found.key.partition("/")[2], f"{kind.partition('.')[0]}/{found.key}"
         part = Part(Maker((Owner(kind, name, found.uid),), ()), seen.at, is_group=False)
         with suppress(ValueError):  # a file can have any text there, which then tells nothing
             part.created = seen.when(moment(manifest["metadata"].get("creationTimestamp"), seen.at))
-        part.is_standing = kind.endswith(".apps") and part.created < seen.at
+        part.is_standing = self._is_old_service(own, part.created)
+        part.is_news(kind, found)
         self._read_object(part, kind, manifest)
-        own = f"{kind.partition('.')[0]}/{found.key}"
-        job = self._job_for(own, namespace, part.maker)
+        job = self._job_for(f"{kind}/{found.key}", part.maker)
         part.is_top = job.subject in (own, f"{kind}/{found.key}") and job.uid == found.uid
+        part.is_standing |= not part.is_top and part.ended is not None  # an earlier run of a CronJob
         if part.is_top and job.placed:
             job.bound = job.started = None  # only now is it known how many Pods it needs
         self._file(f"{kind}/{found.key}", part, job)
-        for early in [each for each in self._named.get(own, ()) if each is not job and each.uid == found.uid]:
+        for early in [each for each in self._named.get(own, ()) if each.uid in ("", found.uid)]:
             for subject in (*early.parts, *early.pods):
                 self._file_again(subject, job)
 
@@ -439,7 +495,7 @@ class JobTracker:
     def _count_nodes(self, nodes: Iterable[str], manifest: object) -> None:
         seen, is_late = self._seen, False
         if isinstance(manifest, msgspec.Raw) and not self._kept.gpus.changed:
-            created = moment(_decode_head(manifest).metadata.get("creationTimestamp"), seen.at)
+            created = moment(read_metadata(manifest).creation_timestamp, seen.at)
             is_late = not seen.slack or seen.when(created) < seen.at
         for node in nodes:
             self._kept.gpus.count_node(self.state, node, seen.at, is_late=is_late)
@@ -463,6 +519,17 @@ class JobTracker:
         self._seen = self._seen_at(self._seen.at)
 
 
+def _maker_in(manifest: msgspec.Raw, labels: tuple[tuple[str, str], ...]) -> Maker:
+    """Of a Pod. The Pods of one template share it."""
+    return _maker(bytes(_decode_owned(manifest).metadata.owners), labels)
+
+
+@lru_cache(maxsize=1024)
+def _maker(owners: bytes, labels: tuple[tuple[str, str], ...]) -> Maker:
+    return Maker.of({"ownerReferences": msgspec.json.decode(owners), "labels": dict(labels)})
+
+
+@lru_cache(maxsize=1024)
 def _is_job_kind(kind: str) -> bool:
     return kind in READER_OF or other_kind_named(kind) is not None
 
@@ -492,8 +559,9 @@ _NOTES: Final[Mapping[type, Callable[[JobTracker, Any], object]]] = {
         (ev.PodBound, ev.PodPlaced, ev.PodAssumed, ev.BindingCompleted, ev.BindingFailed),
         lambda tracker, changed: tracker._pod_changed(changed.pod),
     ),
+    ev.PodDeleted: lambda tracker, deleted: tracker._gone(f"Pod/{deleted.key}"),
     **dict.fromkeys(
-        (ev.PodDeleted, ev.PodGroupDeleted, ev.CompositePodGroupDeleted),
+        (ev.PodGroupDeleted, ev.CompositePodGroupDeleted),
         lambda tracker, deleted: tracker._gone(f"{ev.kind_of(deleted)}/{deleted.key}"),
     ),
     **dict.fromkeys(
