@@ -59,7 +59,7 @@ class Metrics:
         self.current = CollectorRegistry()
         """Metrics that must never be old. They are measured at each request, so they must not wait."""
         self._clusters: list[Cluster] = []
-        self.jobs = JobMetrics(self._clusters)
+        self.jobs = JobMetrics()
         # It is collected first, since the counters count the attempts which it reads from the logs.
         self.registry.register(_Waiting(self._clusters, refresh=refresh))
         self.registry.register(PolicyMetrics(self._clusters))
@@ -111,6 +111,7 @@ class Metrics:
 
         cluster.listen(count)
         self._clusters.append(cluster)
+        self.jobs.watch(cluster)
 
     def timer(self, cluster: Cluster) -> Callable[[GroupAttempted, float], None]:
         """A function that records how many seconds an attempt in `cluster` took."""

@@ -1,4 +1,4 @@
-"""Metrics about the jobs of a real cluster that have not started, by cause.
+"""Metrics about jobs: their GPUs and waits, and in a real cluster those that have not started, by cause.
 
 Jobs are checked in a thread of their own, and only when a scrape asks. A scrape waits a moment for that, and
 else gets the figures of the last time.
@@ -9,7 +9,7 @@ import gc
 import logging
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from threading import Event, Thread
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -18,15 +18,13 @@ from prometheus_client import generate_latest
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
+from ganger.api.monitoring.gpu_metrics import GpuMetrics, GpuUsage, IsNamed
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
     from ganger.queries.waiting.by_cause import JobsByCause, JobWithCause
-
-IsNamed = Callable[[str, str], bool]
-"""Whether the reader may learn the name of a namespace, given after that of its cluster."""
 
 _PREFIX: Final = "ganger_unstarted_"
 _LABELS: Final = ("cluster", "namespace", "stage", "code", "outlook")
@@ -49,20 +47,24 @@ class _FollowedCluster:
 
 
 class JobMetrics:
-    """The metrics of those `clusters` that are real ones. Others keep their States up to date.
+    """The metrics of `clusters`, and of those that are watched later. Others keep their States up to date.
 
     A scrape waits at most `patience_s` seconds for a check. The next check waits `pause` times the cpu of the
     last one, so checks get at most a tenth of a core.
     """
 
-    def __init__(self, clusters: Sequence[Cluster]) -> None:
+    def __init__(self, clusters: Sequence[Cluster] = ()) -> None:
         self.patience_s = 3.0
         self.pause = 9
-        self._clusters = clusters
+        self._usages = [GpuUsage(cluster) for cluster in clusters]
         self._followed: dict[str, _FollowedCluster] = {}
         self._is_idle = Event()
         self._is_idle.set()
         self._not_before = 0.0
+
+    def watch(self, cluster: Cluster) -> None:
+        """Add the metrics of `cluster`. Its waits are counted from now on."""
+        self._usages.append(GpuUsage(cluster))
 
     async def text(self, is_named: IsNamed) -> bytes:
         """The metrics in Prometheus' text format. Namespaces that are not named are summed up."""
@@ -74,13 +76,15 @@ class JobMetrics:
     def _text(self, is_named: IsNamed) -> bytes:
         self._is_idle.wait(self.patience_s)
         followed = list(self._followed.values())
-        return generate_latest(_OfJobs(followed, is_named)) if followed else b""
+        by_cause = generate_latest(_OfJobs(followed, is_named)) if followed else b""
+        return generate_latest(GpuMetrics(list(self._usages), is_named)) + by_cause
 
     def _check_all(self) -> None:
         began = time.thread_time()
         try:
-            for cluster in list(self._clusters):
-                self._check(cluster)
+            for usage in list(self._usages):
+                self._check(usage.cluster)
+                _update(usage)
             if self._followed:
                 _collect_garbage()
         finally:
@@ -98,6 +102,13 @@ class JobMetrics:
                 followed.found = _JobsFound(cluster.clock.now(), followed.by_cause.current())
         except GangerError as error:
             log.warning("the jobs of cluster %r were not checked: %s", name, error)
+
+
+def _update(usage: GpuUsage) -> None:
+    try:
+        usage.update()
+    except GangerError as error:
+        log.warning("the GPUs of cluster %r were not counted: %s", usage.cluster.log.stream, error)
 
 
 def _collect_garbage() -> None:

@@ -40,7 +40,7 @@ async def readyz(request: Request, clusters: AllClusters) -> Response:
 
 @router.get("/metrics", summary="Metrics for Prometheus", response_class=PlainTextResponse)
 async def metrics(request: Request, clusters: AllClusters) -> Response:
-    """Attempts and pending Pods, by cluster. For real clusters also the jobs that have not started."""
+    """Attempts, pending Pods, GPUs and waits. For real clusters also the jobs that have not started."""
     access = access_of(request)
     text = await clusters.metrics.text()
     text += await clusters.metrics.jobs.text(lambda name, place: access.opens(name) and access.sees(place))

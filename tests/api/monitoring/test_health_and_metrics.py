@@ -77,7 +77,11 @@ def test_attempts_are_counted_and_what_waits_is_measured(api: Api) -> None:
     api.post(PODS, pod("single", cpu="9"), pod("gated", gates=["example.com/hold"]))
     api.settle()
     api.post(f"{CORE}/namespaces/team/pods", pod("early", namespace="team", group="late"))
+    api.clusters.metrics.jobs.patience_s = 60
+    limits = (1, 5, 15, 60, 300, 900, 1800, 3600, 10_800, 21_600, 43_200, 86_400, 259_200, 604_800)
     assert _samples(api) == {
+        **{f"ganger_job_wait_seconds_bucket {limit}": 1 for limit in (*map(float, limits), "+Inf")},
+        "ganger_job_wait_seconds_count": 1,
         "scheduler_podgroup_schedule_attempts_total unschedulable": 1,
         "scheduler_podgroup_schedule_attempts_total scheduled": 1,
         "scheduler_schedule_attempts_total unschedulable": 1,

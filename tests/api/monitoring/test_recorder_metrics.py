@@ -120,7 +120,8 @@ def _about_jobs() -> list[Sample]:
         jobs.patience_s = 60
         app = metrics_app("prod", RecorderProgress(), scheduler=SchedulerFigures(case.cluster), jobs=jobs)
         families = text_string_to_metric_families(TestClient(app).get("/metrics").text)
-    return [each for family in families for each in family.samples if re.search("unstarted|short", each.name)]
+    samples = (each for family in families for each in family.samples)
+    return [each for each in samples if re.search("unstarted|short|_gpus|job_wait", each.name)]
 
 
 @cache

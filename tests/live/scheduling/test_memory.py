@@ -13,7 +13,7 @@ from ganger.domain.admission import check_stored
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.nodes import node_columns, node_usage
-from ganger.domain.state import residents, stored_manifests
+from ganger.domain.state import queue, residents, stored_manifests
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.state import State
 from ganger.live.jobs import makers
@@ -92,6 +92,7 @@ def test_nothing_stays_of_a_job_that_is_gone(sqlite_store, monkeypatch, request,
     gc.disable()  # `ganger` sets a threshold that these Jobs do not reach
     for module, size in FIXED_SIZES:
         monkeypatch.setattr(module, size, 1)
+    monkeypatch.setattr(queue, "_FEW", -100)  # a heap drops its outdated entries at once
     monkeypatch.setattr(telling, "EXPLAINING_SHARE", 0)  # each refusal is explained
     world = BindingWorld(EventLog(sqlite_store, "c"), {"n": 2})
     world.server.edit("Node", "n", "status", allocatable={"cpu": "2", "memory": "1Gi", "pods": "9"})
