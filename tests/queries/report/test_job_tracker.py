@@ -1,0 +1,255 @@
+"""The rows of jobs, from records of real clusters, from simulated ones, and from lists."""
+
+import csv
+import lzma
+from contextlib import closing
+from copy import deepcopy
+from functools import cache
+from pathlib import Path
+
+import msgspec
+import pytest
+import zstandard
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
+from ganger.domain.log import events as ev
+from ganger.domain.log.envelope import canonical, decode_line
+from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.state.state import State
+from ganger.queries.lookup.jobs import all_jobs
+from ganger.queries.report.tracker import JobTracker
+from ganger.store.engine import open_store
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from support.objects import devices
+from support.objects.build import node
+from support.objects.gpu_cluster import GpuCluster, job, nodes
+from support.objects.job_objects import batch_job, made, owned
+from support.paths import TESTS
+from support.questions.creating import CREATED, spec_of, thing
+from support.running.observed import FOREIGN, RECORDINGS, added, observed, read_changes
+
+DAY = RECORDINGS / "clusters" / "kueue-day"
+BEGIN = parse_rfc3339(CREATED)
+TEMPLATE = {"spec": spec_of({"nvidia.com/gpu": "2"}, {"nvidia.com/gpu": "2"})}
+READ = {"Job": "Job.batch", "CronJob": "CronJob.batch", "Deployment": "Deployment.apps"}
+
+
+@cache
+def day():
+    lines = zstandard.decompress((DAY / "reclaim.events.zst").read_bytes()).splitlines()
+    return [CURRENT.event(decode_line(line).kind, line) for line in lines]
+
+
+def events_of(cluster):
+    return [CURRENT.event(each.type, each.line) for each in cluster.log.read()]
+
+
+def followed(events, cuts=()):
+    """The rows and the capacity, of a tracker that is saved and restored at each of `cuts`."""
+    tracker, rows, capacity = JobTracker(None, State()), [], []
+    for begin, end in zip((0, *cuts), (*cuts, len(events)), strict=True):
+        tracker = JobTracker(None, tracker.state, tracker.save())
+        tracker.follow(events[begin:end])
+        closed, steps = tracker.take_closed()
+        rows, capacity, still_open = rows + closed, capacity + steps, tracker.open_rows()
+    return sorted(rows + still_open, key=lambda row: (row.created, row.name)), capacity
+
+
+def steps(row, begin=BEGIN):
+    """In seconds: created, admitted, bound, started, ended."""
+    times = row.created, row.admitted, row.bound, row.started, row.ended
+    return tuple(None if each is None else (each - begin) // SECOND for each in times)
+
+
+def gpu_seconds(periods, end=None):
+    return sum(((each.end or end) - each.begin) * each.gpus for each in periods) // SECOND
+
+
+def pod(name, by, created, started=None, phase="Running"):
+    spec = TEMPLATE["spec"] | ({} if started is None else {"nodeName": "n"})
+    status = {"phase": "Pending"} if started is None else {"phase": phase, "startTime": time(started)}
+    found = owned(thing("Pod", name, spec=spec, status=status), by)
+    found["metadata"]["creationTimestamp"] = time(created)
+    return found
+
+
+def time(seconds):
+    return rfc3339(BEGIN + seconds * SECOND)
+
+
+def complete(manifest, seconds):
+    ended = {"type": "Complete", "status": "True", "lastTransitionTime": time(seconds)}
+    return manifest | {"status": {"startTime": CREATED, "succeeded": 4, "conditions": [ended]}}
+
+
+def watched(*changes):
+    """The rows of a record. A change is a time, a manifest, and "gone" if that is deleted."""
+    events, pods = [ev.Event(1, BEGIN, ev.ClusterObserved(source="watch"))], set()
+    for seconds, manifest, *gone in changes:
+        key, uid, body = (
+            f"team/{manifest['metadata']['name']}",
+            manifest["metadata"]["uid"],
+            canonical(manifest),
+        )
+        if kind := READ.get(manifest["kind"]):
+            seen = ev.ObjectObserved(key=key, kind=kind, uid=uid, object=msgspec.Raw(body))
+            payload = ev.ObjectGone(key=key, kind=kind, uid=uid) if gone else seen
+        else:
+            change = ev.PodUpdated if uid in pods else ev.PodAdded
+            seen = change(key=key, node=manifest["spec"].get("nodeName"), object=msgspec.Raw(body))
+            payload = ev.PodDeleted(key=key, uid=uid) if gone else seen
+            pods.add(uid)
+        events.append(ev.Event(len(events) + 1, BEGIN + seconds * SECOND, payload))
+    assert followed(events, range(len(events))) == followed(events)
+    return followed(events)[0]
+
+
+def test_a_record_of_kueue_agrees_with_what_its_kubelets_noted():
+    rows, capacity = followed(day())
+    noted = list(csv.DictReader((DAY / "reclaim.csv").read_text().splitlines()))
+    assert [(row.name, row.queue, row.gpus) for row in rows] == [
+        (each["job"], each["team"], int(each["pods"]) * int(each["gpus"])) for each in noted
+    ]
+    for row, each in zip(rows, noted, strict=True):
+        for step in ("admitted", "started"):
+            waited = float(each[step]) - float(each["submitted"])
+            assert (getattr(row, step) - row.created) / SECOND == pytest.approx(waited, abs=0.5)
+        useful = gpu_seconds(row.allocated) - gpu_seconds(row.lost)
+        assert useful == pytest.approx(int(each["runs"]) * row.gpus, abs=row.gpus)
+    # Kueue's own counts. It evicted j090 and j097 before they started.
+    assert [len(row.preempted) for row in rows] == [0, 1, 1, 1, 2]
+    assert capacity[-1].gpus == 64
+
+
+@settings(max_examples=15)
+@given(st.data())
+def test_saving_at_any_event_changes_nothing(data):
+    cuts = data.draw(st.lists(st.integers(0, len(day())), max_size=12))
+    assert followed(day(), sorted(cuts)) == followed(day())
+
+
+def test_nothing_is_kept_of_jobs_that_have_ended():
+    tracker = JobTracker(None, State())
+    tracker.follow(day())
+    assert (len(tracker.take_closed()[0]), tracker.open_rows()) == (5, [])
+    assert len(tracker.save()) < 300
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("volcano/preempted.jsonl", [("batch", "default", 1), ("urgent", "default", 0)]),
+        ("coscheduling/preempted.jsonl", [("batch", "", 1), ("urgent", "", 0)]),
+        ("kueue/preempted.jsonl.zst", [("batch", "research", 1), ("urgent", "research", 0)]),
+        ("kueue/pod-group-incomplete.jsonl", [("ring", "research", 0)]),
+        ("kai/job-by-podgrouper.jsonl", [("sweep", "team-a", 0)]),
+        ("lws/lacks-gpus.jsonl", [("serve", "default", 0)]),
+    ],
+)
+def test_the_jobs_of_other_systems_are_those_of_why(tmp_path, name, expected):
+    with observed(tmp_path, read_changes(FOREIGN / name)) as cluster:
+        events = events_of(cluster)
+        rows, _ = followed(events)
+        assert [(row.name, row.queue, len(row.preempted)) for row in rows] == expected
+        assert followed(events, range(0, len(events), 3))[0] == rows
+        jobs = sorted((ref.kind, ref.name) for ref in all_jobs(cluster, cluster.state, None))
+        for found in (rows, JobTracker(cluster, cluster.state).open_rows()):  # the second is as after pruning
+            assert sorted((row.kind, row.name) for row in found) == jobs
+
+
+def test_a_simulated_gang_is_preempted_once_and_loses_its_time():
+    cluster = GpuCluster(*nodes(2))
+    begin = cluster.now
+    cluster.submit(job("low", 8, 2, terminationGracePeriodSeconds=0)).run(100)
+    cluster.submit(job("high", 8, 2, runs=50, priorityClassName="high"), job("huge", 9)).run(100)
+    (low, high, huge), capacity = followed(cluster.events)
+    assert (low.preempted, gpu_seconds(low.lost)) == ((begin + 100 * SECOND,), 1600)
+    assert (high.ended - high.started, gpu_seconds(high.allocated)) == (50 * SECOND, 800)
+    assert steps(huge, begin) == (100, 100, None, None, None)
+    assert (gpu_seconds(huge.waiting, cluster.now), capacity[-1].gpus) == (900, 16)
+
+
+def test_gpus_of_a_dra_driver_count_under_any_policy():
+    claim = devices.claim("c", devices.request(count=3))
+    objects = devices.resource("DeviceClass", "gpu"), devices.pool(devices.gpus(4)), claim
+    cluster = GpuCluster(
+        node("n1"),
+        *objects,
+        policy="kube-scheduler",
+    )
+    cluster.submit(job("p", 0, resourceClaims=[{"name": "c", "resourceClaimName": "c"}]))
+    (row,), capacity = followed(cluster.events)
+    assert (row.gpus, [each.gpus for each in row.allocated], capacity[-1].gpus) == (3, [3], 4)
+
+
+@pytest.mark.parametrize("path", sorted(TESTS.glob("releases/*/*.db.xz")), ids=lambda path: path.name)
+def test_in_the_stores_of_releases_the_gpus_in_use_are_those_of_the_state(tmp_path: Path, path: Path):
+    (tmp_path / "log.db").write_bytes(lzma.decompress(path.read_bytes()))
+    with closing(open_store(str(tmp_path / "log.db"), create=False)) as store:
+        events = events_of(Cluster.open(store, "default", clock=VirtualClock(0)))
+    tracker = JobTracker(None, State())
+    for event in events:
+        tracker.follow([event])
+        held = sum(each.gpus for row in tracker.open_rows() for each in row.allocated if each.end is None)
+        assert held == sum(tracker.state.gpus_in_use.values())
+
+
+def test_a_job_that_its_user_suspends_waits_for_no_gpus():
+    train = batch_job(template=TEMPLATE, suspend=True)
+    resumed = batch_job(template=TEMPLATE, suspend=False)
+    (row,) = watched(
+        (0, train), (100, resumed), (100, pod("a", train, 100)), (130, pod("a", train, 100, 130))
+    )
+    assert (steps(row), gpu_seconds(row.waiting)) == ((0, 100, 130, 130, None), 60)
+
+
+def test_a_job_needs_its_parallelism_also_if_its_pods_come_first():
+    train = batch_job(template=TEMPLATE, parallelism=2, completions=10)
+    (row,) = watched((1, pod("a", train, 1, 1)), (5, train), (20, pod("b", train, 20, 20)))
+    assert (steps(row), row.gpus) == ((0, 0, 20, 20, None), 4)
+
+
+def test_a_name_that_is_used_again_is_another_job():
+    first = batch_job(template=TEMPLATE)
+    second = deepcopy(first)
+    second["metadata"] |= {"uid": "second", "creationTimestamp": time(31)}
+    waits = pod("a", first, 0)
+    changes = (0, first), (0, waits), (30, first, "gone"), (31, second), (32, waits, "gone")
+    rows = watched(*changes, (40, pod("b", second, 40, 40)))
+    assert [steps(row) for row in rows] == [(0, 0, None, None, 32), (31, 31, 40, 40, None)]
+    assert [gpu_seconds(row.waiting) for row in rows] == [60, 18]
+
+
+def test_a_pod_that_was_never_seen_running_has_started():
+    train = batch_job(template=TEMPLATE)
+    starts, ends = pod("a", train, 0, 10, "Pending"), pod("a", train, 0, 10, "Succeeded")
+    (row,) = watched((0, train), (10, starts), (15, ends), (16, complete(train, 16)))
+    assert (steps(row), gpu_seconds(row.allocated)) == ((0, 0, 10, 10, 16), 10)
+
+
+def test_a_cron_job_waits_from_its_first_run():
+    nightly = made("CronJob", "nightly", schedule="@daily", jobTemplate={"spec": {"template": TEMPLATE}})
+    run = batch_job("nightly-1", by=nightly, template=TEMPLATE)
+    run["metadata"]["creationTimestamp"] = time(900)
+    (row,) = watched((0, nightly), (900, run), (905, pod("a", run, 905, 905)))
+    assert (row.kind, steps(row), gpu_seconds(row.waiting)) == ("CronJob", (900, 900, 905, 905, None), 10)
+
+
+def test_a_list_has_the_times_of_its_objects(tmp_path):
+    done = complete(batch_job("done", template=TEMPLATE, parallelism=2, completions=4), 300)
+    lives = (0, 10), (0, 20), (100, 101), (150, 151)
+    pods = [pod(f"done-{made_at}-{ran}", done, made_at, ran, "Succeeded") for made_at, ran in lives]
+    emptied = complete(batch_job("emptied", template=TEMPLATE), 50)
+    serve = made("StatefulSet", "serve", replicas=2, template=TEMPLATE)
+    replicas = pod("serve-0", serve, 9000, 9005), pod("serve-1", serve, 90000, 90001)
+    with observed(tmp_path, added(done, *pods, emptied, serve, *replicas), listed=True) as cluster:
+        rows, _ = followed(events_of(cluster))
+    assert {row.name: steps(row) for row in rows} == {
+        "done": (0, 0, 20, 20, 300),
+        "emptied": (0, 0, 0, 0, 50),
+        "serve": (9000, 9000, 9005, 9005, None),
+    }
+    assert (rows[0].gpus, gpu_seconds(rows[0].allocated)) == (4, 2 * (90 + 130 + 199 + 149))
