@@ -9,7 +9,7 @@ from ganger.cli.console import note
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings
 from ganger.domain.errors import GangerError
-from ganger.store.engine import Store, open_store, schema_versions
+from ganger.store.engine import Store, open_store, takes_caches
 from ganger.store.errors import StoreError, StoreMissing
 from ganger.store.log import EventLog, stream_names
 from ganger.store.recorder_pages import recorded_until
@@ -103,15 +103,10 @@ def opened(
 
 def may_keep_caches(settings: Settings) -> bool:
     """Whether a question may open the store for writing. It must not upgrade tables that others still use."""
-    if settings.observed is not None:
-        return False
     try:
-        stored, newest = schema_versions(settings.store)
-        if stored == newest:
-            open_store(settings.store, create=False).close()
-    except StoreError:  # if it cannot be read either, opening it for reading says why
+        return settings.observed is None and takes_caches(settings.store)
+    except StoreError:  # opening it for reading says why
         return False
-    return stored == newest
 
 
 def save_snapshots(store: Store, names: Iterable[str]) -> None:

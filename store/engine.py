@@ -18,7 +18,7 @@ from ganger.store.change_feed import HEADS, ChangeFeed, Positions
 from ganger.store.clock_skew import ClockSkew
 from ganger.store.databases.backend import Backend, Rows
 from ganger.store.databases.older_schema import read_as_upgraded
-from ganger.store.databases.sqlite import SQLite, prepare_file
+from ganger.store.databases.sqlite import SQLite, is_protected, prepare_file
 from ganger.store.errors import SchemaOutdated, StoreError, StoreMissing, StoreReadOnly, StoreUnavailable
 from ganger.store.location import parse_location, sqlite_path
 
@@ -161,6 +161,16 @@ def schema_versions(location: str) -> SchemaVersions:
     """The revision of the store at `location`, which is not changed. Raises StoreError."""
     with closing(Store(location, create=False, read_only=True)) as store:
         return SchemaVersions(_revision(store), schema_revision.REVISION)
+
+
+def takes_caches(location: str) -> bool:
+    """Whether a reader may open the store for writing: that neither upgrades it nor changes a read-only file.
+
+    Raises StoreError.
+    """
+    with closing(Store(location, create=False, read_only=True)) as store:
+        path = sqlite_path(store.url) if isinstance(store.backend, SQLite) else None
+        return _revision(store) == schema_revision.REVISION and not (path and is_protected(path))
 
 
 def _backend(url: URL, *, create: bool, durable: bool, read_only: bool) -> Backend:

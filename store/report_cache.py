@@ -76,6 +76,10 @@ class ReportCache:
         self._count, self._sum = count, total
         return Kept(found.position, zstandard.decompress(found.body), [body for _, body in rows])
 
+    def start_over(self) -> None:
+        """Let the next `save` replace what `load` has found."""
+        self._count = self._sum = 0
+
     def save(self, position: int, chain_hash: bytes, body: bytes, new: Sequence[tuple[int, bytes]]) -> bool:
         """Move the checkpoint to `position`, and add the `new` jobs, each as its latest time and its body.
 

@@ -1,6 +1,6 @@
 """The projection of a cluster: the jobs that the store's cache has, and those of the events since.
 
-The log is folded into a State of its own, so the cluster's lock is never taken. After every `STEP` events,
+The log is folded into a State of its own, so the cluster's lock is not needed. After every `STEP` events,
 the jobs that are over go into the cache with a checkpoint. A first build that is killed goes on from there.
 A reader that cannot write, or that another process has overtaken, folds the same way and saves nothing.
 """
@@ -13,11 +13,12 @@ import msgspec
 
 from ganger.domain.errors import Expired
 from ganger.domain.explaining.waiting.not_watched import gap_sentence
-from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
+from ganger.live.advising.unread_objects import LISTS
 from ganger.queries.past.gaps import OVERDUE_US, gaps_between
 from ganger.queries.report.rows import Capacity, JobRow, Projection
 from ganger.queries.report.tracker import FORMAT, JobTracker
@@ -25,7 +26,7 @@ from ganger.queries.times.time_window import until_now
 from ganger.store.errors import StoreError
 from ganger.store.log import EventLog
 from ganger.store.recorder_pages import recorded_until
-from ganger.store.report_cache import ReportCache
+from ganger.store.report_cache import Kept, ReportCache
 from ganger.worker.cluster import Cluster, first_state
 from ganger.worker.listed_cluster import ListedCluster
 
@@ -41,7 +42,7 @@ _encode = msgspec.json.Encoder().encode  # unlike msgpack, it has no largest int
 _decode_job = msgspec.json.Decoder(JobRow).decode
 _decode_capacity = msgspec.json.Decoder(list[Capacity]).decode
 
-_Folded = tuple[State, list[JobRow], list[Capacity]]
+_Folded = tuple[list[JobRow], list[Capacity]]
 
 
 def projection_of(cluster: Cluster, since: int | None = None, until: int | None = None) -> Projection:
@@ -49,22 +50,23 @@ def projection_of(cluster: Cluster, since: int | None = None, until: int | None 
 
     The cache is brought up to date if the store can be written. Notes name no namespace and no job.
     """
-    log, is_listed = cluster.log, isinstance(cluster, ListedCluster)
-    state, jobs, capacity = _of_list(cluster) if is_listed else _of_log(cluster, since or 0)
+    log, is_in_memory, observed = cluster.log, isinstance(cluster, ListedCluster), cluster.state.observed
+    is_list = observed is not None and observed.source in LISTS  # it begins with the oldest of all its jobs
+    jobs, capacity = _of_memory(cluster) if is_in_memory else _of_log(cluster, 0 if is_list else since or 0)
     jobs.sort(key=attrgetter("created", "id"))
     begin, end = until_now(cluster)
     notes = []
-    if is_listed:
-        begin = min([begin, *(each.created for each in jobs[:1]), *(each.at for each in capacity[:1])])
-        notes.append(DELETED)
-    elif state.observed is not None:
+    if observed is not None and not is_in_memory:
         # A record knows nothing of the time after its recorder's last heartbeat, or after its import.
         heartbeat = recorded_until(log.store, log.stream)
         if heartbeat is None or heartbeat + OVERDUE_US <= end:
-            end = max(state.at, heartbeat or 0)
+            end = max(log.head().at, heartbeat or 0)
             if heartbeat is not None and (until is None or until > end):
                 notes.append(f"Nothing has been recorded since {rfc3339(end)}, so the report ends there.")
-    if log.begins_after() and (since is None or since < begin):
+    if is_list:
+        begin = min([begin, *(each.created for each in jobs[:1])])
+        notes.append(DELETED)
+    elif log.begins_after() and (since is None or since < begin):
         notes.append(
             f"The events before {rfc3339(begin)} were pruned or not exported, so that time is missing."
         )
@@ -72,12 +74,11 @@ def projection_of(cluster: Cluster, since: int | None = None, until: int | None 
     return Projection(begin, end, jobs, capacity, tuple(notes))
 
 
-def _of_list(cluster: Cluster) -> _Folded:
-    state = State()
-    tracker = JobTracker(cluster, state)
+def _of_memory(cluster: Cluster) -> _Folded:
+    tracker = JobTracker(cluster, State())
     tracker.follow(map(cluster.event, range(1, cluster.position + 1)))
     closed, capacity = tracker.take_closed()
-    return state, closed + tracker.open_rows(), capacity
+    return closed + tracker.open_rows(), capacity
 
 
 def _of_log(cluster: Cluster, since: int) -> _Folded:
@@ -98,13 +99,11 @@ def _caught_up(cluster: Cluster, begins: int, since: int) -> _Folded:
     except StoreError as error:  # as for a role without rights on these tables
         kept, may_save = None, False
         _note(cluster, f"the cache of reports was not read: {error}")
-    if kept is None:
-        state, saved, jobs, capacity = first_state(log), None, [], []
-    else:
-        steps, _, saved = kept.body.partition(b"\n")
-        state, jobs = cluster.state_at(kept.position), list(map(_decode_job, kept.jobs))
-        capacity = _decode_capacity(steps)
-    tracker, head = JobTracker(cluster, state, saved), log.head().position
+    resumed = None if kept is None else _resumed(cluster, kept)
+    if resumed is None:
+        cache.start_over()
+    tracker, jobs, capacity = resumed or (JobTracker(cluster, first_state(log)), [], [])
+    state, head = tracker.state, log.head().position
     while True:
         before = state.position
         tracker.follow(_events(log, before, min(before + STEP, head)))
@@ -116,7 +115,17 @@ def _caught_up(cluster: Cluster, begins: int, since: int) -> _Folded:
                 cluster, cache, state.position, _encode(capacity) + b"\n" + tracker.save(), closed
             )
         if state.position >= head:
-            return state, jobs + tracker.open_rows(), capacity
+            return jobs + tracker.open_rows(), capacity
+
+
+def _resumed(cluster: Cluster, kept: Kept) -> tuple[JobTracker, list[JobRow], list[Capacity]] | None:
+    """None if the cache has another form than its format says."""
+    steps, _, saved = kept.body.partition(b"\n")
+    try:
+        tracker = JobTracker(cluster, cluster.state_at(kept.position), saved)
+        return tracker, list(map(_decode_job, kept.jobs)), _decode_capacity(steps)
+    except msgspec.DecodeError:
+        return None
 
 
 def _events(log: EventLog, after: int, until: int) -> Iterator[Event]:
@@ -142,7 +151,7 @@ def _note(cluster: Cluster, text: str) -> None:
 
 def _latest(job: JobRow) -> int:
     """The latest time in the row of a job that is over. A window that begins after it does not need it."""
-    ends = [each.end or 0 for each in job.allocated + job.waiting]
+    ends = [LATEST if each.end is None else each.end for each in job.allocated + job.waiting]
     return max(job.created, job.ended or 0, *ends, *job.preempted)
 
 

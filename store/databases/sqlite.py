@@ -74,7 +74,7 @@ class SQLite:
 
     def __init__(self, url: URL, *, durable: bool, read_only: bool = False) -> None:
         path = sqlite_path(url)
-        protected = path.resolve() if read_only and path is not None and _is_protected(path) else None
+        protected = path.resolve() if read_only and path is not None and is_protected(path) else None
         if protected is not None:
             url = _without_writing(url, protected)
         self.engine = create_engine(
@@ -173,7 +173,7 @@ def prepare_file(engine: Engine) -> None:
         connection.exec_driver_sql("PRAGMA journal_mode = WAL")
 
 
-def _is_protected(path: Path) -> bool:
+def is_protected(path: Path) -> bool:
     """Whether the file or its folder is read-only: for this user, or by its mode, which root could ignore."""
     file = path.resolve()
     return not all(os.access(each, os.W_OK) and each.stat().st_mode & 0o222 for each in (file, file.parent))

@@ -93,6 +93,22 @@ def test_a_file_is_read_as_it_is(revision, modes, ganger, folder):
     kept.chmod(0o755)
 
 
+@pytest.mark.parametrize(
+    ("revision", "mode", "is_changed"),
+    [(REVISION, 0o644, True), (REVISION, 0o444, False), ("0009", 0o644, False)],
+)
+def test_report_keeps_its_cache_only_in_a_current_file_that_may_be_written(
+    revision, mode, is_changed, ganger
+):
+    fill(ganger, "ganger.db")
+    make_older("ganger.db", revision)
+    before = contents(Path.cwd())
+    Path("ganger.db").chmod(mode)
+
+    assert "2 jobs were created" in ganger("report").out
+    assert (contents(Path.cwd()) != before) is is_changed
+
+
 def test_a_server_is_read_and_backed_up_before_its_upgrade(postgres_url, ganger, folder):
     fill(ganger, postgres_url)
     expected = answers(ganger, postgres_url, folder)

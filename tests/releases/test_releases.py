@@ -17,10 +17,15 @@ from ganger.cli.main import ganger as command_line
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.live.journal import Journal
 from ganger.live.observer import Observer
+from ganger.queries.report.projection import projection_of
+from ganger.queries.report.tracker import FORMAT
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreError
 from ganger.store.health import check_readable
 from ganger.store.recorder_pages import RecorderPages
+from ganger.store.report_cache import ReportCache
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
 from releases import surface
 from support.commands.cli_world import SETTINGS, Ganger
 from support.commands.serving import serving
@@ -209,6 +214,22 @@ def test_a_read_only_server_does_not_upgrade_a_store(ganger, release):
         assert server.client.get("/readyz").status_code == 200
         assert server.stop() == 0
     assert Path("ganger.db").read_bytes() == before
+
+
+@each_release
+def test_a_store_gets_the_same_projection_before_and_after_its_upgrade(ganger, release):
+    def projections():
+        with closing(open_store("ganger.db", create=False, read_only=True)) as store:
+            opened = [Cluster.open(store, name, clock=VirtualClock(0)) for name in clusters(release)]
+            caches = [ReportCache(each.log, begins=each.log.begins_after(), format=FORMAT) for each in opened]
+            return [projection_of(each) for each in opened], {each.load() is not None for each in caches}
+
+    unpack(release)
+    folded, is_kept = projections()
+    assert is_kept == {False}
+    assert folded[0].jobs
+    assert ganger("db", "upgrade").code == 0
+    assert projections() == (folded, {True})
 
 
 def test_a_reader_of_older_tables_notices_their_upgrade(ganger):

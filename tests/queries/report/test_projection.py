@@ -1,0 +1,229 @@
+"""The cache of reports changes no answer, whatever happens to it or to the log."""
+
+import lzma
+import signal
+import subprocess
+from contextlib import closing
+from itertools import groupby
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from ganger.cli.observing import open_observed
+from ganger.cli.settings import ObservedCluster
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.upcasters import CURRENT, draft
+from ganger.queries.report import projection
+from ganger.queries.report.projection import projection_of
+from ganger.queries.report.report import report_of
+from ganger.queries.report.tracker import JobTracker
+from ganger.replay.exporting.retention import prune
+from ganger.store.append import EventBatch
+from ganger.store.engine import open_store
+from ganger.store.log import EventLog
+from ganger.store.report_cache import ReportCache
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster, first_state
+from support.commands.forking import python
+from support.paths import REPO, TESTS
+from support.suite.rounds import rounds
+
+
+@pytest.fixture(scope="module")
+def batches(tmp_path_factory):
+    """The log of a scheduler on a real cluster: 452 events, with preemptions, lost nodes and a gap."""
+    path = tmp_path_factory.mktemp("log") / "a.db"
+    path.write_bytes(lzma.decompress((TESTS / "releases/4db36eea/gpu-schedule.db.xz").read_bytes()))
+    with closing(open_store(str(path), create=False, read_only=True)) as store:
+        by_time = groupby(events_of(EventLog(store, "default")), key=lambda event: event.at)
+        return [EventBatch(drafts=[draft(e.payload, actor="a") for e in same], at=at) for at, same in by_time]
+
+
+@pytest.fixture(autouse=True)
+def many_checkpoints(monkeypatch):
+    monkeypatch.setattr(projection, "STEP", 90)
+
+
+def events_of(log):
+    return (CURRENT.event(each.type, each.line) for each in log.read())
+
+
+def opened(log, now=0):
+    return Cluster.open(log.store, log.stream, clock=VirtualClock(now))
+
+
+def filled(store, batches):
+    log = EventLog(store, "default")
+    log.append_all(batches)
+    return log
+
+
+def assert_as_folded(cluster):
+    tracker = JobTracker(cluster, first_state(cluster.log))
+    tracker.follow(events_of(cluster.log))
+    closed, capacity = tracker.take_closed()
+    found = projection_of(cluster)
+    assert found.jobs == sorted(closed + tracker.open_rows(), key=lambda job: (job.created, job.id))
+    assert found.capacity == capacity
+    return found
+
+
+def kept(log):
+    return ReportCache(log, begins=log.begins_after(), format=projection.FORMAT).load()
+
+
+def run(store, statement):
+    with store.writing() as connection:
+        return connection.exec_driver_sql(statement).rowcount
+
+
+@settings(max_examples=rounds(5, ci=10))
+@given(data=st.data())
+def test_a_projection_that_is_kept_equals_one_that_is_folded(new_log, batches, data):
+    log, done = new_log(), 0
+    for cut in [*sorted(data.draw(st.sets(st.integers(1, len(batches) - 1), max_size=3))), len(batches)]:
+        log.append_all(batches[done:cut])
+        cluster, done = opened(log), cut
+        if data.draw(st.booleans()):
+            prune(cluster, data.draw(st.integers(0, cluster.position)))
+        whole = assert_as_folded(cluster)
+        assert kept(log).position == cluster.position
+        since = data.draw(st.sampled_from(batches[:cut])).at
+        part = projection_of(cluster, since)._replace(notes=whole.notes)
+        assert report_of(part, since=since, by="job") == report_of(whole, since=since, by="job")
+
+
+def test_only_new_events_are_folded_and_old_jobs_are_not_read(sqlite_store, batches, monkeypatch):
+    log = filled(sqlite_store, batches[:-1])
+    projection_of(opened(log))
+    log.append_all(batches[-1:])
+    monkeypatch.setattr(projection, "first_state", None)
+    assert len(projection_of(opened(log), batches[-1].at).jobs) < len(assert_as_folded(opened(log)).jobs)
+
+
+def test_a_cache_that_is_not_valid_is_built_again(store, batches):
+    cluster = opened(filled(store, batches))
+    expected = projection_of(cluster)
+    for damage in (
+        "UPDATE report_jobs SET body = (SELECT body FROM report_jobs WHERE number = 1)",
+        "UPDATE report_jobs SET last_us = 0 WHERE number = 2",
+        "DELETE FROM report_jobs WHERE number = 2",
+        "UPDATE report_checkpoints SET body = digest",
+        "UPDATE report_checkpoints SET position = position - 1",
+        "UPDATE report_checkpoints SET format = format + 1",
+        "DELETE FROM report_checkpoints",
+    ):
+        assert run(store, damage)
+        assert kept(cluster.log) is None, damage
+        assert projection_of(cluster) == expected
+        assert kept(cluster.log).position == cluster.position
+
+
+def test_a_cache_that_cannot_be_decoded_is_built_again(sqlite_store, batches):
+    log = filled(sqlite_store, batches)
+    assert ReportCache(log, begins=0, format=projection.FORMAT).save(*log.head()[:2], b"?", [(1, b"?")])
+    assert assert_as_folded(opened(log)) == assert_as_folded(opened(log))
+    assert b"?" not in kept(log).jobs
+
+
+def test_the_cache_of_another_log_is_not_used(store, batches):
+    projection_of(opened(filled(store, batches)))
+    other = EventLog(store, "other")
+    other.append_all([replace(each, at=each.at + SECOND) for each in batches])
+    for table in ("report_jobs", "report_checkpoints"):
+        run(store, f"UPDATE {table} SET stream_id = (SELECT id FROM streams WHERE name = 'other')")
+    assert kept(other) is None
+    assert_as_folded(opened(other))
+
+
+KILLED = """
+import os, signal, sys
+from sqlalchemy import event
+from ganger.queries.report import projection
+from ganger.store.engine import open_store
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+
+store, signals, projection.STEP = open_store(sys.argv[1], create=False), iter([0, 0, 0, signal.SIGKILL]), 90
+
+@event.listens_for(store.backend.writer, "before_cursor_execute")
+def between_jobs_and_checkpoint(connection, cursor, statement, *_):
+    if statement.startswith("INSERT INTO report_checkpoints"):
+        os.kill(os.getpid(), next(signals))
+
+projection.projection_of(Cluster.open(store, "default", clock=VirtualClock(0)))
+"""
+
+
+def test_a_build_that_is_killed_goes_on_from_its_checkpoint(location, store, batches):
+    log = filled(store, batches)
+    assert subprocess.run([*python(), "-c", KILLED, location], check=False).returncode == -signal.SIGKILL
+    assert kept(log).position == 270
+    assert_as_folded(opened(log))
+
+
+@pytest.mark.parametrize(
+    "other", [projection_of, lambda cluster: prune(cluster, 300)], ids=["report", "prune"]
+)
+def test_another_process_gets_in_between_two_checkpoints(store, batches, monkeypatch, other):
+    log, save = filled(store, batches), ReportCache.save
+
+    def overtaken(cache, position, *rest):
+        if position == 180:
+            monkeypatch.setattr(ReportCache, "save", save)
+            other(opened(log))
+        return save(cache, position, *rest)
+
+    monkeypatch.setattr(ReportCache, "save", overtaken)
+    assert projection_of(opened(log)) == assert_as_folded(opened(log))
+    assert kept(log).position == log.head().position
+
+
+def test_a_role_that_cannot_write_folds_what_the_cache_lacks(postgres_url, postgres_store, batches):
+    log = filled(postgres_store, batches[:40])
+    projection_of(opened(log))
+    before = kept(log)
+    log.append_all(batches[40:])
+    standby = f"{postgres_url}&options=-c%20default_transaction_read_only%3Don"
+    with closing(open_store(standby, create=False)) as store:
+        assert_as_folded(cluster := opened(EventLog(store, "default")))
+    assert [note.partition(":")[0] for note in cluster.notes] == ["the cache of reports was not saved"]
+    assert kept(log) == before
+
+
+def test_an_imported_record_ends_with_its_last_event_and_tells_what_it_lacks(sqlite_store, batches):
+    log = filled(sqlite_store, batches)
+    cluster = opened(log, now=log.head().at + 9_999 * SECOND)
+    projection_of(cluster)
+    prune(cluster, 300)
+    assert run(sqlite_store, "DELETE FROM report_jobs") == 0
+    found = projection_of(cluster)
+    assert (found.begin, found.end) == (log.before_first().at, log.head().at)
+    assert found.notes == (
+        "The events before 2026-12-26T17:57:09Z were pruned or not exported, so that time is missing.",
+        (
+            "The record has a gap: pods, nodes and 26 more kinds were not watched from "
+            "2026-12-26T17:57:12Z to 2026-12-26T17:57:16Z: the recorder did not run; "
+            "their changes were recorded late."
+        ),
+    )
+    assert projection_of(cluster, found.begin, found.begin + SECOND).notes == ()
+
+
+@pytest.mark.parametrize(("silent_s", "lasts_s", "notes"), [(29, 34, 0), (30, 5, 1)])
+def test_a_record_ends_with_the_last_heartbeat_of_a_recorder_that_is_gone(
+    sqlite_store, batches, silent_s, lasts_s, notes
+):
+    log, last = filled(sqlite_store, batches), batches[-1].at
+    run(sqlite_store, f"INSERT INTO recorder_pages VALUES (1, 1, 1, {last + 5 * SECOND}, x'')")
+    found = projection_of(opened(log, now=last + (5 + silent_s) * SECOND), last)
+    assert (found.end, len(found.notes)) == (last + lasts_s * SECOND, notes)
+
+
+def test_a_saved_cluster_begins_with_its_oldest_job():
+    with open_observed(ObservedCluster(files=(REPO / "examples/clusters/native.json",))) as cluster:
+        found = projection_of(cluster)
+    assert found.begin == found.jobs[0].created < found.end == cluster.state.at
+    assert found.notes == (projection.DELETED,)
