@@ -37,6 +37,7 @@ class Pods(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     `group` is the number of their PodGroup in the job. With a `node`, they have run there since `started_us`.
     A run time that `is_measured` counts from the binding, a simulated one from the whole second before.
+    Later Pods of a job are made `after_us` after it has got its nodes.
     """
 
     template: int
@@ -46,32 +47,45 @@ class Pods(msgspec.Struct, frozen=True, array_like=True, gc=False):
     node: str | None = None
     started_us: int | None = None
     is_measured: bool = False
+    after_us: int = 0
 
 
 class Group(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A group of a job, by the number of its template; `parent` is the number of the one above."""
+    """A group of a job, by the number of its template; `parent` is the number of the one above.
+
+    Jobs whose groups have the same `uid` are in one gang.
+    """
 
     template: int
     kind: str = POD_GROUP.name
     parent: int | None = None
+    uid: str | None = None
 
 
-class Job(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A gang or a lone Pod. Parents come before their children in `groups`.
+class Job(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True):
+    """What `ganger report` calls a job. Parents come before their children in `groups`.
 
-    `waited_us` is how long it had to wait in a store; None if it never started, or is of a trace.
+    Its `pods` are submitted together, when it could first be tried. Its wait begins `delay_us` before that,
+    while its Pods are made or gated, and ends when as many as it `needs` have nodes. Only then does it gain
+    its `later` Pods. `waited_us` is its wait in a store; None if it never started, or is of a trace.
     """
 
     name: str
+    namespace: str
+    queue: str = ""
+    created_us: int
     submitted_us: int
+    delay_us: int = 0
     pods: tuple[Pods, ...]
+    needs: int
+    later: tuple[Pods, ...] = ()
     groups: tuple[Group, ...] = ()
     waited_us: int | None = None
 
     @property
     def is_in_place(self) -> bool:
         """Whether it ran already. It takes room, and its wait does not count."""
-        return any(each.node is not None for each in self.pods)
+        return sum(each.count for each in self.pods if each.node is not None) >= self.needs
 
 
 class Node(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -98,7 +112,7 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
 
     def shapes(self) -> dict[int, PodShape]:
         """That of each template of a Pod, by its number."""
-        numbers = sorted({each.template for job in self.jobs for each in job.pods})
+        numbers = sorted({each.template for job in self.jobs for each in (*job.pods, *job.later)})
         by_spec = {
             spec: read_template(spec).shape for spec in {self.templates[each].spec for each in numbers}
         }
@@ -111,9 +125,12 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
 
     def sped_up(self, factor: int) -> "Load":
         """Jobs arrive `factor` times as fast, and run as long as before."""
-        begin = self.begin_us
+
+        def sooner(at: int) -> int:
+            return min(at, self.begin_us + (at - self.begin_us) // factor)
+
         jobs = (
-            replace(job, submitted_us=min(job.submitted_us, begin + (job.submitted_us - begin) // factor))
+            replace(job, created_us=sooner(job.created_us), submitted_us=sooner(job.submitted_us))
             for job in self.jobs
         )
         return self if factor == 1 else replace(self, jobs=tuple(jobs))
@@ -168,7 +185,18 @@ def load_of_trace(trace: Trace) -> Load:
         template, groups = known[like]
         run_s = min(job.duration_s, job.limit_s or job.duration_s)
         pods = Pods(template, job.pods, run_s * SECOND, 0 if groups else None)
-        jobs.append(Job(job.name, START + job.submit_s * SECOND, (pods,), groups))
+        at = START + job.submit_s * SECOND
+        jobs.append(
+            Job(
+                name=job.name,
+                namespace=job.namespace,
+                created_us=at,
+                submitted_us=at,
+                pods=(pods,),
+                needs=job.min_count if groups else 1,
+                groups=groups,
+            )
+        )
     nodes = tuple(Node(each["metadata"]["name"], canonical(each)) for each in trace.nodes)
     left_out = Counter({"never started in the trace": len(trace.jobs) - len(jobs)})
     return Load(begin_us=START, nodes=nodes, templates=tuple(templates), jobs=tuple(jobs), left_out=+left_out)

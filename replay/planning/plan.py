@@ -139,8 +139,9 @@ def _most_pods_at_once(load: Load) -> int:
     for job in load.jobs:
         while ends and ends[0][0] < job.submitted_us:
             now -= heappop(ends)[1]
-        for pods in job.pods:
-            heappush(ends, (LATEST if pods.run_us is None else job.submitted_us + pods.run_us, pods.count))
+        for pods in (*job.pods, *job.later):
+            end = LATEST if pods.run_us is None else job.submitted_us + pods.after_us + pods.run_us
+            heappush(ends, (end, pods.count))
             now += pods.count
         most = max(most, now)
     return most

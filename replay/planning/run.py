@@ -4,8 +4,10 @@ A job leaves the State when its last Pod has ended, so memory follows the jobs t
 preemption is made again, as its controller would, and runs from the start.
 """
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
+from heapq import heappop, heappush
 from typing import Any, Final
 
 import msgspec
@@ -44,15 +46,18 @@ class Run(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 @dataclass(slots=True)
 class _Active:
-    """A job in the State. `pods` are the keys of all its Pods, of which `left` have not ended."""
+    """A job in the State. It has the names of its `groups`, and the keys of its `pods` so far.
+
+    It `lacks` nodes for so many Pods; None once its wait has ended. So many Pods are `left` to end.
+    """
 
     job: Job
     number: int
     gpus: int
-    namespace: str
+    groups: list[str]
     pods: list[str]
-    is_waiting: bool
-    left: int = 0
+    lacks: int | None
+    left: int
 
 
 def run_load(
@@ -90,6 +95,11 @@ class _Running:
         """The GPUs of each Pod that has a node and has not ended."""
         self._next: list[ev.Payload] = []
         """What follows from the last events: ended jobs go, and victims come back."""
+        self._later: list[tuple[int, int, int, _Active]] = []
+        """A heap of the later Pods to make: when, the number of their job, and their index in it."""
+        self._group_names: dict[str, str] = {}
+        self._jobs_in: Counter[str] = Counter()
+        """How many jobs in the State have each group, by its name."""
         self._waiting = self._used = self._gpu_us = 0
         self._first_us: int | None = None
         self._begin_us = self._counted_us = load.begin_us
@@ -109,6 +119,11 @@ class _Running:
                     payloads, self._next = self._next, []
                     self.cluster.append(payloads)
             due = worker.next_due()
+            if self._later and self._later[0][0] <= clock.now():
+                self._gain()
+                continue
+            if self._later and (due is None or self._later[0][0] < due):
+                due = self._later[0][0]
             if until is not None and (due is None or due > until):
                 clock.advance_to(until)
                 return
@@ -117,20 +132,27 @@ class _Running:
             clock.advance_to(due)
 
     def submit(self, job: Job, number: int, gpus: int) -> None:
-        namespace = self._templates[job.pods[0].template].namespace
-        active = _Active(job, number, gpus, namespace, [], is_waiting=not job.is_in_place)
-        if active.is_waiting:
+        active = _Active(job, number, gpus, [], [], job.needs, sum(each.count for each in job.later))
+        if job.is_in_place:
+            self._has_nodes(active)
+        else:
             self._waiting += 1
             if self._first_us is None:
                 self._first_us = self._counted_us = self._clock.now()
         payloads: list[ev.Payload] = []
         for index, group in enumerate(job.groups):
-            manifest = _manifest(f"{number}-{index}", template := self._templates[group.template], {})
+            name = f"{number}-{index}"
+            name = name if group.uid is None else self._group_names.setdefault(group.uid, name)
+            active.groups.append(name)
+            self._jobs_in[name] += 1
+            if self._jobs_in[name] > 1:
+                continue
+            manifest = _manifest(name, template := self._templates[group.template], {})
             if group.parent is not None:
-                parent = {"parentCompositePodGroupName": f"{number}-{group.parent}"}
+                parent = {"parentCompositePodGroupName": active.groups[group.parent]}
                 manifest["spec"] = {**msgspec.json.decode(template.spec), **parent}
             fields: dict[str, Any] = {
-                "key": f"{namespace}/{number}-{index}",
+                "key": f"{job.namespace}/{name}",
                 "object": msgspec.Raw(_encode(manifest)),
             }
             payloads.append(ev.PAYLOADS[f"{group.kind}Added"](**fields))
@@ -145,8 +167,14 @@ class _Running:
         all_us = offered * (self._clock.now() - (self._first_us or 0))
         return round(self._gpu_us / all_us, 3) if all_us else None
 
+    def _gain(self) -> None:
+        _, _, index, active = heappop(self._later)
+        pods = active.job.later[index]
+        active.left -= pods.count  # they were counted from the beginning, so that their job stays
+        self.cluster.append([self._member(active, pods) for _ in range(pods.count)])
+
     def _member(self, active: _Active, pods: Pods) -> ev.PodAdded:
-        group = None if pods.group is None else f"{active.namespace}/{active.number}-{pods.group}"
+        group = None if pods.group is None else f"{active.job.namespace}/{active.groups[pods.group]}"
         added = self._pod(f"{active.number}-{len(active.pods)}", pods, group)
         self._pods[added.key] = active, pods
         active.pods.append(added.key)
@@ -176,7 +204,7 @@ class _Running:
                     self._ended(state, key)
                 case ev.PodBound(pod=key):
                     self._take(state, key)
-                    self._note_start(state, key)
+                    self._keep_run_time(state, key)
                 case ev.GroupAttempted():
                     self.attempts += 1
                 case ev.PodAdded(key=key, node=str()):
@@ -185,6 +213,8 @@ class _Running:
                     self.cluster.manifests[state.pods[key].manifest] = self._victim(state, key)
                 case ev.PodDeleted(key=key) if key in self._on_nodes:
                     active, pods = self._pods[key]
+                    if active.lacks is not None:
+                        active.lacks += 1
                     self._next.append(
                         self._member(active, msgspec.structs.replace(pods, node=None, started_us=None))
                     )
@@ -201,17 +231,25 @@ class _Running:
         self._count_use()
         self._on_nodes[key] = gpus = gpus_in(state.pods[key].spec.shape.requests)
         self._used += gpus
+        active, _ = self._pods[key]
+        if active.lacks is not None:
+            active.lacks -= 1
+            if not active.lacks:
+                self._waiting -= 1
+                since = max(active.job.submitted_us, self._begin_us)  # no run can shorten the wait before it
+                self.waits.append((self._clock.now() - since + active.job.delay_us, active.gpus))
+                self._has_nodes(active)
 
-    def _note_start(self, state: State, key: str) -> None:
-        active, pods = self._pods[key]
+    def _has_nodes(self, active: _Active) -> None:
+        active.lacks = None
+        for index, pods in enumerate(active.job.later):
+            heappush(self._later, (self._clock.now() + pods.after_us, active.number, index, active))
+
+    def _keep_run_time(self, state: State, key: str) -> None:
+        _, pods = self._pods[key]
         if pods.is_measured and pods.run_us is not None and pods.node is None:
             # The annotation and the time of the start have whole seconds, which would shorten a short job.
             state.pod_to_change(key).run_us = pods.run_us + self._clock.now() % SECOND
-        if active.is_waiting:
-            active.is_waiting = False
-            self._waiting -= 1
-            since = max(active.job.submitted_us, self._begin_us)  # no run can shorten the wait before it
-            self.waits.append((self._clock.now() - since, active.gpus))
 
     def _ended(self, state: State, key: str) -> None:
         self._count_use()
@@ -222,11 +260,12 @@ class _Running:
             return
         for pod in filter(None, map(state.pods.get, active.pods)):
             self._next.append(ev.PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node))
-        for index, group in reversed(list(enumerate(active.job.groups))):
-            gone = ev.PodGroupDeleted if group.kind == POD_GROUP else ev.CompositePodGroupDeleted
-            self._next.append(
-                gone(key=f"{active.namespace}/{active.number}-{index}", uid=f"{active.number}-{index}")
-            )
+        for name, group in zip(reversed(active.groups), reversed(active.job.groups), strict=True):
+            self._jobs_in[name] -= 1
+            if not self._jobs_in[name]:
+                del self._jobs_in[name]
+                gone = ev.PodGroupDeleted if group.kind == POD_GROUP else ev.CompositePodGroupDeleted
+                self._next.append(gone(key=f"{active.job.namespace}/{name}", uid=name))
 
     def _count_use(self) -> None:
         now = self._clock.now()

@@ -8,6 +8,7 @@ from ganger.cli.policies import config_of_policy
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.stored_manifests import RUN_SECONDS, read_template
+from ganger.queries.report.projection import projection_of
 from ganger.queries.times.moments import Moment
 from ganger.replay.planning.goal import Goal, enough, next_to_try
 from ganger.replay.planning.load import CannotPlan, load_of_trace, without_misfits
@@ -24,6 +25,8 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
 from reference.gpu_policy import made_up_trace, waits_of
 from support.objects.gpu_cluster import HIGH, job, nodes
+from support.objects.job_objects import batch_job, owned
+from support.running.observed import observed, recorded
 from support.suite.rounds import rounds
 
 POLICIES = {name: config_of_policy(name) for name in ("gpu", "kube-scheduler")}
@@ -51,11 +54,40 @@ def test_a_simulated_store_and_its_trace_have_exactly_the_recorded_waits(tmp_pat
     simulate(cluster, clock, trace, speedup=3, config=POLICIES[policy])
     load = load_of_store(cluster, None, None)
     with ThreadPoolExecutor(1) as executor:
-        recorded = Planner(load, (), POLICIES, executor).plan().recorded
-    assert (recorded.jobs, recorded.never_started) == (100, 0)
-    assert recorded.wait_seconds.p95 > 0
-    assert run(load, policy).wait_seconds == recorded.wait_seconds
-    assert run(load_of_trace(trace).sped_up(3), policy).wait_seconds == recorded.wait_seconds
+        was = Planner(load, (), POLICIES, executor).plan().recorded
+    assert (was.jobs, was.never_started) == (100, 0)
+    assert was.wait_seconds.p95 > 0
+    assert_has_the_jobs_of_the_report(load, cluster)
+    assert run(load, policy).wait_seconds == was.wait_seconds
+    assert run(load_of_trace(trace).sped_up(3), policy).wait_seconds == was.wait_seconds
+
+
+@pytest.mark.parametrize(
+    ("name", "jobs"),
+    [
+        ("jobset/no-room-for-one", [("JobSet/default/train", "", 4)]),
+        ("lws/lacks-gpus", [("LeaderWorkerSet/default/serve", "default", 3)]),
+        ("kueue/preempted", [("Job/default/batch", "research", 3), ("Job/default/urgent", "research", 3)]),
+    ],
+)
+def test_a_real_record_has_the_jobs_of_its_report(tmp_path, name, jobs):
+    with observed(tmp_path, recorded(name)) as cluster:
+        load = load_of_store(cluster, None, None)
+        assert_has_the_jobs_of_the_report(load, cluster)
+    assert [(each.name, each.queue, each.needs) for each in load.jobs] == jobs
+
+
+def assert_has_the_jobs_of_the_report(load, cluster):
+    assert sorted((j.name, j.namespace, j.queue, j.created_us, j.waited_us) for j in load.jobs) == sorted(
+        (
+            f"{row.kind}/{row.namespace}/{row.name}",
+            row.namespace,
+            row.queue,
+            row.created,
+            row.bound - row.admitted,
+        )
+        for row in projection_of(cluster).jobs
+    )
 
 
 def test_simulate_and_both_plans_have_the_limits_and_namespaces_of_a_trace(tmp_path, sqlite_store):
@@ -141,18 +173,31 @@ def test_the_wait_before_the_window_does_not_count(sqlite_store):
     assert run(load, count=2).wait_seconds.max == 0
 
 
-def test_a_successor_makes_its_gang_run_longer_and_another_late_member_is_a_job(sqlite_store):
+def test_a_successor_makes_its_gang_run_longer_and_another_late_member_comes_later(sqlite_store):
     story = Story(sqlite_store, *nodes(3), *job("g", 8, 2)).then(10).delete("g-1")
     story.then(5, pod("g-2", gpu=8, group="g")).then(5, pod("g-3", gpu=8, group="g")).then(30)
-    assert run_times(story.delete("g-0").delete("g-2").delete("g-3").load()) == {"g": [50], "g-3": [30]}
+    load = story.delete("g-0").delete("g-2").delete("g-3").load()
+    assert run_times(load) == {"g": [50]}
+    assert [(each.after_us, each.run_us) for each in load.jobs[0].later] == [(20 * SECOND, 30 * SECOND)]
 
 
-def test_a_gated_job_is_submitted_when_its_gates_go(sqlite_store):
+def test_a_job_waits_for_all_its_pods_and_later_ones_only_take_room(sqlite_store):
+    one, two, late = (owned(*job(f"j-{n}", 8, runs=s), batch_job("j")) for n, s in enumerate((300, 10, 40)))
+    story = Story(sqlite_store, *nodes(2), *job("first", 8, runs=100), one, two).then(150, late)
+    load = story.then(10, *job("next", 8, runs=1)).then(500).load()
+    assert_has_the_jobs_of_the_report(load, story.cluster)
+    assert [each.waited_us / SECOND for each in load.jobs] == [0, 100, 30]
+    assert run(load).wait_seconds == wait_seconds([(0, 8), (100 * SECOND, 16), (30 * SECOND, 8)])
+    assert (run(load, count=3).jobs, run(load, count=3).wait_seconds.max) == (3, 0)
+
+
+def test_a_gated_job_is_submitted_when_its_gates_go_and_has_waited_until_then(sqlite_store):
     story = Story(
         sqlite_store, *nodes(1), pod("a", gates=["example.com/x"]), pod("b", gates=["example.com/x"])
     )
     load = story.then(0, pod("orphan", group="none")).then(30, pod("a")).load()
-    assert [(each.submitted_us, each.waited_us) for each in load.jobs] == [(START + 30 * SECOND, 0)]
+    assert [(each.submitted_us, each.waited_us) for each in load.jobs] == [(START + 30 * SECOND, 30 * SECOND)]
+    assert run(load).wait_seconds.max == 30
     assert sorted(load.left_out.values()) == [1, 1]
 
 

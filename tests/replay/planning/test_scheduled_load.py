@@ -29,8 +29,11 @@ def test_leaders_go_to_the_racks_of_their_followers(sqlite_store):
     assert world.bind(*(each.leader for each in units)) == ["b1", "c1"]
     world.bind(*units[0].followers("b"), *units[1].followers("c"))
     load = load_of_store(stored(world, sqlite_store), None, None)
-    (job,) = load.jobs
-    racks = sorted(value for each in job.pods for _, value in load.shapes()[each.template].node_selector)
-    assert (racks, sum(load.left_out.values())) == (["b"] * 3 + ["c"] * 3, 1)
+    racks = {
+        job.name: [value for each in job.pods for _, value in load.shapes()[each.template].node_selector]
+        for job in load.jobs
+    }
+    assert racks == {"Job/default/train-w-0": ["b"] * 3, "Job/default/train-w-1": ["c"] * 3}
+    assert sum(load.left_out.values()) == 1
     run = run_load(load, load.nodes, SchedulerConfigured(gpu=GpuPolicy()), policy="gpu", count=8)
-    assert (run.jobs, run.never_started) == (1, 0)
+    assert (run.jobs, run.never_started) == (2, 0), "the two Jobs are in one gang"

@@ -1,0 +1,173 @@
+"""A job of a load, from its row in the report and the Pods that it had.
+
+The row says what the job is, when it was admitted, and when the Pods that it needs had nodes. The Pods that
+it had by then are its *members*, which a run submits together. A Pod that came later either replaced a member
+of a gang, which then runs longer, or is one of the job's `later` Pods.
+"""
+
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import dataclass
+from heapq import heapify, heapreplace
+from statistics import median_low
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.kube.readable_amounts import gpus_in
+from ganger.domain.kube.times import LATEST, SECOND
+from ganger.domain.state import objects
+from ganger.queries.report.rows import JobRow
+from ganger.replay.planning.load import Group, Job, Pods, Templates
+
+_WITHOUT_LIKE_S: Final = 3600
+
+
+@dataclass(eq=False, slots=True)
+class Life:
+    """A Pod, as it was when it was last seen. `template` is None for one that a run cannot have.
+
+    It is `ready` when it exists without gates. One that `was_found` on a node is ready since its start.
+    `group` stays when a terminating Pod leaves its gang. `leads_in` is the label of a leader's own domain.
+    """
+
+    pod: objects.Pod
+    template: int | None
+    is_of_node: bool
+    was_found: bool
+    ready_us: int = LATEST
+    bound_us: int | None = None
+    leaves_us: int = LATEST
+    """When it began to terminate, or ended."""
+    ended_us: int | None = None
+    has_succeeded: bool = False
+    job: str | None = None
+    """The id of its row."""
+    group: str | None = None
+    groups: tuple[tuple[objects.Group, int], ...] = ()
+    """From the root to its PodGroup, with their templates, as they were when it was bound or last waited."""
+    leads_in: str | None = None
+    limit_s: int | None = None
+    """The shortest of its deadlines, also of its Job and its Workload, which a run does not have."""
+
+
+class RecordedJobs:
+    """Makes the jobs of a log that is read from `begin` to `end`. `lives` are those of all its jobs."""
+
+    def __init__(self, lives: Iterable[Life], templates: Templates, begin: int, end: int) -> None:
+        self._templates, self._begin, self._end = templates, begin, end
+        times: dict[object, list[int]] = {}
+        for life in lives:
+            if life.bound_us is not None and life.ended_us is not None:
+                for like in _likes(life):
+                    times.setdefault(like, []).append(life.ended_us - life.bound_us)
+        self._medians = {like: median_low(each) for like, each in times.items()}
+
+    def job(self, row: JobRow, lives: list[Life]) -> Job | None:
+        """None if it never had the Pods that it needs without gates."""
+        begin, needs = self._begin, row.needs
+        lives = sorted((each for each in lives if each.ready_us < LATEST), key=lambda each: each.ready_us)
+        if not lives:
+            return None
+        # 1. When it could first be tried. Pods that are made only once another has its node do not count.
+        first_bound = min((each.bound_us for each in lives if each.bound_us is not None), default=LATEST)
+        first = [each.ready_us for each in lives[:needs]]
+        tried = max((each for each in first if each <= first_bound), default=first[0])
+        admitted = tried if row.admitted is None else row.admitted
+        submitted = max(tried, admitted)
+
+        # 2. Its members. Pods that failed or were deleted before it had its nodes have been replaced.
+        complete = max(lives[-1].ready_us if row.bound is None else row.bound, first[-1], begin)
+        lives = [each for each in lives if not _was_given_up(each, complete, row)]
+        members = [each for each in lives if each.ready_us <= complete]
+        if len(members) < (needs if row.bound is None else 1):
+            return None
+        later = _without_successors(members, lives[len(members) :])
+
+        # 3. Its groups. A later Pod is in one only if that is a new gang: the members may have ended.
+        groups: dict[str, tuple[objects.Group, int]] = {}
+        roots = {each.groups[0][0].subject for each in members if each.groups}
+        for life in later:
+            if life.groups and life.groups[0][0].subject in roots:
+                life.groups = ()
+        for group, template in (each for life in (*members, *later) for each in life.groups):
+            groups.setdefault(group.subject, (group, template))
+        numbers = {subject: number for number, subject in enumerate(groups)}
+
+        waits_from = max(admitted, begin)  # no run can shorten the wait before the load begins
+        job = Job(
+            name=f"{row.kind}/{row.namespace}/{row.name}",
+            namespace=row.namespace,
+            queue=row.queue,
+            created_us=row.created,
+            submitted_us=submitted,
+            delay_us=max(submitted - waits_from, 0),
+            pods=_counted(self._pods(each, numbers, 0) for each in members),
+            needs=0 if row.bound is not None and row.bound < begin else min(needs, len(members)),
+            later=_counted(self._pods(each, numbers, each.ready_us - complete) for each in later),
+            groups=tuple(
+                Group(template, group.kind, numbers.get(f"{objects.COMPOSITE}/{group.above}"), group.uid)
+                for group, template in groups.values()
+            ),
+        )
+        if row.bound is None or job.is_in_place:
+            return job
+        return replace(job, waited_us=max(row.bound - waits_from, 0))
+
+    def _pods(self, life: Life, numbers: dict[str, int], after_us: int) -> Pods:
+        template, run_us, is_measured = life.template, self._run_time(life), life.pod.run_us is None
+        assert template is not None
+        if (limit_s := life.limit_s) is not None:
+            if is_measured and life.bound_us and life.ended_us and run_us:
+                # What it was seen to run is not cut short: that includes its stop, and its successors.
+                limit_s = max(limit_s, run_us // SECOND + 1)
+            template = self._templates.with_deadline(template, limit_s)
+        group = numbers[life.groups[-1][0].subject] if life.groups else None
+        node, since = (life.pod.node, life.bound_us) if life.was_found and not after_us else (None, None)
+        return Pods(template, 1, run_us, group, node, since, is_measured, after_us)
+
+    def _run_time(self, life: Life) -> int | None:
+        """None: for ever. If it is not known, it is the median of the most similar Pods that have ended."""
+        if life.pod.run_us is not None:
+            return life.pod.run_us
+        if life.bound_us is not None and life.ended_us is not None:
+            return life.ended_us - life.bound_us
+        if not life.pod.spec.ends and life.ended_us is None:
+            return None
+        known = (self._medians[each] for each in _likes(life) if each in self._medians)
+        usual = next(known, _WITHOUT_LIKE_S * SECOND)
+        return max(usual, 0 if life.bound_us is None else self._end - life.bound_us)
+
+
+def _likes(life: Life) -> tuple[object, ...]:
+    """Pods are similar if they have the same spec, else if they have as many GPUs, else in any case."""
+    shape = life.pod.spec.shape
+    return shape, gpus_in(shape.requests), None
+
+
+def _was_given_up(life: Life, complete: int, row: JobRow) -> bool:
+    if life.ended_us is None or life.has_succeeded:
+        return False
+    return life.ended_us < complete or (life.bound_us is None and row.bound is not None)
+
+
+def _without_successors(members: list[Life], later: list[Life]) -> list[Life]:
+    """The `later` Pods that replace no member of their PodGroup. A member ends with its successor."""
+    leaving: dict[str | None, list[tuple[int, int]]] = {}
+    for number, member in enumerate(members):
+        if member.groups:
+            leaving.setdefault(member.group, []).append((member.leaves_us, number))
+    for heap in leaving.values():
+        heapify(heap)
+    others = []
+    for life in later:
+        if (places := leaving.get(life.group)) and places[0][0] <= life.ready_us:
+            _, number = heapreplace(places, (life.leaves_us, places[0][1]))
+            members[number].ended_us = life.ended_us
+        else:
+            others.append(life)
+    return others
+
+
+def _counted(pods: Iterable[Pods]) -> tuple[Pods, ...]:
+    return tuple(replace(each, count=count) for each, count in Counter(pods).items())
