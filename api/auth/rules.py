@@ -69,6 +69,7 @@ def access_rules() -> Mapping[str, AccessRule]:
         **{f"GET {path}": _always(_PAGES) for path in ("/", "/ui/clusters", "/ui/find", "/ui/decisions")},
         "GET /ui": lambda request: [_PAGES, *_to_see_asked(request)],
         "GET /ui/why": lambda request: [_PAGES, *_of_namespaces("why", request)],
+        "GET /ui/report": lambda request: [_PAGES, *_of_namespaces("report", request)],
         "GET /ui/quota": _always(_PAGES, PathRight("get", f"{_OWN}/quota")),
         "GET /ui/{kind}": _list_page,
         f"GET /ui/{_IN_NAMESPACE}": partial(_also_of_job, ["why", "history", "map"]),

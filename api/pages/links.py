@@ -25,9 +25,11 @@ class Links:
 
     def to(self, path: str = "", **query: object) -> str:
         """The page at `path` below the root; parameters that are None or empty are left out."""
-        parameters: Mapping[str, object] = {"at": self._at} | query
-        given = {name: value for name, value in parameters.items() if value not in (None, "")}
-        return PageLink(f"{self._prefix}{ROOT}{path}" + (f"?{urlencode(given)}" if given else ""))
+        return _link(f"{self._prefix}{ROOT}{path}", {"at": self._at} | query)
+
+    def api(self, path: str, **query: object) -> str:
+        """One of ganger's own routes, with the same rule for parameters."""
+        return _link(f"{self._prefix}/ganger/v1{path}", query)
 
     def cluster(self, name: str) -> str:
         """The first page of another cluster."""
@@ -45,6 +47,11 @@ class Links:
         """The same as JSON: the route for `what` of an object, `why` or `history`."""
         query = "" if self._at is None else f"?{urlencode({'at': self._at})}"
         return f"{self._prefix}/ganger/v1{_path_of_subject(subject)}/{what}{query}"
+
+
+def _link(path: str, parameters: Mapping[str, object]) -> str:
+    given = {name: value for name, value in parameters.items() if value not in (None, "")}
+    return PageLink(path + (f"?{urlencode(given)}" if given else ""))
 
 
 def _prefix_of(cluster: str) -> str:

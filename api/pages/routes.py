@@ -14,7 +14,7 @@ from ganger.api.cluster_prefix import KEY
 from ganger.api.clusters import AllClusters, Existing, Served
 from ganger.api.concurrency_limits import has_left
 from ganger.api.errors import bad_value
-from ganger.api.pages import find, static_files, would_help
+from ganger.api.pages import find, report, static_files, would_help
 from ganger.api.pages.frame import At, PageFrame, page_router
 from ganger.api.pages.gantt import gantt_part
 from ganger.api.pages.job_list import ORDERS, JobsQuery, job_list
@@ -78,6 +78,7 @@ ROUTERS: Final = (
     front_door,
     static_files.router,
     find.router,
+    report.router,
     would_help.router,
     router,  # last, since `/{kind}` matches every name
 )

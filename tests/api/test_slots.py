@@ -33,6 +33,7 @@ LONG = [
     ("GET", "/ui?at=1"),
     ("GET", "/ui/nodes?at=1"),
     ("GET", "/ui/decisions?at=1"),
+    ("GET", "/ui/report"),
     ("GET", "/ui/nodes/n"),
     ("GET", "/ui/namespaces/default/pods/p"),
 ]

@@ -43,6 +43,8 @@ PAGES = [
     f"/clusters/{GANG}/ui/namespaces/research/podgroups/llama-pretrain/whatif?change=delete",
     "/clusters/queues/ui/quota",
     "/clusters/queues/ui/why",
+    "/clusters/queues/ui/report?by=job",
+    f"/clusters/{GANG}/ui/report",
 ]
 WAITING = PAGES[5]
 

@@ -139,6 +139,7 @@ def _filtered_pages(api: Api, past: int) -> set[str]:
             is_other_moment = query.get("at", [str(past)]) != [str(past)]
             is_variant = (
                 query.keys() & {"from", "resource", "sort"}
+                or query.keys() >= {"by", "namespace"}
                 or query.get("level", ["3"]) != ["3"]
                 or ALIKE.search(link)
             )
@@ -154,7 +155,8 @@ def test_no_route_names_the_other_tenant(api: Api) -> None:
 
 def test_no_page_names_the_other_tenant(api: Api) -> None:
     filtered = {each.rpartition("/")[2] for each in _filtered_pages(api, simulate(api)[1])}
-    assert filtered >= set("ui decisions find pods podgroups n1 tree train urgent victim web whatif".split())
+    pages = "ui decisions find report pods podgroups n1 tree train urgent victim web whatif"
+    assert filtered >= set(pages.split())
 
 
 @pytest.mark.parametrize("system", rounds(["kueue"], ci=["coscheduling", "kueue", "volcano"]))

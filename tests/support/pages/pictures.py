@@ -18,6 +18,7 @@ PICTURES = {
     "gang": (GANG, DESK, "light"),
     "gang-phone": (GANG, PHONE, "dark"),
     "overview": (f"/ui?{MOMENT}", DESK, "dark"),
+    "report": ("/ui/report?by=size", DESK, "light"),
 }
 
 
@@ -29,7 +30,7 @@ def main() -> None:
             for name, (path, size, mode) in PICTURES.items():
                 page = chromium.new_page(viewport=size, color_scheme=mode)
                 page.goto(server.url + path)
-                page.screenshot(path=FOLDER / f"{name}.png", full_page=name == "gang")
+                page.screenshot(path=FOLDER / f"{name}.png", full_page=name in ("gang", "report"))
                 print(FOLDER / f"{name}.png")
 
 

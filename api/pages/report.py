@@ -1,0 +1,166 @@
+"""The page "Report": what `ganger report` tells, with charts."""
+
+from collections.abc import Iterator, Sequence
+from functools import cache
+from heapq import nlargest
+from itertools import accumulate, pairwise
+from typing import Annotated, Final
+
+from fastapi import APIRouter, Query, Request
+from fastapi.responses import Response
+from pydantic import BaseModel, Field
+
+from ganger.api.auth.access import access_of
+from ganger.api.clusters import Existing
+from ganger.api.concurrency_limits import Slots, slots_of
+from ganger.api.errors import bad_value
+from ganger.api.pages.bars import BarChart, BarRow, Period
+from ganger.api.pages.frame import At, PageFrame, PageRoute
+from ganger.api.pages.key_figures import KeyFigure
+from ganger.api.pages.links import ROOT, Links
+from ganger.api.pages.report_chart import gpu_chart
+from ganger.api.pages.report_table import table_of
+from ganger.api.queries import state_in, time
+from ganger.api.routers.report import ONLY_SEEN
+from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339, rfc3339_micro, without_zeros
+from ganger.domain.kube.wording import so_many
+from ganger.queries.past.timeline import DAY
+from ganger.queries.report.projection import projection_of
+from ganger.queries.report.report import report_of, wait_parts
+from ganger.queries.report.rows import JobRow, Projection
+from ganger.queries.report.summary import percent, readable_wait, summary_of
+from ganger.queries.report.totals import GROUPINGS, GroupBy, Report
+from ganger.queries.times.moments import FORMS, is_moment, written_in_utc
+from ganger.worker.cluster import Cluster
+
+_LONGEST: Final = 10
+_PRESETS: Final = {"hour": 1, "24 hours": 24, "7 days": 7 * 24, "30 days": 30 * 24}
+
+
+class _Query(BaseModel):
+    """The table leaves out the first `after` groups. An empty field of the form is as none."""
+
+    at: At = None
+    since: At = None
+    until: At = None
+    by: GroupBy = "namespace"
+    namespace: str = ""
+    sort: str = ""
+    after: int = Field(0, ge=0)
+
+
+class _SlowPage(PageRoute):
+    def slots(self, request: Request) -> Slots:
+        return slots_of(request).questions
+
+
+router = APIRouter(prefix=ROOT, include_in_schema=False, route_class=_SlowPage)
+
+
+@router.get("/report")
+def report(request: Request, served: Existing, query: Annotated[_Query, Query()]) -> Response:
+    """The page does not follow the cluster, since each answer adds up all jobs of the window."""
+    cluster, access = served.cluster, access_of(request)
+    with state_in(cluster, query.at) as (state, now):
+        page = PageFrame(request, cluster, query.at, state, now)
+        # Without an end, a log which is over would be a thin line at the left of the chart.
+        is_over = state.position > 0 and now - state.at > DAY
+        latest = now if query.at else state.at - state.at % SECOND + SECOND if is_over else None
+    since, until = _edge(cluster, "since", query.since), _edge(cluster, "until", query.until)
+    if until is None and latest is not None and (since is None or since < latest):
+        until = latest
+    given = {name: value for name in ("since", "until", "by") if (value := request.query_params.get(name))}
+    page.chosen |= given
+    page.repeat(since=query.since or "", until=query.until or "", by=query.by)
+
+    sees = cache(query.namespace.__eq__ if query.namespace else access.sees)  # the route's rule checks it
+    projection = projection_of(cluster, since, until)
+    found = report_of(projection, since=since, until=until, by=query.by, is_shown=sees)
+    window = range(EARLIEST if since is None else since, LATEST if until is None else until)
+    begin, end = max(window.start, projection.begin), min(window.stop, projection.end)
+    jobs = [each for each in projection.jobs if each.created in window and sees(each.namespace)]
+    asked = {"since": _exact(since), "until": _exact(until), "namespace": query.namespace}
+    return page.html(
+        "report.html",
+        title="Report",
+        presets=list(
+            _presets(projection.begin, min(latest or now, projection.end), None if query.at else now)
+        ),
+        summary=summary_of(found) if begin < end or found.groups else ["There is nothing to report."],
+        notes=[*found.notes, *([] if access.sees_all or query.namespace else [ONLY_SEEN])],
+        figures=list(_figures(found)),
+        chart=gpu_chart(projection, begin, end, sees) if begin < end else None,
+        longest=_longest(jobs, projection, page.now),
+        as_json=[(f"by {each}", page.now.api("/report", **asked, by=each)) for each in GROUPINGS],
+        **table_of(found, query.by, query.sort, query.after, page),
+    )
+
+
+def _edge(cluster: Cluster, field: str, text: str | None) -> int | None:
+    """The time in a field of the form, which can also be written as people do."""
+    if text is None or is_moment(text):
+        return time(cluster, field, text)
+    try:
+        exact = written_in_utc(cluster, text)
+    except ValueError as error:
+        raise bad_value(field, text, str(error)) from error
+    if exact is None:
+        raise bad_value(field, text, f"must be a time (yesterday 14:30, 14 Jan 06:43, 2 hours ago), {FORMS}")
+    return time(cluster, field, exact)
+
+
+def _exact(at: int | None) -> str | None:
+    return None if at is None else without_zeros(rfc3339_micro(at))
+
+
+def _presets(begin: int, end: int, now: int | None) -> Iterator[tuple[str, str]]:
+    """Names and values of `since`, for the last hours and days of a source. An age stays right tomorrow."""
+    yield "all", ""
+    for name, hours in _PRESETS.items():
+        if (span := hours * 3_600 * SECOND) < end - begin:
+            yield f"last {name}", f"-{hours}h" if end == now else rfc3339(end - span)
+
+
+def _figures(found: Report) -> Iterator[KeyFigure]:
+    hours, waits = found.gpu_hours, found.total.wait_seconds
+    if hours.allocatable:
+        yield KeyFigure(percent(hours.allocated, hours.allocatable), "of the GPU-hours allocated")
+        yield KeyFigure(percent(hours.idle_while_jobs_waited, hours.allocatable), "idle while jobs waited")
+    if found.total.jobs:
+        yield KeyFigure(f"{found.total.jobs:,}", "job created" if found.total.jobs == 1 else "jobs created")
+        yield KeyFigure(readable_wait(waits.median), "is the median wait")
+        yield KeyFigure(readable_wait(waits.p95), "is the p95 wait")
+
+
+def _longest(jobs: Sequence[JobRow], projection: Projection, links: Links) -> BarChart | None:
+    """The axis is as long as these waits. None if no job waited."""
+    rows, ends = [], []
+    for job in nlargest(_LONGEST, jobs, key=lambda each: sum(wait_parts(each, projection.end))):
+        if wait := sum(wait_parts(job, projection.end)):
+            periods = [Period("waits", job.created, job.ended if job.started is None else job.started)]
+            if job.started is not None:
+                stopped = next((each for each in job.preempted if each > job.started), job.ended)
+                periods.append(Period("runs", job.started, stopped))
+            name, at = f"{job.namespace}/{job.name}", _while_waiting(job, projection)
+            link = "" if at is None else links.of(f"{job.kind}/{name}", at=_exact(at))
+            note = f"{so_many(job.gpus, 'GPU')}, {readable_wait(wait / SECOND)}"
+            rows.append(BarRow(name, link, note, periods))
+            ends.append(job.created + wait)
+    if not rows:
+        return None
+    begin = min(each.periods[0].begin for each in rows)
+    return BarChart(rows, begin, min(max(ends) + (max(ends) - begin) // 10, projection.end))
+
+
+def _while_waiting(job: JobRow, projection: Projection) -> int | None:
+    """The middle of the longest part of the wait that the log has; None if the wait was before the log.
+
+    The page of that moment gives the main reason. Near an edge it may not: Kubernetes writes whole seconds,
+    and a record sees each change a little later.
+    """
+    edges = [
+        max(each, projection.begin) for each in accumulate((job.created, *wait_parts(job, projection.end)))
+    ]
+    length, begin = max((end - begin, begin) for begin, end in pairwise(edges))
+    middle = begin + length // 2
+    return None if not length else middle - middle % SECOND if length > 4 * SECOND else middle

@@ -1,0 +1,126 @@
+"""The page "Report": its chart, its table, its periods and its links."""
+
+import re
+from itertools import pairwise
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from ganger.api.pages.report_chart import gpu_chart
+from ganger.api.pages.report_table import GROUPS
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.queries.report.rows import Capacity, JobRow, Period, Projection
+from ganger.queries.report.series import series_of
+from support.objects.build import node, pod
+from support.objects.job_objects import batch_job
+from support.pages.html_pages import Page
+from support.running.advising import Advising
+from support.running.api_world import Api
+from support.running.tokens import bearer, require_tokens
+
+HOUR = 3_600 * SECOND
+
+
+def _page(api: Api, path: str) -> Page:
+    return Page(api.client.get(path).raise_for_status().text)
+
+
+def _job(namespace: str, **periods: tuple[Period, ...]) -> JobRow:
+    return JobRow(namespace, "Pod", namespace, "p", "", 1, 0, **periods)
+
+
+@given(
+    st.lists(st.tuples(st.integers(0, 30), st.none() | st.integers(0, 30), st.integers(1, 8)), max_size=5),
+    st.sets(st.integers(5, 25), min_size=2).map(sorted),
+)
+def test_a_series_has_the_mean_of_all_instants(
+    drawn: list[tuple[int, int | None, int]], edges: list[int]
+) -> None:
+    periods = tuple(Period(at, None if length is None else at + length, gpus) for at, length, gpus in drawn)
+    jobs = [_job(name, allocated=periods, waiting=periods) for name in ("ours", "theirs")]
+    found = series_of(Projection(0, 30, jobs, []), edges, "ours".__eq__)
+    gpus = [
+        sum(p.gpus for p in periods if p.begin <= at and (p.end is None or at < p.end)) for at in range(30)
+    ]
+    means = [sum(gpus[begin:end]) / (end - begin) for begin, end in pairwise(edges)]
+    assert (found.waiting, found.allocated) == (means, {"ours": means} if any(means) else {})
+
+
+def test_a_long_queue_takes_no_height_from_the_cluster_and_small_namespaces_are_one() -> None:
+    jobs = [_job(f"n{gpus}", allocated=(Period(0, None, gpus),)) for gpus in range(1, 10)]
+    jobs.append(_job("queued", waiting=(Period(0, None, 90_000),)))
+    chart = gpu_chart(Projection(0, HOUR, jobs, [Capacity(0, 45)]), 0, HOUR, lambda _: True)
+    assert chart is not None
+    assert [each.name for each in chart.layers] == ["n9", "n8", "n7", "n6", "n5", "n4", "3 others"]
+    assert chart.layers[-1].path == chart.allocatable == chart.waiting == "M0 7.4V7.4H100"
+    assert chart.columns[0][2].startswith("1 Jan 00:00:00: 45 of 45 GPUs allocated, 90,000 waiting\nn9: 9\n")
+
+
+@pytest.fixture
+def busy(api: Api) -> Api:
+    """`a` has the node for three hours. From the second hour on, 25 Pods of `b` wait."""
+    waiters = [pod(f"w{number:02}", gpu=8, namespace="b") for number in range(25)]
+    for objects, hours in (([node("n", gpu=8), pod("runs", gpu=8, namespace="a")], 1), (waiters, 2)):
+        api.served.cluster.apply(objects)
+        api.settle()
+        api.clock.advance_to(api.clock.now() + hours * HOUR)
+    return api
+
+
+def test_the_page_has_the_figures_of_its_json(busy: Api) -> None:
+    page = _page(busy, "/ui/report?since=-150m")
+    assert "a 20.0 0 0 0 - - - - - - - b 0 25 25 0 120m 120m 120m 120m 0s 120m 0s total 20.0 25" in page.text
+    report = busy.get(next(each for each in page.links if each.startswith("/ganger")))
+    assert [(each["name"], each["gpuHours"], each["jobs"]) for each in report["groups"]] == [
+        ("a", 20, 0),
+        ("b", 0, 25),
+    ]
+
+
+def test_a_tenant_sees_no_gpus_of_others_in_the_chart(busy: Api, tmp_path: Path) -> None:
+    require_tokens(busy, tmp_path, a={"namespaces": ["a"]}, b={"namespaces": ["b"]})
+    a, b = (Page(busy.client.get("/ui/report?since=-1h", headers=bearer(each)).text) for each in "ab")
+    assert set(re.findall(r"(\S+) of 8 GPUs allocated, (\S+) waiting", a.text)) == {("8", "0")}
+    assert set(re.findall(r"(\S+) of 8 GPUs allocated, (\S+) waiting", b.text)) == {("0", "200")}
+    assert busy.client.get("/ui/report?namespace=b", headers=bearer("a")).status_code == 403
+
+
+def test_the_table_is_sorted_and_cut_into_pages(busy: Api) -> None:
+    def names(query: str) -> list[str]:
+        table = re.search("<tbody>.*</tbody>", busy.client.get(f"/ui/report?{query}").text, re.DOTALL)
+        return re.findall(r">([\w/]+)</a>", table[0])
+
+    assert [names(f"sort={each}") for each in ("p95", "-p95", "gpuHours")] == [["b", "a"], *[["a", "b"]] * 2]
+    first, second = (names(f"by=job&sort=-name&after={each}") for each in (0, GROUPS))
+    assert (len(first), first + second) == (GROUPS, [*(f"b/w{n:02}" for n in range(24, -1, -1)), "a/runs"])
+
+
+@pytest.mark.parametrize(
+    ("query", "code", "text"),
+    [
+        ("since=-1h&until=-1h", 200, "There is nothing to report. The window is empty"),
+        ("until=2001-01-01", 200, "the window is outside of that time"),
+        ("since=-1h&until=-2h", 400, "must not be after until"),
+        ("since=soon", 400, 'since: Invalid value: "soon": must be a time'),
+        ("sort=size", 400, "must be one of name, gpuHours"),
+    ],
+)
+def test_an_empty_window_or_a_bad_choice_gets_a_sentence(busy: Api, query: str, code: int, text: str) -> None:
+    reply = busy.client.get(f"/ui/report?{query}")
+    assert reply.status_code == code
+    assert text in Page(reply.text).text
+
+
+def test_a_long_wait_leads_to_the_waiting_job_which_had_no_pods_and_is_deleted(api: Api) -> None:
+    record = Advising(api.served.cluster.log.store, node("n1", gpu=8))
+    job = batch_job(suspend=True, labels={"kueue.x-k8s.io/queue-name": "q"})
+    job["metadata"]["creationTimestamp"] = rfc3339(record.clock.now())
+    record.see(job)
+    record.clock.advance_to(record.clock.now() + HOUR)
+    record.write([{"type": "DELETED", "object": job}])
+    api.clock.advance_to(record.clock.now() + HOUR)
+    (link,) = (each for each in _page(api, "/ui/report").links if "/namespaces/" in each)
+    assert "was deleted" in _page(api, link.partition("?")[0]).text
+    assert "Has not started: it waits for Kueue" in _page(api, link).text
