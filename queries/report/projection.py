@@ -18,7 +18,7 @@ from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_objects import LISTS
+from ganger.live.advising.unread_objects import LISTS, lacks_other_namespaces
 from ganger.queries.past.gaps import OVERDUE_US, gaps_between
 from ganger.queries.report.rows import Capacity, JobRow, Projection
 from ganger.queries.report.tracker import FORMAT, JobTracker
@@ -70,6 +70,8 @@ def projection_of(cluster: Cluster, since: int | None = None, until: int | None 
         notes.append(
             f"The events before {rfc3339(begin)} were pruned or not exported, so that time is missing."
         )
+    if lacks_other_namespaces(cluster.state, for_certain=True):
+        notes.append("The Pods of some namespaces were not read, so their GPUs count as free.")
     notes += _gap_notes(log, begin if since is None else since, until)
     return Projection(begin, end, jobs, capacity, tuple(notes))
 

@@ -47,7 +47,7 @@ def _waits(total: ReportGroup) -> list[str]:
         )
     parts = total.wait_hours
     if not (waited := parts.queue + parts.scheduling + parts.startup):
-        return [f"{created}, and no job waited."]
+        return [f"{created}; the source shows no wait longer than 0s."]
     queue, scheduling, startup = (percent(each, waited) for each in astuple(parts))
     return [
         f"{created}; the mean wait was {mean}, and the longest {longest}.",

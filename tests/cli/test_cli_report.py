@@ -1,13 +1,17 @@
 """`ganger report` on a file, a store and a server."""
 
 import csv
+import gzip
 import json
 
 import pytest
+import yaml
 
 from ganger.cli.text.report import report_csv, report_lines
 from ganger.queries.report.report import report_of
 from ganger.queries.report.rows import JobRow, Projection
+from ganger.store.engine import schema_versions
+from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
 from support.commands.serving import serving
 from support.paths import REPO
 
@@ -40,6 +44,28 @@ def test_a_store_and_a_server_give_the_same_report(ganger, folder):
         for source in ((), ("--server", server.url)):
             assert "must not be after until" in ganger.error("report", "--since=1h", "--until=2h", *source)
     assert "'team' is not one of 'namespace', 'queue'" in ganger.error("report", "--by", "team")
+
+
+def test_a_running_cluster_counts_all_namespaces_that_can_be_read(ganger, folder):
+    with small_cluster(ScriptedApiServer()).running() as server:
+        config = yaml.safe_load((file := write_kubeconfig(folder, server.url)).read_text())
+        config["contexts"][0]["context"]["namespace"] = "research"
+        file.write_text(yaml.safe_dump(config))
+        whole = json.loads(ganger("report", "-o", "json", "--kubeconfig", str(file)).out)
+        server.answer("/api/v1/pods", "refused/one-kind-403")
+        server.answer("/api/v1/namespaces/research/pods", "list/pages-3")
+        part = json.loads(ganger("report", "-o", "json", "--kubeconfig", str(file)).out)
+    assert [each["name"] for each in whole["groups"]] == ["default"]
+    assert [each for each in part["notes"] if each not in whole["notes"]] == [
+        "The Pods of some namespaces were not read, so their GPUs count as free."
+    ]
+
+
+def test_the_tables_of_an_older_release_are_not_upgraded(ganger, folder):
+    store = folder / "ganger.db"
+    store.write_bytes(gzip.decompress((REPO / "tests/releases/4db36eea/ganger.db.gz").read_bytes()))
+    assert json.loads(ganger("report", "-o", "json").out)["total"]["jobs"] > 0
+    assert schema_versions(str(store)).current == "0009"
 
 
 @pytest.mark.parametrize("name", ["=1+1", "+1", "-1", "@SUM(A1)", "\t=1", "\r=1", '=",\n\x1b[2J'])
