@@ -1,5 +1,7 @@
 """The metrics of GPUs and waits."""
 
+from unittest.mock import Mock
+
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 from starlette.testclient import TestClient
@@ -12,6 +14,7 @@ from ganger.live.recording.progress import RecorderProgress
 from ganger.queries.report.projection import projection_of
 from ganger.queries.report.report import report_of
 from ganger.replay.exporting.retention import prune
+from ganger.store.errors import StoreUnavailable
 from ganger.worker.loop import Worker
 from support.objects.build import group, node, pod
 from support.stores.going_back import backed_up
@@ -103,3 +106,12 @@ def test_a_job_that_starts_again_after_the_store_went_back_is_counted_once(busy,
     assert _scrape(busy.client) == (AT_FIRST, waits)
     _let_the_gang_start(busy)
     assert _scrape(busy.client) == (LATER, waits)
+
+
+def test_while_the_log_cannot_be_read_there_are_no_gpus_and_no_wait_is_lost(busy, monkeypatch):
+    _, waits = _scrape(busy.client)
+    _let_the_gang_start(busy)
+    monkeypatch.setattr(busy.served.cluster.log, "read", Mock(side_effect=StoreUnavailable("it is away")))
+    assert _scrape(busy.client) == ({}, waits)
+    monkeypatch.undo()
+    assert _scrape(busy.client)[1]["count"] == waits["count"] + 1
