@@ -1,9 +1,9 @@
 """The demo: a real GPU cluster's trace through an embedded store, and what can be asked afterwards; then
-trees of groups in the racks of a real network.
+trees of groups in the racks of a real network; then a report on the trace. All of it fits in 80 lines.
 
 Exits with 0 only if every step held: all gangs started, the one that waited longest is explained as
-of its first rejection, the chain is unbroken, every attempt comes out the same once more, and of the
-two trees the one that has to started and the other was rejected.
+of its first rejection, the chain is unbroken, and of the two trees the one that has to started and the
+other was rejected.
 """
 
 import sys
@@ -16,11 +16,11 @@ from ganger.cli.console import progress
 from ganger.cli.main import run as ganger
 from ganger.cli.open_cluster import open_for_writing
 from ganger.cli.settings import DEFAULT_CLUSTER, Settings
-from ganger.cli.text.simulation import summary_lines
 from ganger.domain.admission.documents import read_documents
+from ganger.domain.kube.times import rfc3339
 from ganger.replay.simulating.simulate import SimulationSummary, simulate
 from ganger.replay.simulating.traces import read_trace
-from ganger.worker.clocks import SystemClock, VirtualClock
+from ganger.worker.clocks import START, SystemClock, VirtualClock
 from ganger.worker.loop import Worker
 
 TRACE = Path(__file__).parent / "traces" / "acme-kalos-2023"
@@ -40,11 +40,11 @@ def main() -> int:
     """Run the demo in the current folder; 0 if all of it held."""
     print(
         f"Trace {TRACE.name} on {NODES} of its nodes (8 GPUs each), its jobs arriving {SPEEDUP} times as\n"
-        f"fast as recorded, in virtual time, through the SQLite store {STORE}:\n",
+        f"fast as recorded, in virtual time, through the SQLite store {STORE}.",
         flush=True,
     )
     summary = simulate_trace()
-    print("\n".join(summary_lines(summary)))
+    print(f"Gangs: {summary.gangs_started} started of {summary.gangs}.")
     if summary.longest is None or summary.first_rejection is None or summary.gangs_started < summary.gangs:
         print("error: a gang never started, or no gang had to wait", file=sys.stderr)
         return 1
@@ -55,28 +55,29 @@ def main() -> int:
         (
             "Why was the gang that waited longest rejected at first?",
             NOT_PLACED,
-            ("why", kind, name, "--at", at_first, "--level", "2"),
+            ("why", kind, name, "--at", at_first),
         ),
-        ("What happened to it then?", HELD, ("history", kind, name, "--since", at_first, "--limit", "10")),
+        ("What happened to it then?", HELD, ("history", kind, name, "--story")),
         ("Is the event log intact?", HELD, ("log", "verify")),
-        ("Are all decisions the same when they are made again?", HELD, ("replay",)),
     )
     if not _ask(steps, ["--store", STORE]) or not _racks():
         return 1
     print(
         "\nAll checks passed. Try next:\n"
-        f"  .venv/bin/ganger --store {STORE} queue --at {at_first}\n"
-        f"  .venv/bin/ganger --store {STORE} describe {kind} {name}\n"
+        f"  .venv/bin/ganger --store {STORE} why {kind} {name} --at {at_first} --level 2\n"
+        f"  .venv/bin/ganger --store {STORE} replay  # makes all decisions again, and compares them\n"
         f"  .venv/bin/ganger --store {STORE} serve\n"
         f"  # and open http://127.0.0.1:8470/ui?at={at_first}, the moment at which {name} began to wait"
     )
-    return 0
+    report = ("report", "--by", "size", "--until", rfc3339(START + summary.span_us))
+    question = "Where did the GPUs and the waiting go, up to the end of the trace?"
+    return 0 if _ask([(question, HELD, report)], ["--store", STORE]) else 1
 
 
 def _ask(steps: Sequence[tuple[str, int, Sequence[str]]], where: Sequence[str]) -> bool:
     """Run the command of each step; whether all ended with the code that is expected."""
     for question, expected, arguments in steps:
-        print(f"\n{question}\n$ ganger {' '.join([*where, *arguments])}\n", flush=True)
+        print(f"\n{question}\n$ ganger {' '.join([*where, *arguments])}", flush=True)
         code = ganger([*where, *arguments])
         if code != expected:
             print(f"error: ended with code {code}, not {expected}", file=sys.stderr)
@@ -106,12 +107,12 @@ def _racks() -> bool:
             (
                 "pretrain has 8 Pods in each replica. The largest rack has 8 hosts. Does it run?",
                 HELD,
-                ("get", "cpg"),
+                ("get", "cpg", "pretrain"),
             ),
             (
                 "wide has 9 Pods in each replica. Why does it not run?",
                 NOT_PLACED,
-                ("why", "compositepodgroup/wide", "--level", "2"),
+                ("why", "compositepodgroup/wide"),
             ),
         ),
         ["--store", STORE, "--cluster", RACKS],

@@ -1,4 +1,4 @@
-"""`make demo` holds: the real trace, the explanation, the chain, the replay. Its log can be passed on."""
+"""`make demo` holds: the real trace, the explanation, the chain, the report. Its log can be passed on."""
 
 import os
 import re
@@ -40,10 +40,16 @@ def test_the_demo_holds_and_its_log_can_be_passed_on(tmp_path: Path) -> None:
     assert re.search(r"^pretrain +Gang +2 +3 +3 +3 ", second, re.MULTILINE)
     assert "CompositePodGroup default/wide" in second
     assert "All checks passed" in done.stdout
+    assert 1 + len((done.stdout + done.stderr).splitlines()) <= 80  # make says first that it sets up .venv
+    last_command, *report = done.stdout.rpartition("\n$ ")[2].splitlines()
+    assert re.fullmatch(r"ganger --store demo.db report --by size --until \S+", last_command)
+    assert "GPU-hours (61%)" in " ".join(report)  # as the simulation counts it
+    assert ["total", "319"] in [line.split()[:2] for line in report]
     (opens_at,) = re.findall(r"open http://\S+/ui\?at=(\d+)", done.stdout)
     assert "kalos-" in ganger(tmp_path, "demo.db", "queue", "--at", opens_at)
 
     if IN_CI:  # it takes half a minute, and other tests pass on small logs
+        assert ganger(tmp_path, "demo.db", "replay").splitlines()[-1].startswith("same: ")
         _pass_on(tmp_path)
 
 
