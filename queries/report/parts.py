@@ -12,6 +12,7 @@ from zlib import crc32
 
 import msgspec
 
+from ganger.domain.creation.defaults import with_defaults
 from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.kube.resources import amounts_of, effective_requests
 from ganger.domain.kube.times import SECOND
@@ -22,11 +23,15 @@ from ganger.domain.state.stored_manifests import moment
 from ganger.live.jobs.owners import Maker
 from ganger.live.jobs.reader import JobReader, Progress
 from ganger.live.jobs.readers.batch import BatchJobReader, CronJobReader
+from ganger.live.kept_objects import KeptPodSpec
 from ganger.live.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
 
 QUEUED_KINDS: Final = (KUEUE_WORKLOAD.name, VOLCANO_POD_GROUP.name, KAI_POD_GROUP.name)
 """A log has each of these objects twice under one key: as it was read, and as a group."""
+
+UNREADABLE: Final = (ValueError, msgspec.DecodeError)
+"""What reading an object raises if it is not what its kind says."""
 
 _QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
 _TELLS_MORE: Final = re.compile(rb'"type":"(?!Suspended)|"ready":')
@@ -60,6 +65,7 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
     started: int | None = None
     preempted: int | None = None
     is_leaving: bool = False
+    released: int | None = None
 
     def read(self, pod: Pod, seen: Seen) -> None:
         """A `startTime` tells when the kubelet took the Pod. It dates the start if the log missed that."""
@@ -113,10 +119,9 @@ class Part(msgspec.Struct, array_like=True, gc=False):
 
     def hold(self, holds: bool, seen: Seen, own: int | None = None) -> None:
         """Note whether it holds its job now. `own` is when its object says that it was admitted."""
-        if not holds and (self.holds or (own is not None and not self.admitted)):
+        is_undated = self.admitted in (0, seen.at)  # a verdict comes first, and has only the log's time
+        if not holds and (self.holds or (own is not None and is_undated)):
             self.admitted = seen.when(own)
-        elif not holds and own is not None and self.admitted == seen.at:
-            self.admitted = seen.when(own)  # the verdict came first, and had no time
         self.holds = holds
 
     def is_news(self, kind: str, found: ReadObject) -> bool:
@@ -127,19 +132,18 @@ class Part(msgspec.Struct, array_like=True, gc=False):
         return before != self.digest or _TELLS_MORE.search(found.body) is not None
 
     def read_job(self, state: State, reader: JobReader, manifest: Mapping[str, Any], seen: Seen) -> None:
-        """Raises ValueError if the object is not what its kind says."""
+        """Read the object of a job. Raises one of UNREADABLE."""
         facts = reader.facts(manifest)
         end = facts.succeeded or facts.failed
         self.ended = None if end is None else self.ended or seen.when(end.since or None)
-        status = manifest.get("status") or {}
+        status = msgspec.convert(manifest.get("status") or {}, _Status)
         if self.ran is None and (facts.succeeded or (facts.manager and facts.says(Progress.RUNS))):
-            self.ran = moment(status.get("startTime"), self.created)
+            self.ran = moment(status.start_time, self.created)
         self.local_queue = (manifest["metadata"].get("labels") or {}).get(_QUEUE_LABEL, "")
         if isinstance(reader, CronJobReader):
             self.is_standing = True  # its Jobs tell the rest
             return
-        resumed = _since(_conditions(status), "Suspended", "False")
-        self.hold(bool(facts.suspended) and reader.can_be_queued, seen, resumed)
+        self.hold(bool(facts.suspended) and reader.can_be_queued, seen, status.since("Suspended", "False"))
         if end is not None:
             if self.pods:
                 return
@@ -152,7 +156,7 @@ class Part(msgspec.Struct, array_like=True, gc=False):
 
     def read_group(self, state: State, spec: Mapping[str, Any]) -> None:
         """A Workload of Kueue has the templates of its Pods, and a PodGroup of Volcano their sum."""
-        with suppress(ValueError):  # the Pods then tell the GPUs
+        with suppress(*UNREADABLE):  # the Pods then tell the GPUs
             summed = gpus_in(amounts_of(spec.get("requests") or {}).items())
             self.gpus = summed + sum(each["number"] * _gpus(state, each) for each in spec.get("podSets", ()))
 
@@ -162,19 +166,15 @@ class Part(msgspec.Struct, array_like=True, gc=False):
         spec, status = queued.spec, queued.status
         if kind != KUEUE_WORKLOAD.name:
             self.queue = spec.queue or "default"
-            self.hold(kind == VOLCANO_POD_GROUP.name and status.get("phase", "Pending") == "Pending", seen)
+            self.hold(kind == VOLCANO_POD_GROUP.name and status.phase in ("", "Pending"), seen)
             return []
-        conditions = _conditions(status)
-        admitted, evicted, finished = (
-            _since(conditions, each) for each in ("Admitted", "Evicted", "Finished")
-        )
+        admitted, evicted, finished = map(status.since, ("Admitted", "Evicted", "Finished"))
         self.local_queue, self.is_inactive = spec.queue_name, not spec.active
-        self.queue = status.get("admission", {}).get("clusterQueue", self.queue)
+        self.queue = status.admission.cluster_queue or self.queue
         self.ended = None if finished is None else self.ended or seen.when(finished)
         self.hold(admitted is None or evicted is not None, seen, admitted)
-        counts = status.get("schedulingStats", {}).get("evictions", ())
-        told = sum(each.get("count", 0) for each in counts if each.get("reason") == "Preempted")
-        news = min(max(told, _since(conditions, "Preempted") is not None), _MOST) - self.preemptions
+        told = sum(each.count for each in status.scheduling_stats.evictions if each.reason == "Preempted")
+        news = min(max(told, status.since("Preempted") is not None), _MOST) - self.preemptions
         self.preemptions += max(news, 0)
         return [seen.when(evicted or admitted)] * news
 
@@ -183,15 +183,53 @@ _MOST: Final = 10_000
 """Of the preemptions that one Workload can report."""
 
 
-class _QueuedSpec(msgspec.Struct, rename="camel"):
+class _Read(msgspec.Struct, frozen=True, gc=False, rename="camel"):
+    """Fields of an object. Their types are checked."""
+
+
+class _Spec(_Read, frozen=True):
     queue: str = ""
     queue_name: str = ""
     active: bool = True
 
 
-class _Queued(msgspec.Struct):
-    spec: _QueuedSpec = msgspec.field(default_factory=_QueuedSpec)
-    status: dict[str, Any] = {}
+class _Condition(_Read, frozen=True):
+    type: str = ""
+    status: str = ""
+    last_transition_time: str | None = None
+
+
+class _Admission(_Read, frozen=True):
+    cluster_queue: str = ""
+
+
+class _Evictions(_Read, frozen=True):
+    reason: str = ""
+    count: int = 0
+
+
+class _Statistics(_Read, frozen=True):
+    evictions: tuple[_Evictions, ...] = ()
+
+
+class _Status(_Read, frozen=True):
+    conditions: tuple[_Condition, ...] = ()
+    phase: str = ""
+    start_time: str | None = None
+    admission: _Admission = _Admission()
+    scheduling_stats: _Statistics = _Statistics()
+
+    def since(self, name: str, status: str = "True") -> int | None:
+        """None if the condition has another status. One without a time is as new as can be."""
+        for each in self.conditions:
+            if each.type == name and each.status == status:
+                return moment(each.last_transition_time, 2**62)
+        return None
+
+
+class _Queued(_Read, frozen=True):
+    spec: _Spec = _Spec()
+    status: _Status = _Status()
 
 
 class _WithSpec(msgspec.Struct):
@@ -202,22 +240,12 @@ _decode_spec: Final = msgspec.json.Decoder(_WithSpec).decode
 _decode_queued: Final = msgspec.json.Decoder(_Queued).decode
 
 
-def _conditions(status: Mapping[str, Any]) -> dict[tuple[str, str], str | None]:
-    return {
-        (each.get("type"), each.get("status")): each.get("lastTransitionTime")
-        for each in status.get("conditions") or ()
-    }
-
-
-def _since(conditions: Mapping[tuple[str, str], str | None], name: str, status: str = "True") -> int | None:
-    """None if the condition has another status. One without a time is as new as can be."""
-    return moment(conditions[name, status], 2**62) if (name, status) in conditions else None
-
-
 def _gpus(state: State, template: Mapping[str, Any] | None) -> int:
     return _gpus_in_spec(msgspec.json.encode((template or {}).get("spec") or {}), state.gpu_claims.named)
 
 
 @lru_cache(maxsize=1024)
-def _gpus_in_spec(spec: bytes, named: tuple[str, ...]) -> int:
-    return gpus_in(effective_requests(msgspec.json.decode(spec)).items(), named)
+def _gpus_in_spec(text: bytes, named: tuple[str, ...]) -> int:
+    """A template often has only limits, which become the requests of its Pods."""
+    spec = msgspec.json.decode(msgspec.json.encode(msgspec.json.decode(text, type=KeptPodSpec)))
+    return max(0, gpus_in(effective_requests(with_defaults(spec, (), None)).items(), named))

@@ -76,12 +76,17 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
 
     def release(self, pod: PodLife, bound: int, at: int) -> None:
         """`pod` has left the node that it had since `bound`."""
-        if pod.preempted is not None:
-            self._note_victim(pod.preempted, bound)
+        pod.released = at
         if pod.gpus and bound < at:
             _extend(self.allocated, Period(bound, at, pod.gpus))
-            if pod.preempted is not None:
-                _extend(self.lost, Period(bound, at, pod.gpus))
+        if pod.preempted is not None:
+            self.note_loss(pod, bound, pod.preempted)
+
+    def note_loss(self, pod: PodLife, bound: int, preempted: int) -> None:
+        """`pod` has ended as a victim."""
+        self._note_victim(preempted, bound)
+        if pod.gpus and pod.released is not None and bound < pod.released:
+            _extend(self.lost, Period(bound, pod.released, pod.gpus))
 
     def _note_victim(self, at: int, bound: int) -> None:
         if not any(bound <= each and abs(at - each) < _TOGETHER_US for each in self.preempted[-3:]):

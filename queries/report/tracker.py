@@ -36,7 +36,7 @@ from ganger.live.read_kinds.kueue import LOCAL_QUEUE
 from ganger.live.verdicts import ADMITTED
 from ganger.queries.observed_preemptions import PREEMPTION_REASONS
 from ganger.queries.report.gpu_counts import GpuCounts
-from ganger.queries.report.parts import ON_NODE, QUEUED_KINDS, Part, PodLife, Seen
+from ganger.queries.report.parts import ON_NODE, QUEUED_KINDS, UNREADABLE, Part, PodLife, Seen
 from ganger.queries.report.rows import Capacity, JobRow, Period
 from ganger.queries.report.tracked_job import TrackedJob
 from ganger.worker.cluster import Cluster
@@ -391,6 +391,8 @@ class JobTracker:
         at, is_true = self._seen.when(verdict.since), verdict.status == "True"
         if (life := job.pods.get(verdict.subject)) is not None:
             if is_true and verdict.reason in PREEMPTION_REASONS:
+                if life.preempted is None and life.stage > ON_NODE and life.bound is not None:
+                    job.note_loss(life, life.bound, at)  # its end was seen first
                 life.preempted = life.preempted or at
             elif verdict.condition == DISRUPTION_TARGET and not is_true:
                 life.preempted = None
@@ -445,7 +447,7 @@ class JobTracker:
         if found is None or group is None or (job := self._job_of.get(group.subject)) is None:
             return
         part = job.parts[group.subject]
-        with suppress(ValueError, msgspec.DecodeError):  # `why` says what is wrong; the verdicts still count
+        with suppress(*UNREADABLE):  # `why` says what is wrong; the verdicts still count
             for at in part.read_queued(kind, found, self._seen):
                 job.preempt(at, key)
         self._touch(job, 0 if part.created < self._seen.at and job.wants_since is None else self._seen.at)
@@ -487,7 +489,7 @@ class JobTracker:
                 self._file_again(subject, job)
 
     def _read_object(self, part: Part, kind: str, manifest: Mapping[str, Any]) -> None:
-        with suppress(ValueError):  # `why` says what is wrong with it; its Pods still count
+        with suppress(*UNREADABLE):  # `why` says what is wrong with it; its Pods still count
             part.read_job(self.state, READER_OF[kind], manifest, self._seen)
 
     # Nodes

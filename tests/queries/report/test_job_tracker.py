@@ -206,6 +206,20 @@ def test_a_job_that_its_user_suspends_waits_for_no_gpus():
     assert (steps(row), gpu_seconds(row.waiting)) == ((0, 100, 130, 130, None), 60)
 
 
+@pytest.mark.parametrize(
+    ("resources", "gpus"),
+    [
+        pytest.param({"limits": {"nvidia.com/gpu": 4}}, 12, id="only limits"),
+        pytest.param({"limits": {"nvidia.com/gpu": "many"}}, 0, id="no quantity"),
+        pytest.param(["limits"], 0, id="no object"),
+    ],
+)
+def test_a_job_without_pods_wants_the_gpus_of_its_template(resources, gpus):
+    template = {"spec": {"containers": [{"name": "main", "resources": resources}]}}
+    (row,) = watched((0, batch_job(template=template, parallelism=3)))
+    assert (steps(row), row.gpus) == ((0, 0, None, None, None), gpus)
+
+
 def test_a_job_needs_its_parallelism_also_if_its_pods_come_first():
     train = batch_job(template=TEMPLATE, parallelism=2, completions=10)
     (row,) = watched((1, pod("a", train, 1, 1)), (5, train), (20, pod("b", train, 20, 20)))
