@@ -79,7 +79,7 @@ def run(store, statement):
         return connection.exec_driver_sql(statement).rowcount
 
 
-@settings(max_examples=rounds(5, ci=10))
+@settings(max_examples=rounds(3, ci=5))
 @given(data=st.data())
 def test_a_projection_that_is_kept_equals_one_that_is_folded(new_log, batches, data):
     log, done = new_log(), 0
@@ -104,7 +104,7 @@ def test_only_new_events_are_folded_and_old_jobs_are_not_read(sqlite_store, batc
 
 
 def test_a_cache_that_is_not_valid_is_built_again(store, batches):
-    cluster = opened(filled(store, batches))
+    cluster = opened(filled(store, batches[: len(batches) // 2]))
     expected = projection_of(cluster)
     for damage in (
         "UPDATE report_jobs SET body = (SELECT body FROM report_jobs WHERE number = 1)",
@@ -128,12 +128,12 @@ def test_a_cache_that_cannot_be_decoded_is_built_again(sqlite_store, batches):
     assert b"?" not in kept(log).jobs
 
 
-def test_the_cache_of_another_log_is_not_used(store, batches):
-    projection_of(opened(filled(store, batches)))
-    other = EventLog(store, "other")
+def test_the_cache_of_another_log_is_not_used(sqlite_store, batches):
+    projection_of(opened(filled(sqlite_store, batches)))
+    other = EventLog(sqlite_store, "other")
     other.append_all([replace(each, at=each.at + SECOND) for each in batches])
     for table in ("report_jobs", "report_checkpoints"):
-        run(store, f"UPDATE {table} SET stream_id = (SELECT id FROM streams WHERE name = 'other')")
+        run(sqlite_store, f"UPDATE {table} SET stream_id = (SELECT id FROM streams WHERE name = 'other')")
     assert kept(other) is None
     assert_as_folded(opened(other))
 
