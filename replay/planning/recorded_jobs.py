@@ -83,6 +83,10 @@ class RecordedJobs:
         if len(members) < (needs if row.bound is None else 1):
             return None
         later = _without_successors(members, lives[len(members) :])
+        needs = 0 if row.bound is not None and row.bound < begin else min(needs, len(members))
+        if sum(each.was_found for each in members) < needs:
+            for life in members:  # if these ended before the others had nodes, a gang could never start
+                life.was_found = False
 
         # 3. Its groups. A later Pod is in one only if that is a new gang: the members may have ended.
         groups: dict[str, tuple[objects.Group, int]] = {}
@@ -103,7 +107,7 @@ class RecordedJobs:
             submitted_us=submitted,
             delay_us=max(submitted - waits_from, 0),
             pods=_counted(self._pods(each, numbers, 0) for each in members),
-            needs=0 if row.bound is not None and row.bound < begin else min(needs, len(members)),
+            needs=needs,
             later=_counted(self._pods(each, numbers, each.ready_us - complete) for each in later),
             groups=tuple(
                 Group(template, group.kind, numbers.get(f"{objects.COMPOSITE}/{group.above}"), group.uid)

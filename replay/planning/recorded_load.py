@@ -213,7 +213,7 @@ class _Reading:
         for life in self._of_jobs:
             lives_of.setdefault(life.job, []).append(life)
         jobs, left_out = [], Counter[str]()
-        for row in (rows[each] for each in {**lives_of, **rows} if each in rows):
+        for row in (rows[each] for each in dict.fromkeys([*lives_of, *rows]) if each in rows):
             lives = lives_of.get(row.id, [])
             is_over = row.bound is not None or (row.ended is not None and row.ended < begin)
             if row.created > until or row.kind in _OF_NODES or (is_over and not lives):

@@ -165,6 +165,14 @@ def test_jobs_that_ran_when_the_window_began_are_in_place(sqlite_store):
     assert run(load, count=3).wait_seconds.max == 0
 
 
+def test_a_gang_that_was_partly_on_nodes_is_submitted_whole(sqlite_store):
+    gang, first, second = job("g", 8, 2, runs=10)
+    first["spec"]["nodeName"] = "n1"
+    story = Story(sqlite_store, *nodes(2), *job("a", 8, runs=100, nodeName="n0"), gang, first, second)
+    ran = run(story.then(5).load(story.now()))
+    assert (ran.jobs, ran.never_started, ran.wait_seconds.max) == (1, 0, 95)
+
+
 def test_the_wait_before_the_window_does_not_count(sqlite_store):
     story = Story(sqlite_store, *nodes(1), *job("a", 8, runs=100)).then(0, *job("b", 8, runs=5)).then(40)
     since = story.now()
