@@ -13,7 +13,7 @@ import msgspec
 
 from ganger.domain.errors import Expired
 from ganger.domain.explaining.waiting.not_watched import gap_sentence
-from ganger.domain.kube.times import LATEST, rfc3339
+from ganger.domain.kube.times import LATEST, SECOND, rfc3339
 from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import CURRENT
@@ -72,7 +72,7 @@ def projection_of(cluster: Cluster, since: int | None = None, until: int | None 
         )
     if lacks_other_namespaces(cluster.state, for_certain=True):
         notes.append("The Pods of some namespaces were not read, so their GPUs count as free.")
-    notes += _gap_notes(log, begin if since is None else since, until)
+    notes += _gap_notes(log, begin if since is None else since, end if until is None else min(until, end))
     return Projection(begin, end, jobs, capacity, tuple(notes))
 
 
@@ -157,8 +157,9 @@ def _latest(job: JobRow) -> int:
     return max(job.created, job.ended or 0, *ends, *job.preempted)
 
 
-def _gap_notes(log: EventLog, since: int, until: int | None) -> list[str]:
-    gaps = [each.gap for each in gaps_between(log, since, until)]
+def _gap_notes(log: EventLog, since: int, until: int) -> list[str]:
+    """A gap in the last second takes nothing from a report: each record ends with such a one."""
+    gaps = [each.gap for each in gaps_between(log, since, until - SECOND)] if since < until else []
     notes = [f"The record has a gap: {gap_sentence(gap)}." for gap in gaps[:MOST_GAPS]]
     if len(gaps) > MOST_GAPS:
         notes.append(f"The record has {so_many(len(gaps) - MOST_GAPS, 'more gap')} in this time.")

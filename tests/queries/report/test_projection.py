@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from ganger.cli.observing import open_observed
 from ganger.cli.settings import ObservedCluster
 from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import NotWatched
 from ganger.domain.log.upcasters import CURRENT, draft
 from ganger.queries.report import projection
 from ganger.queries.report.projection import projection_of
@@ -220,6 +221,15 @@ def test_a_record_ends_with_the_last_heartbeat_of_a_recorder_that_is_gone(
     run(sqlite_store, f"INSERT INTO recorder_pages VALUES (1, 1, 1, {last + 5 * SECOND}, x'')")
     found = projection_of(opened(log, now=last + (5 + silent_s) * SECOND), last)
     assert (found.end, len(found.notes)) == (last + lasts_s * SECOND, notes)
+
+
+@pytest.mark.parametrize(("early_us", "notes"), [(200, 0), (SECOND, 1)])
+def test_a_gap_that_begins_where_the_report_ends_is_no_news(sqlite_store, batches, early_us, notes):
+    end = batches[-1].at + 5 * SECOND
+    stopped = draft(NotWatched(cause="stopped", kinds=("pods",), since=end - early_us), actor="a")
+    log = filled(sqlite_store, [*batches, EventBatch(drafts=[stopped], at=end)])
+    found = projection_of(opened(log, now=end + 99 * SECOND), batches[-1].at)
+    assert (found.end, len(found.notes)) == (end, notes)
 
 
 def test_a_saved_cluster_begins_with_its_oldest_job():
