@@ -556,7 +556,7 @@ _NOTES: Final[Mapping[type, Callable[[JobTracker, Any], object]]] = {
     ev.VerdictObserved: JobTracker._verdict,
     ev.ObjectObserved: JobTracker._object_seen,
     ev.ClusterObserved: JobTracker._source_seen,
-    ev.ObjectGone: lambda tracker, gone: _is_job_kind(gone.kind) and tracker._gone(f"{gone.kind}/{gone.key}"),
+    ev.ObjectGone: lambda tracker, gone: tracker._gone(f"{gone.kind}/{gone.key}"),
     **dict.fromkeys(
         (ev.PodBound, ev.PodPlaced, ev.PodAssumed, ev.BindingCompleted, ev.BindingFailed),
         lambda tracker, changed: tracker._pod_changed(changed.pod),
