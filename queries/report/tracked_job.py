@@ -11,10 +11,12 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import LATEST, SECOND
+from ganger.live.jobs.readers.batch import BatchJobReader
 from ganger.queries.report.parts import GATED, ON_NODE, PENDING, STAGES, SUCCEEDED, Part, PodLife
 from ganger.queries.report.rows import JobRow, Period
 
+_JOB: Final = BatchJobReader.declared.name
 _TOGETHER_US: Final = 60 * SECOND
 """Pods that are preempted within this time count as one preemption, unless they were bound after it."""
 
@@ -76,11 +78,30 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
 
     def release(self, pod: PodLife, bound: int, at: int) -> None:
         """`pod` has left the node that it had since `bound`."""
-        pod.released = at
+        pod.released = at = self.ended_by(pod, at) if pod.stage > ON_NODE else at
         if pod.gpus and bound < at:
             _extend(self.allocated, Period(bound, at, pod.gpus))
         if pod.preempted is not None:
             self.note_loss(pod, bound, pod.preempted)
+
+    def ended_by(self, pod: PodLife, at: int) -> int:
+        """A log does not keep when a Pod ended. It had at `at`, and before the Job that owns it did."""
+        namespace = self.subject.split("/")[1]
+        for kind, name, uid in pod.maker.owners:
+            part = self.parts.get(f"{kind}/{namespace}/{name}") if kind == _JOB else None
+            if part is not None and part.ended is not None and part.maker.owners[0].uid == uid:
+                return min(at, part.ended)
+        return at
+
+    def correct_ends(self) -> None:
+        """The log has learnt late that a Job ended, and maybe as late that its Pods did."""
+        for pod in self.pods.values():
+            bound, seen = pod.bound, pod.released
+            if bound is None or seen is None or (end := self.ended_by(pod, seen)) == seen:
+                continue
+            pod.released = end
+            for periods in (self.allocated, self.lost) if pod.preempted else (self.allocated,):
+                _shorten(periods, Period(bound, seen, pod.gpus), end)
 
     def note_loss(self, pod: PodLife, bound: int, preempted: int) -> None:
         """`pod` has ended as a victim."""
@@ -193,11 +214,12 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             self.ended = None
 
     def _date_ended_pods(self) -> None:
-        """A log does not keep when a Pod ended. It did so before a successor was made, or with its job."""
+        """A Pod has ended before a successor was made, and at the latest with its Job or its job."""
         made = sorted(pod.created for pod in self.pods.values())
         for period in sorted(self.undated, key=lambda each: each.begin):
             index = bisect_right(made, period.begin)
-            end = made.pop(index) if index < len(made) else self.ended
+            has_successor = index < len(made) and made[index] < (period.end or LATEST)
+            end = made.pop(index) if has_successor else period.end or self.ended
             if end is not None and end > period.begin:
                 _extend(self.allocated, Period(period.begin, end, period.gpus))
         self.undated = ()
@@ -269,3 +291,12 @@ def _extend(periods: list[Period], new: Period) -> None:
         periods[-1] = Period(new.begin, new.end, last.gpus + new.gpus)
     else:
         periods.append(new)
+
+
+def _shorten(periods: list[Period], old: Period, end: int) -> None:
+    """Let `old`, which may share one of `periods` with other Pods, last only until `end`."""
+    for index, each in enumerate(periods):
+        if (each.begin, each.end) == (old.begin, old.end):
+            both = Period(old.begin, old.end, each.gpus - old.gpus), Period(old.begin, end, old.gpus)
+            periods[index : index + 1] = [one for one in both if one.gpus and one.begin < (one.end or 0)]
+            return

@@ -18,7 +18,7 @@ import msgspec
 from msgspec import UNSET
 
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import COMPOSITE, DISRUPTION_TARGET, POD_GROUP, Group, Pod
@@ -41,7 +41,7 @@ from ganger.queries.report.rows import Capacity, JobRow, Period
 from ganger.queries.report.tracked_job import TrackedJob
 from ganger.worker.cluster import Cluster
 
-FORMAT: Final = 1
+FORMAT: Final = 2
 """Of the rows and of what `save` gives. Raise it when the same log gives others."""
 
 _NAMES_JOB: Final = re.compile(rb'"ownerReferences"|"labels"')
@@ -320,7 +320,8 @@ class JobTracker:
         job = self._job_for(subject, maker)
         self._file(subject, life, job)
         if life.stage > ON_NODE and life.bound is not None and life.gpus:
-            job.undated += (Period(life.bound, None, life.gpus),)
+            end = job.ended_by(life, LATEST)
+            job.undated += (Period(life.bound, None if end == LATEST else end, life.gpus),)
         if maker.owners:
             job.is_old_service |= maker.owners[0].kind == "DaemonSet" or (
                 self._is_old_service(job.subject, life.created)
@@ -467,6 +468,8 @@ class JobTracker:
                 self._read_object(part, seen.kind, found.manifest)
                 if was_standing and part.pods and job.created is None:
                     job.begin_by(self._seen.at)
+                if part.ended is not None and part.ended < self._seen.at:
+                    job.correct_ends()
                 self._touch(job, part.ended or self._seen.at)
 
     def _add_object(self, kind: str, found: ReadObject) -> None:
@@ -487,6 +490,8 @@ class JobTracker:
         for early in [each for each in self._named.get(own, ()) if each.uid in ("", found.uid)]:
             for subject in (*early.parts, *early.pods):
                 self._file_again(subject, job)
+        if part.ended is not None:
+            job.correct_ends()
 
     def _read_object(self, part: Part, kind: str, manifest: Mapping[str, Any]) -> None:
         with suppress(*UNREADABLE):  # `why` says what is wrong with it; its Pods still count

@@ -252,6 +252,27 @@ def test_a_cron_job_waits_from_its_first_run():
     assert (row.kind, steps(row), gpu_seconds(row.waiting)) == ("CronJob", (900, 900, 905, 905, None), 10)
 
 
+@pytest.mark.parametrize(("pod_seen", "job_seen"), [(900, 900), (900, 901), (901, 900)])
+def test_a_pod_that_ends_in_a_gap_has_its_gpus_only_until_its_job_ends(pod_seen, job_seen):
+    train = batch_job(template=TEMPLATE, parallelism=2)
+    runs = [(10, pod(name, train, 10, 10)) for name in "ab"]
+    ends = [(pod_seen, pod(name, train, 10, 10, "Succeeded")) for name in "ab"]
+    late = sorted([*ends, (job_seen, complete(train, 60))], key=lambda change: change[0])
+    (row,) = watched((0, train), *runs, *late)
+    assert (steps(row), gpu_seconds(row.allocated)) == ((0, 0, 10, 10, 60), 4 * 50)
+
+
+def test_a_listed_cron_job_has_no_gpus_between_its_runs(tmp_path):
+    nightly = made("CronJob", "nightly", schedule="@daily", jobTemplate={"spec": {"template": TEMPLATE}})
+    objects = [nightly]
+    for at in (0, 86_400):
+        run = complete(batch_job(f"nightly-{at}", by=nightly, template=TEMPLATE), at + 60)
+        objects += [run, pod(f"pod-{at}", run, at, at + 10, "Succeeded")]
+    with observed(tmp_path, added(*objects), listed=True) as cluster:
+        (row,), _ = followed(events_of(cluster))
+    assert gpu_seconds(row.allocated) == 2 * (50 + 50)
+
+
 def test_a_list_has_the_times_of_its_objects(tmp_path):
     done = complete(batch_job("done", template=TEMPLATE, parallelism=2, completions=4), 300)
     lives = (0, 10), (0, 20), (100, 101), (150, 151)
