@@ -17,10 +17,9 @@ from ganger.cli.main import run as ganger
 from ganger.cli.open_cluster import open_for_writing
 from ganger.cli.settings import DEFAULT_CLUSTER, Settings
 from ganger.domain.admission.documents import read_documents
-from ganger.domain.kube.times import rfc3339
 from ganger.replay.simulating.simulate import SimulationSummary, simulate
 from ganger.replay.simulating.traces import read_trace
-from ganger.worker.clocks import START, SystemClock, VirtualClock
+from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.loop import Worker
 
 TRACE = Path(__file__).parent / "traces" / "acme-kalos-2023"
@@ -69,8 +68,8 @@ def main() -> int:
         f"  .venv/bin/ganger --store {STORE} serve\n"
         f"  # and open http://127.0.0.1:8470/ui?at={at_first}, the moment at which {name} began to wait"
     )
-    report = ("report", "--by", "size", "--until", rfc3339(START + summary.span_us))
-    question = "Where did the GPUs and the waiting go, up to the end of the trace?"
+    report = ("report", "--by", "size")
+    question = "Where did the GPUs and the waiting go?"
     return 0 if _ask([(question, HELD, report)], ["--store", STORE]) else 1
 
 

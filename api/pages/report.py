@@ -24,7 +24,6 @@ from ganger.api.queries import state_in, time
 from ganger.api.routers.report import ONLY_SEEN
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339, rfc3339_micro, without_zeros
 from ganger.domain.kube.wording import so_many
-from ganger.queries.past.timeline import DAY
 from ganger.queries.report.projection import projection_of
 from ganger.queries.report.report import report_of, wait_parts
 from ganger.queries.report.rows import JobRow, Projection
@@ -63,12 +62,9 @@ def report(request: Request, served: Existing, query: Annotated[_Query, Query()]
     cluster, access = served.cluster, access_of(request)
     with state_in(cluster, query.at) as (state, now):
         page = PageFrame(request, cluster, query.at, state, now)
-        # Without an end, a log which is over would be a thin line at the left of the chart.
-        is_over = state.position > 0 and now - state.at > DAY
-        latest = now if query.at else state.at - state.at % SECOND + SECOND if is_over else None
     since, until = _edge(cluster, "since", query.since), _edge(cluster, "until", query.until)
-    if until is None and latest is not None and (since is None or since < latest):
-        until = latest
+    if until is None and query.at and (since is None or since < now):
+        until = now
     given = {name: value for name in ("since", "until", "by") if (value := request.query_params.get(name))}
     page.chosen |= given
     page.repeat(since=query.since or "", until=query.until or "", by=query.by)
@@ -83,9 +79,7 @@ def report(request: Request, served: Existing, query: Annotated[_Query, Query()]
     return page.html(
         "report.html",
         title="Report",
-        presets=list(
-            _presets(projection.begin, min(latest or now, projection.end), None if query.at else now)
-        ),
+        presets=list(_presets(projection.begin, min(now, projection.end), None if query.at else now)),
         summary=summary_of(found) if begin < end or found.groups else ["There is nothing to report."],
         notes=[*found.notes, *([] if access.sees_all or query.namespace else [ONLY_SEEN])],
         figures=list(_figures(found)),

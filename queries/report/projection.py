@@ -20,6 +20,7 @@ from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import LISTS, lacks_other_namespaces
 from ganger.queries.past.gaps import OVERDUE_US, gaps_between
+from ganger.queries.past.timeline import DAY
 from ganger.queries.report.rows import Capacity, JobRow, Projection
 from ganger.queries.report.tracker import FORMAT, JobTracker
 from ganger.queries.times.time_window import until_now
@@ -63,6 +64,11 @@ def projection_of(cluster: Cluster, since: int | None = None, until: int | None 
             end = max(log.head().at, heartbeat or 0)
             if heartbeat is not None and (until is None or until > end):
                 notes.append(f"Nothing has been recorded since {rfc3339(end)}, so the report ends there.")
+    elif observed is None and log.head().position and end - log.head().at > DAY:
+        # A simulation runs in a time of its own, so its nodes have not stood idle until today.
+        end = log.head().at
+        if (until is None or until > end) and any(job.ended is None for job in jobs):
+            notes.append(f"The simulation has had no event since {rfc3339(end)}, so the report ends there.")
     if is_list:
         begin = min([begin, *(each.created for each in jobs[:1])])
         notes.append(DELETED)

@@ -42,7 +42,7 @@ def test_the_demo_holds_and_its_log_can_be_passed_on(tmp_path: Path) -> None:
     assert "All checks passed" in done.stdout
     assert 1 + len((done.stdout + done.stderr).splitlines()) <= 80  # make says first that it sets up .venv
     last_command, *report = done.stdout.rpartition("\n$ ")[2].splitlines()
-    assert re.fullmatch(r"ganger --store demo.db report --by size --until \S+", last_command)
+    assert last_command == "ganger --store demo.db report --by size"
     assert "GPU-hours (61%)" in " ".join(report)  # as the simulation counts it
     assert ["total", "319"] in [line.split()[:2] for line in report]
     (opens_at,) = re.findall(r"open http://\S+/ui\?at=(\d+)", done.stdout)

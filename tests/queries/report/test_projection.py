@@ -14,8 +14,9 @@ from msgspec.structs import replace
 from ganger.cli.observing import open_observed
 from ganger.cli.settings import ObservedCluster
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import NotWatched
+from ganger.domain.log.events import NotWatched, SchedulerConfigured
 from ganger.domain.log.upcasters import CURRENT, draft
+from ganger.queries.past.timeline import DAY
 from ganger.queries.report import projection
 from ganger.queries.report.projection import projection_of
 from ganger.queries.report.report import report_of
@@ -142,6 +143,7 @@ def test_the_cache_of_another_log_is_not_used(sqlite_store, batches):
 KILLED = """
 import os, signal, sys
 from sqlalchemy import event
+from ganger.queries.past.timeline import DAY
 from ganger.queries.report import projection
 from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
@@ -237,3 +239,10 @@ def test_a_saved_cluster_begins_with_its_oldest_job():
         found = projection_of(cluster)
     assert found.begin == found.jobs[0].created < found.end == cluster.state.at
     assert found.notes == (projection.DELETED,)
+
+
+@pytest.mark.parametrize(("silent_us", "lasts_us"), [(DAY, DAY), (DAY + 1, 0)])
+def test_a_simulation_that_is_over_ends_with_its_last_event(sqlite_store, silent_us, lasts_us):
+    log = filled(sqlite_store, [EventBatch(drafts=[draft(SchedulerConfigured(), actor="a")], at=SECOND)])
+    last = log.head().at
+    assert projection_of(opened(log, now=last + silent_us)).end == last + lasts_us
