@@ -26,10 +26,11 @@ from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339, rfc3339_
 from ganger.domain.kube.wording import so_many
 from ganger.queries.report.projection import projection_of
 from ganger.queries.report.report import report_of, wait_parts
-from ganger.queries.report.rows import JobRow, Projection
+from ganger.queries.report.rows import JobRow
 from ganger.queries.report.summary import percent, readable_wait, summary_of
 from ganger.queries.report.totals import GROUPINGS, GroupBy, Report
 from ganger.queries.times.moments import FORMS, is_moment, written_in_utc
+from ganger.queries.times.time_window import TimeWindow, until_now
 from ganger.worker.cluster import Cluster
 
 _LONGEST: Final = 10
@@ -84,7 +85,7 @@ def report(request: Request, served: Existing, query: Annotated[_Query, Query()]
         notes=[*found.notes, *([] if access.sees_all or query.namespace else [ONLY_SEEN])],
         figures=list(_figures(found)),
         chart=gpu_chart(projection, begin, end, sees) if begin < end else None,
-        longest=_longest(jobs, projection, page.now),
+        longest=_longest(jobs, TimeWindow(until_now(cluster).begin, projection.end), page.now),
         as_json=[(f"by {each}", page.now.api("/report", **asked, by=each)) for each in GROUPINGS],
         **table_of(found, query.by, query.sort, query.after, page),
     )
@@ -126,35 +127,36 @@ def _figures(found: Report) -> Iterator[KeyFigure]:
         yield KeyFigure(readable_wait(waits.p95), "is the p95 wait")
 
 
-def _longest(jobs: Sequence[JobRow], projection: Projection, links: Links) -> BarChart | None:
+def _longest(jobs: Sequence[JobRow], logged: TimeWindow, links: Links) -> BarChart | None:
     """The axis is as long as these waits. None if no job waited."""
     rows, ends = [], []
-    for job in nlargest(_LONGEST, jobs, key=lambda each: sum(wait_parts(each, projection.end))):
-        if wait := sum(wait_parts(job, projection.end)):
+    for job in nlargest(_LONGEST, jobs, key=lambda each: sum(wait_parts(each, logged.end))):
+        if wait := sum(wait_parts(job, logged.end)):
             periods = [Period("waits", job.created, job.ended if job.started is None else job.started)]
             if job.started is not None:
                 stopped = next((each for each in job.preempted if each > job.started), job.ended)
                 periods.append(Period("runs", job.started, stopped))
-            name, at = f"{job.namespace}/{job.name}", _while_waiting(job, projection)
-            link = "" if at is None else links.of(f"{job.kind}/{name}", at=_exact(at))
             note = f"{so_many(job.gpus, 'GPU')}, {readable_wait(wait / SECOND)}"
-            rows.append(BarRow(name, link, note, periods))
+            rows.append(
+                BarRow(f"{job.namespace}/{job.name}", _while_waiting(job, logged, links), note, periods)
+            )
             ends.append(job.created + wait)
     if not rows:
         return None
     begin = min(each.periods[0].begin for each in rows)
-    return BarChart(rows, begin, min(max(ends) + (max(ends) - begin) // 10, projection.end))
+    return BarChart(rows, begin, min(max(ends) + (max(ends) - begin) // 10, logged.end))
 
 
-def _while_waiting(job: JobRow, projection: Projection) -> int | None:
-    """The middle of the longest part of the wait that the log has; None if the wait was before the log.
+def _while_waiting(job: JobRow, logged: TimeWindow, links: Links) -> str:
+    """The link to the middle of the longest part of the wait that the log has; empty if it has none.
 
     The page of that moment gives the main reason. Near an edge it may not: Kubernetes writes whole seconds,
     and a record sees each change a little later.
     """
-    edges = [
-        max(each, projection.begin) for each in accumulate((job.created, *wait_parts(job, projection.end)))
-    ]
+    subject = f"{job.kind}/{job.namespace}/{job.name}"
+    edges = (max(each, logged.begin) for each in accumulate((job.created, *wait_parts(job, logged.end))))
     length, begin = max((end - begin, begin) for begin, end in pairwise(edges))
+    if not length:  # a saved cluster has one moment
+        return links.of(subject) if job.started is None and job.ended is None else ""
     middle = begin + length // 2
-    return None if not length else middle - middle % SECOND if length > 4 * SECOND else middle
+    return links.of(subject, at=_exact(middle - middle % SECOND if length > 4 * SECOND else middle))

@@ -11,11 +11,14 @@ from hypothesis import strategies as st
 from ganger.api.pages.report_chart import gpu_chart
 from ganger.api.pages.report_table import GROUPS
 from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.live.files import Tally, opened_source
+from ganger.live.following import follow
 from ganger.queries.report.rows import Capacity, JobRow, Period, Projection
 from ganger.queries.report.series import series_of
 from support.objects.build import node, pod
 from support.objects.job_objects import batch_job
 from support.pages.html_pages import Page
+from support.paths import REPO
 from support.running.advising import Advising
 from support.running.api_world import Api
 from support.running.tokens import bearer, require_tokens
@@ -124,3 +127,13 @@ def test_a_long_wait_leads_to_the_waiting_job_which_had_no_pods_and_is_deleted(a
     (link,) = (each for each in _page(api, "/ui/report").links if "/namespaces/" in each)
     assert "was deleted" in _page(api, link.partition("?")[0]).text
     assert "Has not started: it waits for Kueue" in _page(api, link).text
+
+
+def test_in_a_saved_cluster_only_a_job_that_still_waits_has_a_link(api: Api) -> None:
+    dump = REPO / "examples" / "clusters" / "kueue-lent.json"
+    with opened_source(dump, dump.name, Tally()) as source:
+        assert follow(api.served.cluster, api.clock, [source]) == []
+    page = _page(api, "/ui/report")
+    (link,) = (each for each in page.links if "/namespaces/" in each)
+    assert "research/old" in page.text
+    assert "Has not started" in _page(api, link).text
