@@ -143,7 +143,6 @@ def test_the_cache_of_another_log_is_not_used(sqlite_store, batches):
 KILLED = """
 import os, signal, sys
 from sqlalchemy import event
-from ganger.queries.past.timeline import DAY
 from ganger.queries.report import projection
 from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
