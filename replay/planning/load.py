@@ -14,6 +14,7 @@ from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical
 from ganger.domain.nodes.eligibility import could_have
+from ganger.domain.quota.objects import KueuePodSet
 from ganger.domain.state.stored_manifests import read_node, read_template
 from ganger.replay.simulating.traces import NAMESPACE, Trace
 from ganger.worker.clocks import START
@@ -62,12 +63,46 @@ class Group(msgspec.Struct, frozen=True, array_like=True, gc=False):
     uid: str | None = None
 
 
+class Workload(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A job as Kueue sees it. Without `pod_sets`, they are those of the job's Pods.
+
+    `local_queue` is in the job's namespace. If it is empty, the job's `queue` names its ClusterQueue.
+    """
+
+    local_queue: str = ""
+    priority: int = 0
+    pod_sets: tuple[KueuePodSet, ...] = ()
+
+
+class QueueChange(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """One of Kueue's objects, or a Namespace, from this time on. `manifest` is JSON; None: it is deleted."""
+
+    at_us: int
+    kind: str
+    key: str
+    manifest: bytes | None
+
+
+class Delays(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """How long Kueue and the controllers of jobs take for their steps."""
+
+    admit_us: int = 0
+    """From the creation of a job until Kueue sees it."""
+    create_us: int = 0
+    """From its admission until its Pods exist."""
+    release_us: int = 0
+    """From the end of its Pods until its quota is free."""
+    evict_us: int = 0
+    """From its eviction until its Pods are gone and its quota is free."""
+
+
 class Job(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True):
     """What `ganger report` calls a job. Parents come before their children in `groups`.
 
     Its `pods` are submitted together, when it could first be tried. Its wait begins `delay_us` before that,
     while its Pods are made or gated, and ends when as many as it `needs` have nodes. Only then does it gain
     its `later` Pods. `waited_us` is its wait in a store; None if it never started, or is of a trace.
+    A job with a `workload` comes when it is created, and its wait counts from then.
     """
 
     name: str
@@ -81,6 +116,7 @@ class Job(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True):
     later: tuple[Pods, ...] = ()
     groups: tuple[Group, ...] = ()
     waited_us: int | None = None
+    workload: Workload | None = None
 
     @property
     def is_in_place(self) -> bool:
@@ -109,6 +145,10 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
     is_recorded: bool = False
     left_out: dict[str, int] = {}
     limits: tuple[str, ...] = ()
+    queues: tuple[QueueChange, ...] = ()
+    """In the order of time. Without any, no job waits for admission."""
+    fair_sharing: bool = False
+    delays: Delays = Delays()
 
     def shapes(self) -> dict[int, PodShape]:
         """That of each template of a Pod, by its number."""

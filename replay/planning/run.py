@@ -42,6 +42,8 @@ class Run(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     gpu_use: float | None
     wait_seconds: WaitSeconds
     attempts: int
+    queues: str | None = None
+    preemptions: int = 0
 
 
 @dataclass(slots=True)

@@ -1,0 +1,1 @@
+"""Kueue's queues in a run."""
