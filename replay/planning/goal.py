@@ -17,13 +17,19 @@ _FEWER: Final = (95, 88, 75)
 
 
 class Goal(NamedTuple):
-    """Every job starts, and the `figure` of the waits is at most `seconds`."""
+    """Every job starts, none is stranded, and the `figure` of the waits is at most `seconds`.
+
+    A goal for the longest wait also holds for each Pod that is owed a node (`pod_waits.py`).
+    """
 
     figure: str
     seconds: float
 
     def is_met_by(self, run: Run) -> bool:
-        return not run.never_started and bool(getattr(run.wait_seconds, self.figure) <= self.seconds)
+        pods = run.pod_waits
+        if run.never_started or pods.stranded or (self.figure == "max" and pods.max > self.seconds):
+            return False
+        return bool(getattr(run.wait_seconds, self.figure) <= self.seconds)
 
 
 def enough(met: Mapping[int, bool]) -> int | None:

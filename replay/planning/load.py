@@ -49,6 +49,8 @@ class Pods(msgspec.Struct, frozen=True, array_like=True, gc=False):
     started_us: int | None = None
     is_measured: bool = False
     after_us: int = 0
+    had_node: bool = False
+    """Whether they had a node in the real log."""
 
 
 class Group(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -128,7 +128,7 @@ class RecordedJobs:
             template = self._templates.with_deadline(template, limit_s)
         group = numbers[life.groups[-1][0].subject] if life.groups else None
         node, since = (life.pod.node, life.bound_us) if life.was_found and not after_us else (None, None)
-        return Pods(template, 1, run_us, group, node, since, is_measured, after_us)
+        return Pods(template, 1, run_us, group, node, since, is_measured, after_us, life.bound_us is not None)
 
     def _run_time(self, life: Life) -> int | None:
         """None: for ever. If it is not known, it is the median of the most similar Pods that have ended."""

@@ -18,8 +18,9 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import RUN_SECONDS
+from ganger.domain.state.stored_manifests import RUN_SECONDS, read_template
 from ganger.replay.planning.load import Job, Load, Node, Pods, Template
+from ganger.replay.planning.pod_waits import OwedNodes, PodWaits
 from ganger.replay.planning.unlogged import UnloggedCluster
 from ganger.replay.planning.waits import WaitSeconds, wait_seconds
 from ganger.replay.simulating.simulate import await_arrival
@@ -44,6 +45,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     attempts: int
     queues: str | None = None
     preemptions: int = 0
+    pod_waits: PodWaits = PodWaits()
 
 
 @dataclass(slots=True)
@@ -68,7 +70,9 @@ def run_load(
     """`policy` and `count` only name the run."""
     running = _Running(load, nodes, config)
     for number, (job, gpus) in enumerate(zip(load.jobs, load.gpus(), strict=True)):
-        await_arrival(running.advance, running.cluster, job.submitted_us)
+        # Nothing is decided before the Pods that are in place have taken their nodes.
+        if job.submitted_us > load.begin_us or (job.submitted_us == load.begin_us and not job.is_in_place):
+            await_arrival(running.advance, running.cluster, job.submitted_us)
         running.submit(job, number, gpus)
     gpu_use = running.gpu_use()
     running.advance(None)
@@ -81,6 +85,7 @@ def run_load(
         gpu_use=gpu_use,
         wait_seconds=wait_seconds(running.waits),
         attempts=running.attempts,
+        pod_waits=running.owed.waits([job.name for job in load.jobs]),
     )
 
 
@@ -88,6 +93,9 @@ class _Running:
     def __init__(self, load: Load, nodes: Sequence[Node], config: ev.SchedulerConfigured) -> None:
         self.waits: list[tuple[int, int]] = []
         self.attempts = 0
+        self.owed = OwedNodes()
+        self._chosen: set[str] = set()
+        """The nodes to which this run has bound a Pod."""
         self._templates = load.templates
         self._clock = VirtualClock(load.begin_us)
         self.cluster = cluster = UnloggedCluster(self._clock)
@@ -102,7 +110,7 @@ class _Running:
         self._group_names: dict[str, str] = {}
         self._jobs_in: Counter[str] = Counter()
         """How many jobs in the State have each group, by its name."""
-        self._waiting = self._used = self._gpu_us = 0
+        self._used = self._gpu_us = 0
         self._first_us: int | None = None
         self._begin_us = self._counted_us = load.begin_us
         cluster.append([config.for_scheduler(DEFAULT_SCHEDULER)])
@@ -113,7 +121,7 @@ class _Running:
         cluster.listen(self._observe)
 
     def advance(self, until: int | None) -> None:
-        """Do all that is due up to `until`; with None, until no job waits or nothing more would happen."""
+        """Do all that is due up to `until`; with None, until nothing more would happen."""
         worker, clock = self._worker, self._clock
         while True:
             while worker.step():
@@ -129,7 +137,7 @@ class _Running:
             if until is not None and (due is None or due > until):
                 clock.advance_to(until)
                 return
-            if due is None or (until is None and not self._waiting):
+            if due is None:
                 return
             clock.advance_to(due)
 
@@ -137,10 +145,8 @@ class _Running:
         active = _Active(job, number, gpus, [], [], job.needs, sum(each.count for each in job.later))
         if job.is_in_place:
             self._has_nodes(active)
-        else:
-            self._waiting += 1
-            if self._first_us is None:
-                self._first_us = self._counted_us = self._clock.now()
+        elif self._first_us is None:
+            self._first_us = self._counted_us = self._clock.now()
         payloads: list[ev.Payload] = []
         for index, group in enumerate(job.groups):
             name = f"{number}-{index}"
@@ -158,7 +164,11 @@ class _Running:
                 "object": msgspec.Raw(_encode(manifest)),
             }
             payloads.append(ev.PAYLOADS[f"{group.kind}Added"](**fields))
-        payloads += (self._member(active, pods) for pods in job.pods for _ in range(pods.count))
+        for pods in job.pods:
+            payloads += (self._member(active, pods) for _ in range(pods.count))
+            if pods.node is not None:  # the next Pods must see that these take room
+                self.cluster.append(payloads)
+                payloads = []
         self.cluster.append(payloads)
 
     def gpu_use(self) -> float | None:
@@ -181,12 +191,14 @@ class _Running:
         self._pods[added.key] = active, pods
         active.pods.append(added.key)
         active.left += 1
+        if added.node is None and (pods.had_node or pods.node is not None):
+            self.owed.owe(added.key, active.number, self._clock.now())
         return added
 
     def _pod(self, name: str, pods: Pods, group: str | None) -> ev.PodAdded:
-        """One whose node this run lacks is pending, with the time that it has left."""
+        """A Pod in place that cannot keep its node is pending, with the time that it has left."""
         template, run_us = self._templates[pods.template], pods.run_us
-        node = pods.node if pods.node in self.cluster.state.node_records else None
+        node = pods.node if pods.node is not None and self._can_keep(pods.node, template) else None
         if node is None and pods.started_us is not None and run_us is not None:
             run_us = max(run_us - (self._clock.now() - pods.started_us), 0)
         manifest = _manifest(name, template, {} if run_us is None else {RUN_SECONDS: str(run_us // SECOND)})
@@ -199,12 +211,21 @@ class _Running:
             key=f"{template.namespace}/{name}", group=group, node=node, object=msgspec.Raw(_encode(manifest))
         )
 
+    def _can_keep(self, node: str, template: Template) -> bool:
+        """Whether the run has this node, and has not given the room of such a Pod to others."""
+        nodes = self.cluster.state.nodes
+        if node not in self._chosen:
+            return node in nodes
+        free, requests = nodes.free(node), read_template(template.spec).shape.requests
+        return all(amount <= free.get(name, 0) for name, amount in requests)
+
     def _observe(self, state: State, events: Sequence[ev.Event]) -> None:
         for event in events:
             match event.payload:
                 case ev.PodUpdated(key=key) if key in self._on_nodes and state.pods[key].terminal:
                     self._ended(state, key)
-                case ev.PodBound(pod=key):
+                case ev.PodBound(pod=key, node=node):
+                    self._chosen.add(node)
                     self._take(state, key)
                     self._keep_run_time(state, key)
                 case ev.GroupAttempted():
@@ -217,9 +238,8 @@ class _Running:
                     active, pods = self._pods[key]
                     if active.lacks is not None:
                         active.lacks += 1
-                    self._next.append(
-                        self._member(active, msgspec.structs.replace(pods, node=None, started_us=None))
-                    )
+                    again = msgspec.structs.replace(pods, node=None, started_us=None, had_node=True)
+                    self._next.append(self._member(active, again))
                     self._ended(state, key)
                 case _:
                     pass
@@ -233,17 +253,18 @@ class _Running:
         self._count_use()
         self._on_nodes[key] = gpus = gpus_in(state.pods[key].spec.shape.requests)
         self._used += gpus
+        self.owed.settle(key, self._clock.now())
         active, _ = self._pods[key]
         if active.lacks is not None:
             active.lacks -= 1
             if not active.lacks:
-                self._waiting -= 1
                 since = max(active.job.submitted_us, self._begin_us)  # no run can shorten the wait before it
                 self.waits.append((self._clock.now() - since + active.job.delay_us, active.gpus))
                 self._has_nodes(active)
 
     def _has_nodes(self, active: _Active) -> None:
         active.lacks = None
+        self.owed.start(active.number, self._clock.now())
         for index, pods in enumerate(active.job.later):
             heappush(self._later, (self._clock.now() + pods.after_us, active.number, index, active))
 
