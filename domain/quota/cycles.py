@@ -6,31 +6,23 @@ lost to an earlier head stays, too. Victims give back their quota when the cycle
 cycle later: Kueue retries a preemptor without pause, so it normally sees the free quota first.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from heapq import heapify, heappop, heappush
-from typing import NamedTuple
 
 import msgspec
 
-from ganger.domain.quota.answers import Grade, QueueStop
+from ganger.domain.quota.answers import QueueStop
 from ganger.domain.quota.bids import QuotaBid, bid_of
-from ganger.domain.quota.draft import QuotaDraft, QuotaHolder
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaReservation
-from ganger.domain.quota.order import Place, in_turn, place_of
+from ganger.domain.quota.contest import HeadTurn, QuotaContest
+from ganger.domain.quota.draft import QuotaDraft
+from ganger.domain.quota.objects import ClusterQueue, KueueWorkload
+from ganger.domain.quota.order import Place, place_of
 from ganger.domain.quota.stops import queue_of
 
 MOST_STEPS = 3_000_000
 """No more cycles are played on a draft after so many steps. Unlike a time, that is the same anywhere."""
 
 _STEPS_OF_A_BID = 100
-
-
-class HeadTurn(NamedTuple):
-    """What a cycle did with a head. If a bid that succeeds is not `granted`, it lost to `rivals`."""
-
-    bid: QuotaBid
-    granted: bool
-    rivals: tuple[str, ...] = ()
 
 
 class _QueueLine:
@@ -67,7 +59,7 @@ class QuotaCycles:
         self._lines: dict[str, _QueueLine] = {}
         self._left_out: set[str] = set()
         self._returning: list[KueueWorkload] = []
-        self._clock_us = draft.objects.now_us
+        self._contest = QuotaContest(draft)
         self._failed: dict[tuple[object, ...], QuotaBid] = {}
         self._failed_at = draft.changes
         for workload in waiting:
@@ -123,7 +115,7 @@ class QuotaCycles:
                     self._cut_off()
                     return []
                 bids.append(self._bid(head, line.queue))
-        turns = self._contend([bid for bid in bids if self._can_judge(bid)])
+        turns = self._contest.turns([bid for bid in bids if self._can_judge(bid)])
         self.moved = bool(self._returning)
         for turn in turns:
             self._follow(turn)
@@ -161,63 +153,6 @@ class QuotaCycles:
         self._give_up(self._lines[bid.need.queue.name], stop)
         return False
 
-    def _contend(self, bids: list[QuotaBid]) -> list[HeadTurn]:
-        """Handle the heads in turn. What preemptors and heads without victims claim lasts for this cycle."""
-        draft, tree = self.draft, self.draft.tree
-        turns = []
-        claims: list[tuple[QuotaBid, Mapping[Pair, int]]] = []
-        doomed: dict[str, QuotaHolder] = {}
-        for bid in in_turn(draft, bids):
-            need, granted = bid.need, bid.succeeds and self._still_fits(bid, doomed)
-            if granted:
-                claim = need.request
-                doomed |= {holder.key: holder for holder, _ in bid.victims}
-            else:
-                claim = self._blocked(bid) if bid.grade is Grade.NO_VICTIMS else {}
-            rivals = _rivals(bid, claims) if bid.succeeds and not granted else ()
-            turns.append(HeadTurn(bid, granted, rivals))
-            if granted and not bid.victims:
-                draft.reserve(need.workload, self._reservation(bid))
-            else:
-                tree.use(need.queue.node, claim)
-            claims.append((bid, claim))
-        for turn, (bid, claim) in zip(turns, claims, strict=True):
-            if bid.victims or not turn.granted:
-                tree.use(bid.need.queue.node, claim, -1)
-        return turns
-
-    def _still_fits(self, bid: QuotaBid, doomed: Mapping[str, QuotaHolder]) -> bool:
-        if any(holder.key in doomed for holder, _ in bid.victims):
-            return False
-        tree, need = self.draft.tree, bid.need
-        gone = [*doomed.values(), *(holder for holder, _ in bid.victims)]
-        with tree.without([holder.workload for holder in gone]):
-            fits = all(amount <= tree.free(need.queue.node, pair) for pair, amount in need.request.items())
-        return fits and self.draft.has_room(need.topology, gone)
-
-    def _blocked(self, bid: QuotaBid) -> dict[Pair, int]:
-        """What a head without victims keeps from later heads, since it could not take it back from them."""
-        tree, queue = self.draft.tree, bid.need.queue
-        if queue.reclaim_within_cohort == "Any":
-            return {}
-        blocked = {}
-        for pair, amount in bid.need.request.items():
-            quota = tree.quota(queue.node, pair)
-            above = quota.borrowing_limit if bid.choice.level else 0
-            room = amount if above is None else quota.nominal + above - tree.used(queue.node, pair)
-            blocked[pair] = max(0, min(amount, room))
-        return blocked
-
-    def _reservation(self, bid: QuotaBid) -> QuotaReservation:
-        self._clock_us += 1
-        return QuotaReservation(
-            cluster_queue=bid.need.queue.name,
-            usage=bid.choice.usage,
-            since_us=self._clock_us,
-            flavors=bid.choice.flavors,
-            counts=bid.choice.counts,
-        )
-
     def _follow(self, turn: HeadTurn) -> None:
         workload, line = turn.bid.need.workload, self._lines[turn.bid.need.queue.name]
         strict = line.queue.queueing_strategy == "StrictFIFO"
@@ -230,11 +165,3 @@ class QuotaCycles:
             line.pop()
             line.aside.append((place_of(workload), workload))
             self.moved = True
-
-
-def _rivals(bid: QuotaBid, claims: Iterable[tuple[QuotaBid, Mapping[Pair, int]]]) -> tuple[str, ...]:
-    return tuple(
-        other.need.workload.key
-        for other, claim in claims
-        if any(claim.get(pair) for pair in bid.need.request)
-    )

@@ -78,9 +78,18 @@ class QuotaDraft:
         return known[pairs]
 
     def reserve(self, workload: KueueWorkload, reservation: QuotaReservation) -> None:
-        self.tree.add(
-            self._change(structs.replace(workload, reservation=reservation, evicted=False), reservation)
-        )
+        self.count(structs.replace(workload, reservation=reservation, evicted=False))
+
+    def count(self, holder: KueueWorkload) -> None:
+        """Count the reservation that `holder` has."""
+        assert holder.reservation is not None
+        self.tree.add(self._change(holder, holder.reservation))
+
+    def evict(self, holder: KueueWorkload) -> KueueWorkload:
+        """Mark `holder` as evicted, and return it as it then is. It keeps its quota until `release`."""
+        self.tree.remove(holder)
+        self.count(evicted := structs.replace(holder, evicted=True))
+        return evicted
 
     def release(self, workload: KueueWorkload) -> KueueWorkload:
         """Take back the quota of `workload`, and return it as it then is."""

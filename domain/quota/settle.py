@@ -6,7 +6,8 @@ from collections.abc import Iterable, Iterator
 from msgspec import structs
 
 from ganger.domain.quota.answers import Admission, QueueStop, QuotaEviction, Settlement
-from ganger.domain.quota.cycles import HeadTurn, QuotaCycles
+from ganger.domain.quota.contest import HeadTurn
+from ganger.domain.quota.cycles import QuotaCycles
 from ganger.domain.quota.draft import FitsTopology, QuotaDraft
 from ganger.domain.quota.objects import KueueWorkload, QuotaNode, QuotaObjects
 from ganger.domain.quota.stops import eviction_due, queue_of

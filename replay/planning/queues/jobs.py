@@ -1,0 +1,92 @@
+"""Between a job and Kueue: its Workload, and what an admission changes in its Pods."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from functools import cache
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import asdict, replace
+
+from ganger.domain.log.envelope import canonical
+from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
+from ganger.live.jobs.manifests import Section
+from ganger.live.queues.kueue.workloads import pod_set_of
+from ganger.replay.planning.load import Job, Load, Pods
+from ganger.replay.planning.queues.objects import NO_NAMESPACE, objects_over_time
+
+_POD_SET_LABEL: Final = "kueue.x-k8s.io/podset"
+
+
+class QueuedJobs:
+    """`templates` are those of the load, and then those that admissions have made of them."""
+
+    def __init__(self, load: Load) -> None:
+        self.templates = list(load.templates)
+        self.versions = list(objects_over_time(load))
+        flavors = (each for _, objects in self.versions for each in objects.flavors.values())
+        self._flavor_labels = {label for each in flavors for label in each.node_labels}
+        self._nodes = {node.name: node.manifest for node in load.nodes}
+        self._one_pod = cache(lambda spec: pod_set_of("", 1, Section(msgspec.json.decode(spec))))
+        self._patched: dict[bytes, int] = {}
+
+    def workload(self, job: Job, number: int) -> KueueWorkload:
+        """Without pod sets of its own, it has one for each template of the job's first Pods."""
+        assert job.workload is not None
+        sets = tuple(replace(each, min_count=None) for each in job.workload.pod_sets)
+        if not sets:
+            counts = Counter[int]()
+            for pods in job.pods:
+                counts[pods.template] += pods.count
+            sets = tuple(replace(self._asks(each), name=str(each), count=n) for each, n in counts.items())
+        return KueueWorkload(
+            namespace=job.namespace if job.workload.local_queue else NO_NAMESPACE,
+            name=str(number),
+            uid=f"{number:012}",
+            queue=job.workload.local_queue or job.queue,
+            pod_sets=sets,
+            priority=job.workload.priority,
+            created_us=job.created_us,
+        )
+
+    def node_labels(self, job: Job, sets: Sequence[KueuePodSet]) -> dict[str, dict[str, str]]:
+        """For each pod set that has Pods on nodes, the labels of one of these nodes."""
+        return {
+            self._pod_set(pods, sets).name: msgspec.json.decode(manifest)["metadata"].get("labels") or {}
+            for pods in job.pods
+            if (manifest := self._nodes.get(pods.node or ""))
+        }
+
+    def admitted(
+        self, job: Job, sets: Sequence[KueuePodSet], flavors: Mapping[str, list[ResourceFlavor]]
+    ) -> Job:
+        """`job` from its start, with the node labels and tolerations of `flavors` in its Pods."""
+
+        def patched(pods: Pods) -> Pods:
+            own = self._pod_set(pods, sets)
+            key = msgspec.msgpack.encode((pods.template, own.node_selector, flavors[own.name]))
+            if key not in self._patched:
+                self._patched[key] = len(self.templates)
+                template = self.templates[pods.template]
+                spec = self._with_flavors(msgspec.json.decode(template.spec), own, flavors[own.name])
+                self.templates.append(replace(template, spec=canonical(spec)))
+            return replace(pods, template=self._patched[key], node=None, started_us=None)
+
+        return replace(job, pods=tuple(map(patched, job.pods)), later=tuple(map(patched, job.later)))
+
+    def _with_flavors(self, spec: dict[str, Any], own: KueuePodSet, flavors: list[ResourceFlavor]) -> object:
+        # A recorded Pod has the labels of the flavor that it got then.
+        stale = self._flavor_labels - own.node_selector.keys()
+        selector = {key: value for key, value in (spec.get("nodeSelector") or {}).items() if key not in stale}
+        selector |= {key: value for each in flavors for key, value in each.node_labels.items()}
+        tolerations = [*(spec.get("tolerations") or ()), *(asdict(t) for f in flavors for t in f.tolerations)]
+        return {**spec, "nodeSelector": selector, "tolerations": tolerations}
+
+    def _asks(self, template: int) -> KueuePodSet:
+        return self._one_pod(self.templates[template].spec)
+
+    def _pod_set(self, pods: Pods, sets: Sequence[KueuePodSet]) -> KueuePodSet:
+        """By its name, else by its requests, else the first."""
+        names = str(pods.template), dict(self.templates[pods.template].labels).get(_POD_SET_LABEL)
+        requests = self._asks(pods.template).requests
+        return min(sets, key=lambda each: (each.name not in names, each.requests != requests))

@@ -1,0 +1,97 @@
+"""What can be said of a load's queues before a run: what is not modelled, and which jobs get no quota."""
+
+from bisect import bisect_right
+from collections.abc import Iterator
+
+import msgspec
+
+from ganger.domain.kube.readable_amounts import readable
+from ganger.domain.kube.times import SECOND
+from ganger.domain.quota.bids import bid_of
+from ganger.domain.quota.draft import QuotaDraft
+from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
+from ganger.domain.quota.stops import queue_stops, route_stops
+from ganger.domain.quota.tree import QuotaTree
+from ganger.replay.planning.load import Load
+from ganger.replay.planning.queues.jobs import QueuedJobs
+from ganger.replay.planning.queues.objects import objects_over_time, route
+
+_STOPS = {
+    "missing": "{kind} {name} does not exist",
+    "held": "{kind} {name} has stopPolicy {value}",
+    "namespaceNotSelected": "the namespaceSelector of {kind} {name} does not select the job's namespace",
+    "cycle": "the cohorts form a cycle: {value}",
+}
+
+
+def not_modelled(load: Load) -> list[str]:
+    """What the queues and the Workloads of `load` use and a run does not follow, and what it does instead."""
+    if not load.queues:
+        return []
+    found = [each for _, objects in objects_over_time(load) for each in _left_open(objects)]
+    for job in load.jobs:
+        if job.workload is not None:
+            if any(each.min_count not in (None, each.count) for each in job.workload.pod_sets):
+                found.append("partial admission (a job waits for all its quota)")
+            ends = [
+                each.after_us + each.run_us for each in (*job.pods, *job.later) if each.run_us is not None
+            ]
+            if ends and max(ends) - min(ends) > 60 * SECOND:
+                found.append("Pods that end before their job (they keep their quota)")
+    return list(dict.fromkeys(found))
+
+
+def _left_open(objects: QuotaObjects) -> Iterator[str]:
+    tree = QuotaTree(objects)
+    stops = [stop for queue in objects.cluster_queues.values() for stop in queue_stops(tree, queue)]
+    for local in objects.local_queues.values():
+        stops += route_stops(objects, KueueWorkload(namespace=local.namespace, name="", queue=local.name))
+    for stop in stops:
+        if stop.cause == "unknownPolicy":
+            yield f"{stop.field}: {stop.value} of {stop.kind} {stop.name} (an unknown value)"
+        elif stop.cause == "unread":
+            yield "the labels of Namespaces that are not in the load (each namespaceSelector selects them)"
+    for queue in objects.cluster_queues.values():
+        if queue.checks:
+            yield "admission checks (they pass at once)"
+        if queue.admission_mode == "UsageBasedAdmissionFairSharing":
+            yield "admission fair sharing (a queue is ordered by priority and age)"
+        if any(each.topology for pair in queue.quotas if (each := objects.flavors.get(pair.flavor))):
+            yield "the topology of flavors (the scheduler places the Pods)"
+
+
+def never_admitted(load: Load) -> dict[int, str]:
+    """Why a job would get no quota even if nothing else ran, by its index in `load.jobs`.
+
+    The reason is that of the last queues. Jobs in place are not listed, and none is without queues.
+    """
+    jobs, reasons = QueuedJobs(load), {}
+    times = [at for at, _ in jobs.versions]
+    drafts = [QuotaDraft(QuotaTree(objects), None) for _, objects in jobs.versions]
+    known: dict[bytes, str | None] = {}
+    for number, job in enumerate(load.jobs if load.queues else ()):
+        if job.workload is not None and not job.is_in_place:
+            workload, first = jobs.workload(job, number), max(bisect_right(times, job.created_us) - 1, 0)
+            alike = msgspec.msgpack.encode((first, workload.namespace, workload.queue, workload.pod_sets))
+            if alike not in known:
+                is_hopeless = all(_refusal(draft, workload) for draft in drafts[first:])
+                known[alike] = _refusal(drafts[-1], workload) if is_hopeless else None
+            if reason := known[alike]:
+                reasons[number] = reason
+    return reasons
+
+
+def _refusal(draft: QuotaDraft, workload: KueueWorkload) -> str | None:
+    queue, stops = route(draft.tree, workload)
+    if queue is None or stops:
+        return _STOPS[stops[0].cause].format(**msgspec.structs.asdict(stops[0]))
+    if (bid := bid_of(draft, workload, queue)).succeeds:
+        return None
+    if bid.choice.uncovered:
+        return f"ClusterQueue {queue.name} has no quota for {', '.join(bid.choice.uncovered)}"
+    for each in (one for grade in reversed(bid.choice.grades) for one in grade.resources):
+        if each.request > each.most:
+            flavor, resource = each.pair
+            most = readable(resource, each.most)
+            return f"ClusterQueue {queue.name} can give a job at most {most} {resource} of flavor {flavor}"
+    return f"no flavor of ClusterQueue {queue.name} suits the job's node selector, tolerations or topology"

@@ -1,0 +1,62 @@
+"""Kueue's objects at each time of a load, and the way from a Workload to its ClusterQueue."""
+
+from collections.abc import Callable, Iterator
+from itertools import groupby
+from typing import Any, Final
+
+import msgspec
+
+from ganger.domain.quota.answers import QueueStop
+from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, QuotaObjects
+from ganger.domain.quota.stops import queue_of, queue_stops, route_stops
+from ganger.domain.quota.tree import QuotaTree
+from ganger.live.jobs.manifests import Section
+from ganger.live.queues.kueue import queues
+from ganger.replay.planning.load import CannotPlan, Load
+
+NO_NAMESPACE: Final = ""
+"""That of a Workload whose `queue` names a ClusterQueue, not a LocalQueue."""
+
+_READERS: Final[dict[str, tuple[str, Callable[[Section], Any]]]] = {
+    "ClusterQueue": ("cluster_queues", queues.read_cluster_queue),
+    "Cohort": ("cohorts", queues.read_cohort),
+    "LocalQueue": ("local_queues", queues.read_local_queue),
+    "ResourceFlavor": ("flavors", queues.read_flavor),
+    "Namespace": ("namespaces", lambda whole: queues.labels_in(whole.at("metadata", "labels"))),
+}
+
+
+def objects_over_time(load: Load) -> Iterator[tuple[int, QuotaObjects]]:
+    """The objects when the load begins, and after each change. Raises CannotPlan for an invalid one."""
+    known: dict[str, dict[str, Any]] = {field: {} for field, _ in _READERS.values()}
+    changes = sorted((each for each in load.queues if each.kind in _READERS), key=lambda each: each.at_us)
+    since, last = load.begin_us, QuotaObjects()
+    for at, together in groupby(changes, lambda each: max(each.at_us, load.begin_us)):
+        for change in together:
+            field, read = _READERS[change.kind]
+            known[field].pop(change.key, None)
+            if change.manifest is not None:
+                try:
+                    known[field][change.key] = read(Section(msgspec.json.decode(change.manifest)))
+                except ValueError as error:
+                    raise CannotPlan(f"{change.kind} {change.key}: {error}") from error
+        fields: dict[str, Any] = {field: dict(sorted(each.items())) for field, each in known.items()}
+        checks = {name: True for queue in fields["cluster_queues"].values() for name in queue.checks}
+        objects = QuotaObjects(**fields, checks=checks, fair_sharing=load.fair_sharing)
+        if objects != last:
+            if at > since:
+                yield since, last
+            since, last = at, objects
+    yield since, last
+
+
+def route(tree: QuotaTree, workload: KueueWorkload) -> tuple[ClusterQueue | None, list[QueueStop]]:
+    """The Workload's ClusterQueue, and what stops it there. What the model leaves open stops nothing."""
+    objects = tree.objects
+    if workload.namespace == NO_NAMESPACE:
+        queue = objects.cluster_queues.get(workload.queue)
+        stops = [] if queue else [QueueStop("missing", "ClusterQueue", workload.queue)]
+    else:
+        queue, stops = queue_of(objects, workload), list(route_stops(objects, workload))
+    stops += queue_stops(tree, queue) if queue else ()
+    return queue, [stop for stop in stops if not stop.cannot_tell or stop.cause == "cycle"]
