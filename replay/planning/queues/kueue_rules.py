@@ -1,0 +1,159 @@
+"""What the API server and Kueue's webhooks refuse in a queue, a cohort or a flavor.
+
+Source: Kueue 0.19, config/components/crd/bases and pkg/webhooks. Limits on the length of lists are left out.
+In a schema, an object is a dict in which "!" marks a required field, a list has the schema of its items, a
+tuple has the allowed values, and a function gives the faults of a name. `object` is any value.
+"""
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from ganger.domain.admission import faults, names
+from ganger.domain.errors import FieldError
+from ganger.domain.kube.quantities import parse_quantity
+
+_TYPES: Final = {str: "a string", int: "a whole number", dict: "an object", list: "a list"}
+_NAME: Final = names.subdomain
+_STOP: Final = ("None", "Hold", "HoldAndDrain")
+_EFFECT: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
+_SEARCH: Final = ("MayStopSearch", "TryNextFlavor")
+_LIMITS: Final = ("borrowingLimit", "lendingLimit")
+_QUOTA: Final = {"name!": str, "nominalQuota!": object, **dict.fromkeys(_LIMITS, object)}
+_FLAVOR: Final = {"name!": _NAME, "resources!": [_QUOTA]}
+_WEIGHT: Final = {"fairSharing": {"weight": object}}
+_QUOTAS: Final = {
+    **_WEIGHT,
+    "resourceGroups": [{"coveredResources!": [names.qualified], "flavors!": [_FLAVOR]}],
+}
+_MATCH: Final = {
+    "key!": names.qualified,
+    "operator!": ("In", "NotIn", "Exists", "DoesNotExist"),
+    "values": [str],
+}
+_TOLERATION: Final = {"key": str, "operator": ("Equal", "Exists"), "value": str, "effect": _EFFECT}
+_QUEUE: Final = {
+    **_QUOTAS,
+    "admissionChecksStrategy": {"admissionChecks!": [{"name!": str, "onFlavors": [_NAME]}]},
+    "admissionScope": {"admissionMode!": ("UsageBasedAdmissionFairSharing", "NoAdmissionFairSharing")},
+    "namespaceSelector": {"matchLabels": dict, "matchExpressions": [_MATCH]},
+    "preemption": {
+        "borrowWithinCohort": {"maxPriorityThreshold": int, "policy": ("Never", "LowerPriority")},
+        "reclaimWithinCohort": ("Never", "LowerPriority", "Any"),
+        "withinClusterQueue": ("Never", "LowerPriority", "LowerOrNewerEqualPriority"),
+    },
+    "queueingStrategy": ("StrictFIFO", "BestEffortFIFO"),
+    "stopPolicy": _STOP,
+}
+_SPECS: Final[Mapping[str, Mapping[str, Any]]] = {
+    "Cohort": {**_QUOTAS, "parentName": _NAME},
+    "LocalQueue": {**_WEIGHT, "clusterQueue!": _NAME, "stopPolicy": _STOP},
+    "ResourceFlavor": {
+        "nodeLabels": dict,
+        "nodeTaints": [{"key!": names.qualified, "value": str, "effect!": _EFFECT, "timeAdded": str}],
+        "tolerations": [{**_TOLERATION, "tolerationSeconds": int}],
+        "topologyName": _NAME,
+    },
+    "Namespace": {"finalizers": [str]},
+}
+_METADATA: Final = {"name!": _NAME, "namespace": names.label, "labels": dict} | dict.fromkeys(
+    """annotations creationTimestamp deletionGracePeriodSeconds deletionTimestamp finalizers generateName
+    generation managedFields ownerReferences resourceVersion selfLink uid""".split(),
+    object,
+)
+
+
+def schema_faults(manifest: Mapping[str, Any]) -> Iterator[FieldError]:
+    """Unknown fields, missing ones, and wrong types and values. `manifest` has no nulls in objects."""
+    is_old = manifest["apiVersion"].endswith("v1beta1")
+    spec = _SPECS.get(manifest["kind"]) or {
+        **_QUEUE,
+        **({"cohort": _NAME, "admissionChecks": [str]} if is_old else {"cohortName": _NAME}),
+        **({} if is_old else {"concurrentAdmissionPolicy": dict}),
+        "flavorFungibility": {
+            "preference": ("BorrowingOverPreemption", "PreemptionOverBorrowing"),
+            "whenCanBorrow": (*_SEARCH, "Borrow") if is_old else _SEARCH,
+            "whenCanPreempt": (*_SEARCH, "Preempt") if is_old else _SEARCH,
+        },
+    }
+    whole = {"apiVersion": str, "kind": str, "metadata!": _METADATA, "spec": spec, "status": object}
+    return _faults(manifest, whole, "")
+
+
+def _faults(value: Any, schema: Any, path: str) -> Iterator[FieldError]:
+    wanted = type(schema) if isinstance(schema, dict | list) else schema if isinstance(schema, type) else str
+    if wanted is not object and type(value) is not wanted:
+        yield faults.invalid(path, value, f"must be {_TYPES[wanted]}")
+    elif isinstance(schema, dict):
+        inside, known = path and f"{path}.", {name.rstrip("!"): each for name, each in schema.items()}
+        for name in value:
+            if name not in known:
+                yield faults.forbidden(inside + name, f"unknown field; known are {', '.join(sorted(known))}")
+        for name, each in known.items():
+            if f"{name}!" in schema and value.get(name, []) == []:
+                yield faults.required(inside + name)
+            elif name in value:
+                yield from _faults(value[name], each, inside + name)
+    elif isinstance(schema, list):
+        for index, each in enumerate(value):
+            yield from _faults(each, schema[0], f"{path}[{index}]")
+    elif isinstance(schema, tuple):
+        yield from [] if value in schema else [faults.not_supported(path, value, schema)]
+    elif not isinstance(schema, type):
+        yield from (faults.invalid(path, value, rule) for rule in schema(value))
+
+
+def rule_faults(kind: str, spec: Mapping[str, Any]) -> Iterator[FieldError]:
+    """The rules between the fields of a `spec` that has the right schema and valid quantities."""
+    yield from _quota_faults(kind, spec)
+    preemption, search = spec.get("preemption", {}), spec.get("flavorFungibility", {})
+    policy = preemption.get("borrowWithinCohort", {}).get("policy", "Never")
+    if policy != "Never" and preemption.get("reclaimWithinCohort", "Never") == "Never":
+        rule = "must be Never while reclaimWithinCohort is Never"
+        yield faults.invalid("spec.preemption.borrowWithinCohort.policy", policy, rule)
+    searches = {search.get("whenCanBorrow"), search.get("whenCanPreempt", "TryNextFlavor")}
+    if "preference" in search and searches != {"TryNextFlavor"}:
+        rule = "requires both whenCanBorrow and whenCanPreempt to be TryNextFlavor"
+        yield faults.invalid("spec.flavorFungibility.preference", search["preference"], rule)
+    selector = spec.get("namespaceSelector", {})
+    yield from names.labels("spec.namespaceSelector.matchLabels", selector.get("matchLabels"))
+    for index, each in enumerate(selector.get("matchExpressions", ())):
+        if bool(each.get("values")) != (each["operator"] in ("In", "NotIn")):
+            path = f"spec.namespaceSelector.matchExpressions[{index}].values"
+            yield faults.invalid(
+                path, each.get("values", []), "must be set for In and NotIn, and for no other"
+            )
+    yield from names.labels("spec.nodeLabels", spec.get("nodeLabels"))
+    if "topologyName" in spec and not spec.get("nodeLabels"):
+        yield faults.required("spec.nodeLabels", "at least one nodeLabel is required when topology is set")
+    for index, each in enumerate(spec.get("tolerations", ())):
+        if each.get("value") if each.get("operator") == "Exists" else not each.get("key"):
+            rule = "operator Exists takes no value, and operator Equal needs a key"
+            yield faults.invalid(f"spec.tolerations[{index}]", each, rule)
+
+
+def _quota_faults(kind: str, spec: Mapping[str, Any]) -> Iterator[FieldError]:
+    has_parent = any(field in spec for field in ("cohort", "cohortName", "parentName"))
+    seen: set[tuple[str, str]] = set()
+    for number, group in enumerate(spec.get("resourceGroups", ())):
+        at, covered = f"spec.resourceGroups[{number}]", group["coveredResources"]
+        for field, listed in (
+            ("coveredResources", covered),
+            ("flavors", [f["name"] for f in group["flavors"]]),
+        ):
+            for index, name in enumerate(listed):
+                yield from [faults.duplicate(f"{at}.{field}[{index}]", name)] if (field, name) in seen else []
+                seen.add((field, name))
+        for place, flavor in enumerate(group["flavors"]):
+            path = f"{at}.flavors[{place}].resources"
+            if (given := [each["name"] for each in flavor["resources"]]) != covered:
+                yield faults.invalid(
+                    path, given, f"must match coveredResources, in order: {', '.join(covered)}"
+                )
+            for index, quota in enumerate(flavor["resources"]):
+                for limit in (limit for limit in _LIMITS if limit in quota and not has_parent):
+                    rule = f"must be nil when {'parent' if kind == 'Cohort' else 'cohort'} is empty"
+                    yield faults.invalid(f"{path}[{index}].{limit}", quota[limit], rule)
+                lent, nominal = quota.get("lendingLimit", 0), quota["nominalQuota"]
+                if kind != "Cohort" and parse_quantity(str(lent)) > parse_quantity(str(nominal)):
+                    rule = "must be less than or equal to the nominalQuota"
+                    yield faults.invalid(f"{path}[{index}].lendingLimit", lent, rule)
