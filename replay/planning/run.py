@@ -1,13 +1,14 @@
 """One run of a load: the worker and the engine of `ganger simulate`, without a store.
 
 A job leaves the State when its last Pod has ended, so memory follows the jobs that run and wait. A victim of
-preemption is made again, as its controller would, and runs from the start.
+preemption is made again, as its controller would, and runs from the start. A job with a Workload gets its
+Pods when Kueue admits it, and loses them all when Kueue evicts it.
 """
 
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
-from heapq import heappop, heappush
+from heapq import heapify, heappop, heappush
 from typing import Any, Final
 
 import msgspec
@@ -21,11 +22,12 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import RUN_SECONDS, read_template
 from ganger.replay.planning.load import Job, Load, Node, Pods, Template
 from ganger.replay.planning.pod_waits import OwedNodes, PodWaits
+from ganger.replay.planning.queues.admissions import Admissions, was_admitted
 from ganger.replay.planning.unlogged import UnloggedCluster
 from ganger.replay.planning.waits import WaitSeconds, wait_seconds
 from ganger.replay.simulating.simulate import await_arrival
 from ganger.worker.clocks import VirtualClock
-from ganger.worker.loop import Worker
+from ganger.worker.loop import Worker, earliest
 
 _encode: Final = msgspec.json.Encoder().encode
 
@@ -34,6 +36,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """What came of `jobs` under `policy` with so many `nodes`.
 
     `gpu_use` is the used part of the GPU time from the first submission to the last; None without any.
+    `preemptions` counts each time at which Kueue or the scheduler took Pods from a job.
     """
 
     policy: str
@@ -50,9 +53,10 @@ class Run(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 @dataclass(slots=True)
 class _Active:
-    """A job in the State. It has the names of its `groups`, and the keys of its `pods` so far.
+    """A job that has come and not ended. It has the names of its `groups`, and the keys of its `pods` so far.
 
-    It `lacks` nodes for so many Pods; None once its wait has ended. So many Pods are `left` to end.
+    It `lacks` nodes for so many Pods; None once it has them. So many Pods are `left` to end.
+    Its wait counts from `since_us`, which is None once that wait has ended.
     """
 
     job: Job
@@ -62,6 +66,8 @@ class _Active:
     pods: list[str]
     lacks: int | None
     left: int
+    since_us: int | None
+    preempted_us: int | None = None
 
 
 def run_load(
@@ -69,7 +75,8 @@ def run_load(
 ) -> Run:
     """`policy` and `count` only name the run."""
     running = _Running(load, nodes, config)
-    for number, (job, gpus) in enumerate(zip(load.jobs, load.gpus(), strict=True)):
+    arrivals = enumerate(zip(map(_as_it_comes, load.jobs), load.gpus(), strict=True))
+    for number, (job, gpus) in sorted(arrivals, key=lambda each: each[1][0].submitted_us):
         # Nothing is decided before the Pods that are in place have taken their nodes.
         if job.submitted_us > load.begin_us or (job.submitted_us == load.begin_us and not job.is_in_place):
             await_arrival(running.advance, running.cluster, job.submitted_us)
@@ -85,18 +92,27 @@ def run_load(
         gpu_use=gpu_use,
         wait_seconds=wait_seconds(running.waits),
         attempts=running.attempts,
+        preemptions=running.preemptions,
         pod_waits=running.owed.waits([job.name for job in load.jobs]),
     )
+
+
+def _as_it_comes(job: Job) -> Job:
+    if job.workload is None or was_admitted(job):
+        return job
+    return msgspec.structs.replace(job, submitted_us=job.created_us, delay_us=0)
 
 
 class _Running:
     def __init__(self, load: Load, nodes: Sequence[Node], config: ev.SchedulerConfigured) -> None:
         self.waits: list[tuple[int, int]] = []
-        self.attempts = 0
+        self.attempts = self.preemptions = 0
         self.owed = OwedNodes()
         self._chosen: set[str] = set()
         """The nodes to which this run has bound a Pod."""
-        self._templates = load.templates
+        self._admissions = Admissions(load)
+        self._templates = self._admissions.templates
+        self._active: dict[int, _Active] = {}
         self._clock = VirtualClock(load.begin_us)
         self.cluster = cluster = UnloggedCluster(self._clock)
         self._worker = Worker(cluster, pod_gc=False)
@@ -124,11 +140,11 @@ class _Running:
         """Do all that is due up to `until`; with None, until nothing more would happen."""
         worker, clock = self._worker, self._clock
         while True:
+            if (due := self._admissions.next_due()) is not None and due <= clock.now():
+                self._follow_kueue()
             while worker.step():
-                if self._next:
-                    payloads, self._next = self._next, []
-                    self.cluster.append(payloads)
-            due = worker.next_due()
+                self._append_next()
+            due = earliest(worker.next_due(), self._admissions.next_due())
             if self._later and self._later[0][0] <= clock.now():
                 self._gain()
                 continue
@@ -142,11 +158,54 @@ class _Running:
             clock.advance_to(due)
 
     def submit(self, job: Job, number: int, gpus: int) -> None:
-        active = _Active(job, number, gpus, [], [], job.needs, sum(each.count for each in job.later))
+        since = max(job.submitted_us, self._begin_us) - job.delay_us  # no run can shorten the wait before it
+        active = self._active[number] = _Active(job, number, gpus, [], [], job.needs, 0, since)
         if job.is_in_place:
+            self.owed.start(number, self._clock.now())
             self._has_nodes(active)
         elif self._first_us is None:
             self._first_us = self._counted_us = self._clock.now()
+        if not self._admissions.must_wait(job, number):
+            self._create(active)
+
+    def _follow_kueue(self) -> None:
+        self._worker.let_nodes_act()  # a job that ends now is no victim
+        self._append_next()
+        for number, admitted in self._admissions.act(self._clock.now()):
+            active = self._active[number]
+            if admitted is None:
+                self._evict(active)
+            else:
+                active.job = admitted
+                self._create(active)
+
+    def _evict(self, active: _Active) -> None:
+        self._count_preemption(active)
+        self._count_use()
+        for key in active.pods:
+            self._pods.pop(key, None)
+            self._used -= self._on_nodes.pop(key, 0)
+            self.owed.settle(key, self._clock.now())
+        if active.job.later:
+            self._later = [each for each in self._later if each[-1] is not active]
+            heapify(self._later)
+        active.lacks = active.job.needs or sum(each.count for each in active.job.pods)
+        self.owed.owe(active.number, active.number, self._clock.now())
+        self._delete(self.cluster.state, active)
+        self._append_next()
+
+    def _count_preemption(self, active: _Active) -> None:
+        self.preemptions += active.preempted_us != self._clock.now()
+        active.preempted_us = self._clock.now()
+
+    def _append_next(self) -> None:
+        if self._next:
+            payloads, self._next = self._next, []
+            self.cluster.append(payloads)
+
+    def _create(self, active: _Active) -> None:
+        job, number = active.job, active.number
+        active.left = sum(each.count for each in job.later)
         payloads: list[ev.Payload] = []
         for index, group in enumerate(job.groups):
             name = f"{number}-{index}"
@@ -232,7 +291,10 @@ class _Running:
                     self.attempts += 1
                 case ev.PodAdded(key=key, node=str()):
                     self._take(state, key)
-                case ev.PodEvicted(pod=key):  # the kubelet reads it when the grace period is over
+                case ev.PodEvicted(pod=key, released=released):
+                    if key in self._pods and not released:
+                        self._count_preemption(self._pods[key][0])
+                    # The kubelet reads it when the grace period is over.
                     self.cluster.manifests[state.pods[key].manifest] = self._victim(state, key)
                 case ev.PodDeleted(key=key) if key in self._on_nodes:
                     active, pods = self._pods[key]
@@ -258,13 +320,14 @@ class _Running:
         if active.lacks is not None:
             active.lacks -= 1
             if not active.lacks:
-                since = max(active.job.submitted_us, self._begin_us)  # no run can shorten the wait before it
-                self.waits.append((self._clock.now() - since + active.job.delay_us, active.gpus))
+                if active.since_us is not None:
+                    self.waits.append((self._clock.now() - active.since_us, active.gpus))
+                    self.owed.start(active.number, self._clock.now())
                 self._has_nodes(active)
 
     def _has_nodes(self, active: _Active) -> None:
-        active.lacks = None
-        self.owed.start(active.number, self._clock.now())
+        active.lacks = active.since_us = None
+        self.owed.settle(active.number, self._clock.now())
         for index, pods in enumerate(active.job.later):
             heappush(self._later, (self._clock.now() + pods.after_us, active.number, index, active))
 
@@ -279,11 +342,17 @@ class _Running:
         self._used -= self._on_nodes.pop(key)
         active, _ = self._pods.pop(key)
         active.left -= 1
-        if active.left:
-            return
+        if not active.left:
+            del self._active[active.number]
+            self._admissions.finish(active.number, self._clock.now())
+            self._delete(state, active)
+
+    def _delete(self, state: State, active: _Active) -> None:
+        """Its Pods and groups, if it has any."""
         for pod in filter(None, map(state.pods.get, active.pods)):
             self._next.append(ev.PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node))
-        for name, group in zip(reversed(active.groups), reversed(active.job.groups), strict=True):
+        while active.groups:
+            name, group = active.groups.pop(), active.job.groups[len(active.groups)]
             self._jobs_in[name] -= 1
             if not self._jobs_in[name]:
                 del self._jobs_in[name]

@@ -1,0 +1,45 @@
+"""What a run sees of Kueue: jobs go in, and come out to be started or stopped. Jobs are known by number."""
+
+from collections.abc import Iterator
+
+from ganger.domain.quota.objects import KueueWorkload
+from ganger.replay.planning.load import Job, Load
+from ganger.replay.planning.queues.jobs import QueuedJobs
+from ganger.replay.planning.queues.kueue import SimulatedKueue
+
+
+class Admissions:
+    """Admitted jobs refer to `templates`, which begin with those of the load."""
+
+    def __init__(self, load: Load) -> None:
+        self._load, self._jobs = load, QueuedJobs(load)
+        self._kueue = SimulatedKueue(self._jobs.versions, load.delays)
+        self._workloads: dict[int, KueueWorkload] = {}
+        self.templates, self.next_due = self._jobs.templates, self._kueue.next_due
+
+    def must_wait(self, job: Job, number: int) -> bool:
+        """Hand a job that has come to Kueue. One that has Pods on nodes was admitted before."""
+        if job.workload is None or not self._load.queues:
+            return False
+        workload = self._workloads[number] = self._jobs.workload(job, number)
+        if was_admitted(job):
+            self._kueue.hold(workload, self._jobs.node_labels(job, workload.pod_sets), job.submitted_us)
+        else:
+            self._kueue.submit(workload)
+        return not was_admitted(job)
+
+    def finish(self, number: int, now: int) -> None:
+        if workload := self._workloads.pop(number, None):
+            self._kueue.finish(workload.key, now)
+
+    def act(self, now: int) -> Iterator[tuple[int, Job | None]]:
+        """Each job that starts now, as it was admitted; with None, it is evicted and waits again."""
+        for key, flavors in self._kueue.act(now):
+            number = int(key.rpartition("/")[2])
+            job, sets = self._load.jobs[number], self._workloads[number].pod_sets
+            yield number, None if flavors is None else self._jobs.admitted(job, sets, flavors)
+
+
+def was_admitted(job: Job) -> bool:
+    """Whether the load shows it with Pods on nodes."""
+    return job.is_in_place or any(each.node is not None for each in job.pods)

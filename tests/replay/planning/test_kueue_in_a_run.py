@@ -1,0 +1,221 @@
+"""Jobs wait for Kueue's admission, and then for nodes."""
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from ganger.cli.policies import config_of_policy
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.envelope import canonical
+from ganger.replay.planning.load import Delays, Node, QueueChange, Workload, load_of_trace
+from ganger.replay.planning.queues.jobs import QueuedJobs
+from ganger.replay.planning.queues.kueue import SimulatedKueue
+from ganger.replay.planning.queues.limits import never_admitted, not_modelled
+from ganger.replay.planning.run import run_load
+from ganger.replay.planning.waits import wait_seconds
+from ganger.replay.simulating.traces import GPU, Job, Trace
+from ganger.testing.manifests import node
+from ganger.worker.clocks import START
+
+RECLAIM, BY_PRIORITY = {"reclaimWithinCohort": "Any"}, {"withinClusterQueue": "LowerPriority"}
+SPOT = {"key": "spot", "effect": "NoSchedule"}
+
+
+def change(kind, name, at=0, **spec):
+    manifest = canonical({"metadata": {"name": name, "namespace": "default"}, "spec": spec})
+    return QueueChange(
+        START + at * SECOND, kind, f"default/{name}" if kind == "LocalQueue" else name, manifest
+    )
+
+
+def queue(name, gpus, cohort="all", *, flavors=("any",), limits=None, **spec):
+    quota = [{"name": GPU, "nominalQuota": gpus, **(limits or {})}]
+    groups = [{"coveredResources": [GPU], "flavors": [{"name": f, "resources": quota} for f in flavors]}]
+    return change("ClusterQueue", name, cohortName=cohort, resourceGroups=groups, **spec)
+
+
+def job(queue, gpus, at=0, runs=100, *, pods=1, priority=0):
+    return queue, Workload(priority=priority), Job("j", at, runs, pods, pods, {GPU: str(gpus)}, (), None)
+
+
+def load_of(queues, jobs, nodes=4, **fields):
+    machines = tuple(node(f"n{number}", gpu=8) for number in range(nodes))
+    load = load_of_trace(Trace("made-up", machines, tuple(each for *_, each in jobs)))
+    queued = (replace(one, queue=name, workload=w) for one, (name, w, _) in zip(load.jobs, jobs, strict=True))
+    return replace(load, jobs=tuple(queued), queues=(change("ResourceFlavor", "any"), *queues), **fields)
+
+
+def run(load, policy="kube-scheduler"):
+    return run_load(load, load.nodes, config_of_policy(policy), policy=policy, count=0)
+
+
+def assert_waits(load, waits, preemptions=0):
+    """None: it never starts."""
+    started = [(s * SECOND, gpus) for s, gpus in zip(waits, load.gpus(), strict=True) if s is not None]
+    for ran in run(load), run(load, "gpu"):
+        assert (ran.wait_seconds, ran.preemptions) == (wait_seconds(started), preemptions)
+        assert ran.never_started == waits.count(None)
+
+
+TWO = [job("a", 8), job("a", 8, 10)]
+LENT = [job("a", 8), job("a", 8, 1), job("b", 8, 10, 50), job("b", 4, 70)]
+MIXED = [job("a", 4), job("a", 8, 1), job("a", 2, 2)]
+CASES = {
+    "quota": ([queue("a", 8)], TWO, [0, 90], 0),
+    "borrowing": ([queue("a", 8), queue("b", 8)], LENT, [0, 0, 90, 31], 0),
+    "borrowingLimit": ([queue("a", 8, limits={"borrowingLimit": 7}), queue("b", 8)], TWO, [0, 90], 0),
+    "lendingLimit": ([queue("a", 8), queue("b", 8, limits={"lendingLimit": 7})], TWO, [0, 90], 0),
+    "a tree": ([queue("a", 8, "x"), queue("b", 8), change("Cohort", "x", parentName="all")], TWO, [0, 0], 0),
+    "priority": ([queue("a", 8)], [*TWO, job("a", 8, 20, 5, priority=1)], [0, 95, 80], 0),
+    # The victim runs again from 60 on, and the last job takes its quota again.
+    "reclaim": ([queue("a", 8), queue("b", 8, preemption=RECLAIM)], LENT, [0, 0, 0, 0], 2),
+    "a victim runs from its start": (
+        [queue("a", 8, preemption=BY_PRIORITY)],
+        [job("a", 4, pods=2), job("a", 8, 30, 10, priority=1), job("a", 1, 50)],
+        [0, 0, 90],
+        1,
+    ),
+    "a victim loses its pending Pods": (
+        [queue("a", 40, preemption=BY_PRIORITY)],
+        [job("a", 8, pods=5), job("a", 8, 10, pods=4, priority=1)],
+        [None, 0],
+        1,
+    ),
+    "BestEffortFIFO": ([queue("a", 8)], MIXED, [0, 101, 0], 0),
+    "StrictFIFO": ([queue("a", 8, queueingStrategy="StrictFIFO")], MIXED, [0, 99, 198], 0),
+    "more quota later": ([queue("a", 8), queue("a", 16, at=40)], TWO, [0, 30], 0),
+    "Hold": (
+        [queue("a", 16, at=5, stopPolicy="Hold"), queue("a", 16), queue("a", 16, at=40)],
+        TWO,
+        [0, 30],
+        0,
+    ),
+    "HoldAndDrain": (
+        [queue("a", 8), queue("a", 8, at=5, stopPolicy="HoldAndDrain"), queue("a", 8, at=40)],
+        TWO,
+        [0, 130],
+        1,
+    ),
+    "admission checks pass": ([queue("a", 8, admissionChecks=["budget"])], TWO, [0, 90], 0),
+    "no such queue": ([queue("b", 8)], TWO, [None, None], 0),
+}
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_a_worked_case(name):
+    queues, jobs, waits, preemptions = CASES[name]
+    assert_waits(load_of(queues, jobs), waits, preemptions)
+
+
+def test_with_fair_sharing_borrowers_get_equal_shares():
+    queues = [queue("a", 0), queue("b", 0, preemption=RECLAIM), queue("idle", 16)]
+    load = load_of(queues, [*TWO, job("b", 8, 20)])
+    assert_waits(load, [0, 0, 80])
+    assert_waits(replace(load, fair_sharing=True), [0, 0, 0], 1)
+
+
+def test_pods_get_the_labels_and_tolerations_of_their_flavor():
+    flavors = [change("ResourceFlavor", "spot", nodeLabels={"pool": "spot"}, tolerations=[SPOT])]
+    load = load_of([*flavors, queue("a", 16, flavors=["spot", "any"])], [*TWO, job("a", 8, 20)], nodes=2)
+    spot = Node(
+        "spot", canonical({**node("spot", gpu=8, labels={"pool": "spot"}), "spec": {"taints": [SPOT]}})
+    )
+    assert_waits(replace(load, nodes=(*load.nodes, spot)), [0, 90, 0])
+
+
+def test_a_job_in_place_holds_quota_whenever_it_was_submitted():
+    load = load_of([queue("a", 8)], [job("a", 8, -50), job("a", 8, -30)])
+    waiting, running = load.jobs
+    pods = replace(running.pods[0], node="n0", started_us=START - 30 * SECOND)
+    ran = run(replace(load, jobs=(waiting, replace(running, pods=(pods,)))))
+    assert (ran.jobs, ran.wait_seconds.max) == (1, 70)
+
+
+def test_a_victim_loses_its_later_pods():
+    load = load_of(
+        [queue("a", 8, preemption=BY_PRIORITY)], [job("a", 8), job("a", 8, 10, priority=1)], nodes=1
+    )
+    low, high = load.jobs
+    low = replace(low, later=(replace(low.pods[0], after_us=20 * SECOND),))
+    assert_waits(replace(load, jobs=(low, high)), [0, 0], 1)
+
+
+def test_each_delay_counts():
+    jobs = [job("a", 8), job("a", 8, 50, priority=1), job("a", 8, 60, priority=1)]
+    delays = Delays(*(seconds * SECOND for seconds in (1, 2, 4, 8)))
+    assert_waits(load_of([queue("a", 8, preemption=BY_PRIORITY)], jobs, delays=delays), [3, 11, 107], 1)
+
+
+def test_what_is_not_modelled_and_who_is_never_admitted():
+    queues = [queue("a", 8, admissionChecks=["x"]), queue("b", 1, stopPolicy="Hold"), queue("late", 1, at=50)]
+    jobs = [job("a", 8), job("a", 8, pods=2), job("b", 1), job("c", 1), job("late", 1), job("a", 1)]
+    load = load_of([*queues, change("LocalQueue", "main", clusterQueue="a")], jobs)
+    load = replace(load, jobs=(*load.jobs[:-1], replace(load.jobs[-1], workload=Workload("main"))))
+    assert not_modelled(load) == ["admission checks (they pass at once)"]
+    assert not_modelled(load_of([queue("a", 8)], jobs)) == []
+    assert never_admitted(load) == {
+        1: "ClusterQueue a can give a job at most 10 nvidia.com/gpu of flavor any",
+        2: "ClusterQueue b has stopPolicy Hold",
+        3: "ClusterQueue c does not exist",
+        5: "the namespaceSelector of ClusterQueue a does not select the job's namespace",
+    }
+
+
+NAMES, SMALL = st.sampled_from("abc"), st.integers(0, 2)
+JOBS = st.lists(
+    st.builds(
+        job,
+        NAMES,
+        st.integers(1, 8),
+        st.integers(0, 9),
+        st.integers(0, 20),
+        pods=st.integers(1, 3),
+        priority=SMALL,
+    ),
+    min_size=4,
+    max_size=12,
+).map(lambda jobs: sorted(jobs, key=lambda each: each[-1].submit_s))
+
+
+@settings(max_examples=25)
+@given(JOBS)
+def test_unlimited_quota_changes_no_wait(jobs):
+    load = load_of([queue(name, 10**6, preemption=RECLAIM | BY_PRIORITY) for name in "abc"], jobs, nodes=3)
+    assert run(load) == run(replace(load, queues=()))
+
+
+@settings(max_examples=60)
+@given(JOBS, st.data(), st.booleans(), SMALL)
+def test_no_admission_exceeds_quota_and_what_may_be_borrowed(jobs, data, is_fair, evict_s):
+    quotas = {name: data.draw(st.tuples(*[st.integers(0, 12)] * 3)) for name in "abc"}
+    queues = [
+        queue(
+            name,
+            kept + lent,
+            limits={"lendingLimit": lent, "borrowingLimit": borrowed},
+            preemption=data.draw(st.sampled_from([{}, RECLAIM, RECLAIM | BY_PRIORITY])),
+        )
+        for name, (kept, lent, borrowed) in quotas.items()
+    ]
+    load = load_of(queues, jobs, fair_sharing=is_fair)
+    queued, gpus, ends = QueuedJobs(load), list(load.gpus()), {}
+    kueue = SimulatedKueue(queued.versions, Delays(evict_us=evict_s * SECOND))
+    for number, each in enumerate(load.jobs):
+        kueue.submit(queued.workload(each, number))
+    left = set(range(len(jobs)))
+    while dues := [due for due in (kueue.next_due(), *ends.values()) if due is not None]:
+        for number in [number for number, end in ends.items() if end == min(dues)]:
+            kueue.finish(f"/{number}", ends.pop(number))
+            left.remove(number)
+        for key, flavors in kueue.act(min(dues)):
+            number = int(key[1:])
+            ends[number] = min(dues) + load.jobs[number].pods[0].run_us
+            if flavors is None:
+                del ends[number]
+            used = {name: sum(gpus[n] for n in ends if load.jobs[n].queue == name) for name in quotas}
+            assert all(used[name] <= sum(quotas[name]) for name in quotas)
+            assert sum(max(used[name], quotas[name][0]) for name in quotas) <= sum(
+                kept + lent for kept, lent, _ in quotas.values()
+            )
+    assert left == never_admitted(load).keys(), "every other job has run"
