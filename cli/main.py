@@ -195,6 +195,9 @@ def run(arguments: Sequence[str], program: str = "ganger") -> int:
     except OSError as error:
         where = f"{error.filename}: " if error.filename else ""
         return _fail(f"error: {where}{error.strerror or error}")
+    except MemoryError as error:
+        error.__traceback__ = None  # its frames keep the memory that is needed to print the line
+        return _fail("error: out of memory: the input is too large for this machine, container or ulimit")
     except Exception as error:  # a bug: Python would exit with 1, which means "no"
         if "GANGER_TRACEBACK" in os.environ:
             raise

@@ -1,6 +1,7 @@
 """Durations as Go writes them, such as `1h30m`. Source: Go, time.ParseDuration."""
 
 import re
+from collections.abc import Mapping
 from fractions import Fraction
 
 _NANOS = {
@@ -13,14 +14,21 @@ _NANOS = {
     "m": 60 * 10**9,
     "h": 3600 * 10**9,
 }
-_PART = rf"([0-9]{{1,30}}(?:\.[0-9]{{0,30}})?|\.[0-9]{{1,30}})({'|'.join(_NANOS)})"
+WITH_DAYS = {**_NANOS, "d": 86_400 * 10**9, "w": 7 * 86_400 * 10**9}
+"""The units of a duration that a person gives to ganger."""
 
 
-def nanoseconds_in(text: str) -> int | None:
+def part_pattern(units: Mapping[str, int]) -> str:
+    """That of one number with its unit, such as `1.5h`."""
+    return rf"([0-9]{{1,30}}(?:\.[0-9]{{0,30}})?|\.[0-9]{{1,30}})({'|'.join(units)})"
+
+
+def nanoseconds_in(text: str, units: Mapping[str, int] = _NANOS) -> int | None:
     """None if `text` is no duration, or one that does not fit 64 bits."""
-    if not re.fullmatch(f"[+-]?(?:0|(?:{_PART})+)", text):
+    part = part_pattern(units)
+    if not re.fullmatch(f"[+-]?(?:0|(?:{part})+)", text):
         return None
-    length = sum(int(Fraction(number) * _NANOS[unit]) for number, unit in re.findall(_PART, text))
+    length = sum(int(Fraction(number) * units[unit]) for number, unit in re.findall(part, text))
     nanos = -length if text[0] == "-" else length
     return nanos if -(2**63) <= nanos < 2**63 else None
 

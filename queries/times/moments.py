@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 from typing import NamedTuple
 
 from ganger.domain.errors import Expired
+from ganger.domain.kube.durations import WITH_DAYS, nanoseconds_in
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, rfc3339_micro, without_zeros
 from ganger.queries.times.written_times import AGE, UNIT_S, local_time
 from ganger.store.log import EventLog
@@ -117,7 +118,7 @@ def _time_named(cluster: Cluster, text: str) -> int:
 
 def _length(found: re.Match[str]) -> int:
     """The duration in a match of `AGE`, in microseconds. Raises ValueError for more than a hundred years."""
-    length = int(found["count"]) * UNIT_S[found["unit"]]
-    if length > _LONGEST_D * UNIT_S["d"]:
+    nanos = nanoseconds_in(found[0].removeprefix("-"), WITH_DAYS)
+    if nanos is None or nanos > _LONGEST_D * WITH_DAYS["d"]:
         raise ValueError(f"must be at most {_LONGEST_D}d")
-    return length * SECOND
+    return nanos // 1000

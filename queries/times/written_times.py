@@ -1,11 +1,13 @@
 """Times as people write them: `02:00`, `yesterday 14:30`, `14 Jan 06:43`, `2026-12-17`, `2 hours ago`.
 
-Every command imports this module when it starts, so it needs the standard library only.
+Every command imports this module when it starts, so it must load little.
 """
 
 import re
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import Final
+
+from ganger.domain.kube.durations import WITH_DAYS, part_pattern
 
 _MONTHS: Final = (
     "january february march april may june july august september october november december".split()
@@ -19,7 +21,7 @@ _AGO = re.compile(
 )
 
 UNIT_S: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 7 * 86_400}
-AGE: Final = re.compile(rf"-(?P<count>\d+)(?P<unit>[{''.join(UNIT_S)}])")
+AGE: Final = re.compile(f"-(?:{part_pattern(WITH_DAYS)})+")
 """An age as stores and servers take it: `-2h`."""
 
 

@@ -6,14 +6,13 @@ import signal
 from collections.abc import Iterator
 from concurrent.futures import Executor, ProcessPoolExecutor
 from contextlib import contextmanager
+from threading import Thread
 from typing import Final
 
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.replay.planning.load import CannotPlan
 
 _CONNECT_S: Final = 5
-_VERSION: Final = "__import__('ganger.domain.log.scheduler_version', fromlist=['']).SCHEDULER"
-"""What a worker is asked. It needs no function of ours, which another version may lack."""
 
 
 @contextmanager
@@ -21,9 +20,7 @@ def processes(count: int | None) -> Iterator[Executor]:
     """So many, or one for each core. Runs that are under way at the end are not waited for."""
     cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
     others = set(multiprocessing.active_children())
-    pool = ProcessPoolExecutor(
-        count or cores, initializer=signal.signal, initargs=(signal.SIGINT, signal.SIG_IGN)
-    )
+    pool = ProcessPoolExecutor(count or cores, initializer=_follow_parent)
     try:
         yield pool
     finally:
@@ -32,24 +29,26 @@ def processes(count: int | None) -> Iterator[Executor]:
         pool.shutdown(cancel_futures=True)
 
 
+def _follow_parent() -> None:
+    """Ctrl-C and errors are the parent's to report. When it has gone, even by SIGKILL, this process ends."""
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    os.dup2(os.open(os.devnull, os.O_WRONLY), 2)
+    parent = multiprocessing.parent_process()
+    assert parent is not None, "only a process of the pool calls this"
+
+    def end_with_parent() -> None:
+        parent.join()
+        os._exit(1)
+
+    Thread(target=end_with_parent, daemon=True).start()
+
+
 @contextmanager
 def dask_cluster(address: str) -> Iterator[Executor]:
-    """Raises CannotPlan if it does not answer, has no worker, or has one that would decide otherwise."""
+    """Raises CannotPlan if the cluster cannot make the runs, also later. At the end, its runs are stopped."""
     try:
-        from distributed import Client
-    except ImportError as error:
+        from ganger.replay.planning.on_dask import DaskRuns
+    except ModuleNotFoundError as error:
         raise CannotPlan("--dask needs the extra `dask`: install ganger with [dask]") from error
-    try:
-        client = Client(address, timeout=_CONNECT_S, set_as_default=False)
-    except (OSError, ValueError) as error:
-        raise CannotPlan(f"the Dask scheduler at {address} does not answer: {error}") from error
-    with client:
-        versions = client.run(eval, _VERSION, on_error="return")
-        if not versions:
-            raise CannotPlan(f"the Dask scheduler at {address} has no worker")
-        for worker, version in sorted(versions.items()):
-            if version != SCHEDULER:
-                has = version if isinstance(version, str) else "no ganger"
-                raise CannotPlan(f"the Dask worker at {worker} has {has}, but this is {SCHEDULER}")
-        executor: Executor = client.get_executor()
+    with DaskRuns(address, _CONNECT_S).watched(SCHEDULER) as executor:
         yield executor

@@ -1,0 +1,110 @@
+"""Runs on a Dask cluster.
+
+Dask waits for ever for a worker, and cannot stop a task that has begun. So a thread here watches the cluster
+and gives up when it is lost, and on the worker each task watches whether a client still wants it.
+"""
+
+import ctypes
+import logging
+from collections.abc import Callable, Iterator
+from concurrent.futures import CancelledError, Executor, Future, ThreadPoolExecutor, wait
+from contextlib import contextmanager
+from threading import Event, Thread, get_ident
+from time import monotonic
+from typing import Any, Final, TypeVar
+
+from distributed import Client, KilledWorker, Reschedule, get_worker
+
+from ganger.replay.planning.load import CannotPlan
+
+_T = TypeVar("_T")
+_POLL_S: Final = 0.5
+_PATIENCE_S: Final = 15
+"""How long the cluster may be without a worker or an answer. A nanny restarts a worker in a few seconds."""
+_VERSION: Final = (
+    "__import__('importlib.util').util.find_spec('ganger') and "
+    "__import__('ganger.domain.log.scheduler_version', fromlist=['']).SCHEDULER"
+)
+"""What the scheduler and the workers are asked. It needs no function of ours, which they may lack."""
+
+
+class DaskRuns(Executor):
+    """Raises CannotPlan if the scheduler at `address` does not answer within `connect_s` seconds."""
+
+    def __init__(self, address: str, connect_s: float) -> None:
+        for name in ("distributed", "distributed.client"):  # what matters comes as an exception
+            logging.getLogger(name).setLevel(logging.CRITICAL)
+        self._scheduler = f"the Dask scheduler at {address}"
+        self._problem = f"{self._scheduler} was lost during the plan"
+        self._ended = Event()
+        try:
+            self._client = Client(address, timeout=connect_s, set_as_default=False)
+        except (OSError, ValueError) as error:
+            raise CannotPlan(f"{self._scheduler} does not answer: {error}") from error
+        self._executor: Executor = self._client.get_executor()
+
+    def submit(self, fn: Callable[..., _T], /, *args: Any, **kwargs: Any) -> Future[_T]:
+        """Raises CannotPlan if the cluster is lost."""
+        if self._client.status != "running":
+            raise CannotPlan(self._problem)
+        return self._executor.submit(_while_wanted, fn, *args, **kwargs)
+
+    @contextmanager
+    def watched(self, version: str) -> Iterator[Executor]:
+        """Raises CannotPlan if the cluster lacks this `version` of ganger or a worker, or is lost."""
+        try:
+            self._check(version)
+            Thread(target=self._watch, daemon=True).start()
+            yield self
+        except KilledWorker as error:
+            raise CannotPlan(
+                f"{error.allowed_failures + 1} Dask workers died in one run, perhaps for its memory: "
+                f"see the log of {error.last_worker.address}"
+            ) from error
+        except (CancelledError, OSError) as error:
+            raise CannotPlan(self._problem) from error
+        except ImportError as error:  # a worker can join later
+            raise CannotPlan(f"a Dask worker lacks {version}: {error}") from error
+        finally:
+            self._ended.set()
+            self._client.close()
+
+    def _check(self, version: str) -> None:
+        workers = self._client.run(eval, _VERSION, on_error="return")
+        if not workers:
+            raise CannotPlan(f"{self._scheduler} has no worker")
+        found = {f"the Dask worker at {address}": has for address, has in sorted(workers.items())}
+        found[self._scheduler] = self._client.run_on_scheduler(eval, _VERSION)  # it unpacks each task
+        for where, has in found.items():
+            if has != version:
+                has = has if isinstance(has, str) else "no ganger"
+                raise CannotPlan(f"{where} has {has}, but this is {version}")
+
+    def _watch(self) -> None:
+        """Close the client of a cluster that is lost, which cancels the runs."""
+        client, seen = self._client, monotonic()
+        while not self._ended.wait(_POLL_S):
+            try:
+                if client.nthreads(callback_timeout=_PATIENCE_S):
+                    seen = monotonic()
+                elif monotonic() - seen > _PATIENCE_S:
+                    self._problem = f"{self._scheduler} has had no worker for {_PATIENCE_S} seconds"
+                    break
+            except (OSError, RuntimeError):
+                break
+        client.close()
+
+
+def _while_wanted(function: Callable[..., _T], /, *args: Any, **kwargs: Any) -> _T:
+    """Call `function` in a thread of its own, and stop it when Dask has cancelled this task."""
+    worker = get_worker()
+    task = worker.state.tasks[worker.get_current_task()]
+    with ThreadPoolExecutor(1) as pool:
+        thread, result = pool.submit(get_ident).result(), pool.submit(function, *args, **kwargs)
+        while wait([result], _POLL_S).not_done:
+            if task.state == "cancelled" or worker.status.name in ("closing", "closed"):
+                ctypes.pythonapi.PyThreadState_SetAsyncExc(
+                    ctypes.c_ulong(thread), ctypes.py_object(SystemExit)
+                )
+                raise Reschedule  # a client may ask for the same run while this one stops
+        return result.result()
