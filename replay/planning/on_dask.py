@@ -8,8 +8,8 @@ import ctypes
 import logging
 from collections.abc import Callable, Iterator
 from concurrent.futures import CancelledError, Executor, Future, ThreadPoolExecutor, wait
-from contextlib import contextmanager
-from threading import Event, Thread, get_ident
+from contextlib import contextmanager, suppress
+from threading import Event, Lock, Thread, get_ident
 from time import monotonic
 from typing import Any, Final, TypeVar
 
@@ -36,7 +36,7 @@ class DaskRuns(Executor):
             logging.getLogger(name).setLevel(logging.CRITICAL)
         self._scheduler = f"the Dask scheduler at {address}"
         self._problem = f"{self._scheduler} was lost during the plan"
-        self._ended = Event()
+        self._ended, self._closing = Event(), Lock()
         try:
             self._client = Client(address, timeout=connect_s, set_as_default=False)
         except (OSError, ValueError) as error:
@@ -66,7 +66,11 @@ class DaskRuns(Executor):
         except ImportError as error:  # a worker can join later
             raise CannotPlan(f"a Dask worker lacks {version}: {error}") from error
         finally:
-            self._ended.set()
+            self._close()
+
+    def _close(self) -> None:
+        self._ended.set()
+        with self._closing, suppress(TimeoutError):  # a scheduler that is lost does not answer
             self._client.close()
 
     def _check(self, version: str) -> None:
@@ -92,7 +96,7 @@ class DaskRuns(Executor):
                     break
             except (OSError, RuntimeError):
                 break
-        client.close()
+        self._close()
 
 
 def _while_wanted(function: Callable[..., _T], /, *args: Any, **kwargs: Any) -> _T:
