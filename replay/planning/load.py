@@ -195,6 +195,14 @@ class Templates(dict[Template, int]):
         spec = {**msgspec.json.decode(template.spec), "activeDeadlineSeconds": seconds}
         return self[replace(template, spec=canonical(spec))]
 
+    def without_selected(self, number: int, labels: set[str]) -> int:
+        """The number of a template like that of `number`, whose nodeSelector has none of `labels`."""
+        spec = msgspec.json.decode((template := self._in_order[number]).spec)
+        kept = {
+            key: value for key, value in (spec.pop("nodeSelector", None) or {}).items() if key not in labels
+        }
+        return self[replace(template, spec=canonical({**spec, "nodeSelector": kept} if kept else spec))]
+
     def of(
         self, manifest: Mapping[str, Any], *, without: tuple[str, ...] = (), notes: tuple[str, ...] = ()
     ) -> int:

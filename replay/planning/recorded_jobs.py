@@ -20,6 +20,16 @@ from ganger.domain.state import objects
 from ganger.queries.report.rows import JobRow
 from ganger.replay.planning.load import Group, Job, Pods, Templates
 
+NOT_OF_A_POD: Final = (
+    "nodeName",
+    "schedulerName",
+    "schedulingGates",
+    "schedulingGroup",
+    "volumes",
+    "workloadRef",
+)
+SEEN_LATE: Final = 5 * SECOND
+"""A creationTimestamp has whole seconds. The log's own time is better, unless a list found the Pod later."""
 _WITHOUT_LIKE_S: Final = 3600
 
 
@@ -49,23 +59,25 @@ class Life:
     leads_in: str | None = None
     limit_s: int | None = None
     """The shortest of its deadlines, also of its Job and its Workload, which a run does not have."""
+    is_cut: bool = False
+    """Whether an eviction from its queue ended it, so that its run time is not known."""
 
 
 class RecordedJobs:
     """Makes the jobs of a log that is read from `begin` to `end`. `lives` are those of all its jobs."""
 
     def __init__(self, lives: Iterable[Life], templates: Templates, begin: int, end: int) -> None:
-        self._templates, self._begin, self._end = templates, begin, end
+        self._templates, self.begin, self._end = templates, begin, end
         times: dict[object, list[int]] = {}
         for life in lives:
-            if life.bound_us is not None and life.ended_us is not None:
+            if life.bound_us is not None and life.ended_us is not None and not life.is_cut:
                 for like in _likes(life):
                     times.setdefault(like, []).append(life.ended_us - life.bound_us)
         self._medians = {like: median_low(each) for like, each in times.items()}
 
     def job(self, row: JobRow, lives: list[Life]) -> Job | None:
         """None if it never had the Pods that it needs without gates."""
-        begin, needs = self._begin, row.needs
+        begin, needs = self.begin, row.needs
         lives = sorted((each for each in lives if each.ready_us < LATEST), key=lambda each: each.ready_us)
         if not lives:
             return None
@@ -122,7 +134,7 @@ class RecordedJobs:
         template, run_us, is_measured = life.template, self._run_time(life), life.pod.run_us is None
         assert template is not None
         if (limit_s := life.limit_s) is not None:
-            if is_measured and life.bound_us and life.ended_us and run_us:
+            if is_measured and life.bound_us and life.ended_us and run_us and not life.is_cut:
                 # What it was seen to run is not cut short: that includes its stop, and its successors.
                 limit_s = max(limit_s, run_us // SECOND + 1)
             template = self._templates.with_deadline(template, limit_s)
@@ -134,13 +146,13 @@ class RecordedJobs:
         """None: for ever. If it is not known, it is the median of the most similar Pods that have ended."""
         if life.pod.run_us is not None:
             return life.pod.run_us
-        if life.bound_us is not None and life.ended_us is not None:
+        if life.bound_us is not None and life.ended_us is not None and not life.is_cut:
             return life.ended_us - life.bound_us
-        if not life.pod.spec.ends and life.ended_us is None:
+        if not life.pod.spec.ends and (life.ended_us is None or life.is_cut):
             return None
         known = (self._medians[each] for each in _likes(life) if each in self._medians)
         usual = next(known, _WITHOUT_LIKE_S * SECOND)
-        return max(usual, 0 if life.bound_us is None else self._end - life.bound_us)
+        return max(usual, 0 if life.bound_us is None else (life.ended_us or self._end) - life.bound_us)
 
 
 def _likes(life: Life) -> tuple[object, ...]:
@@ -150,7 +162,7 @@ def _likes(life: Life) -> tuple[object, ...]:
 
 
 def _was_given_up(life: Life, complete: int, row: JobRow) -> bool:
-    if life.ended_us is None or life.has_succeeded:
+    if life.ended_us is None or life.has_succeeded or life.is_cut:
         return False
     return life.ended_us < complete or (life.bound_us is None and row.bound is not None)
 

@@ -6,7 +6,7 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER
-from ganger.domain.kube.times import LATEST, SECOND
+from ganger.domain.kube.times import LATEST
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.upcasters import CURRENT
@@ -23,30 +23,22 @@ from ganger.domain.state.stored_manifests import (
 from ganger.queries.report.tracker import JobTracker
 from ganger.queries.times.moments import Moment
 from ganger.replay.planning.load import Job, Load, Node, Templates
-from ganger.replay.planning.recorded_jobs import Life, RecordedJobs
+from ganger.replay.planning.recorded_jobs import NOT_OF_A_POD, SEEN_LATE, Life, RecordedJobs
+from ganger.replay.planning.recorded_queues import RecordedQueues
+from ganger.replay.planning.recorded_workloads import RecordedWorkloads
 from ganger.worker.cluster import Cluster, first_state
 
-_NOT_OF_A_POD: Final = (
-    "nodeName",
-    "schedulerName",
-    "schedulingGates",
-    "schedulingGroup",
-    "volumes",
-    "workloadRef",
-)
 _NOT_OF_A_GROUP: Final = (FOLLOWERS, "parentCompositePodGroupName", "resourceClaims")
 _OF_NODES: Final = ("DaemonSet", "Node")
 """The owners of Pods that come with a node."""
 _QUEUES: Final = {"kueue.x-k8s.io": "Kueue", "volcano.sh": "Volcano", "run.ai": "KAI"}
 """By how the API groups of their objects end."""
-_SEEN_LATE: Final = 5 * SECOND
-"""A creationTimestamp has whole seconds. The log's own time is better, unless a list found the Pod later."""
 
 
 def load_of_store(cluster: Cluster, since: Moment | None, until: Moment | None) -> Load:
     """The jobs that ran or waited at `since`, and those submitted up to `until`, with their later ends."""
     state = first_state(cluster.log) if since is None else cluster.state_at(since.position)
-    reading = _Reading(cluster, state, None if until is None else until.now)
+    reading = LoadReading(cluster, state, None if until is None else until.now)
     begin = since.now if since is not None and since.position else state.at
     for stored in cluster.log.read(state.position, cluster.state.position):
         event = CURRENT.event(stored.type, stored.line)
@@ -55,20 +47,24 @@ def load_of_store(cluster: Cluster, since: Moment | None, until: Moment | None) 
     return reading.load(begin)
 
 
-class _Reading:
+class LoadReading:
+    """Makes a load from the events after `state`, of the jobs that are submitted up to `until`."""
+
     def __init__(self, cluster: Cluster, state: State, until: int | None) -> None:
         self._cluster, self._state, self._until = cluster, state, until
         self._tracker, self._templates = JobTracker(cluster, state), Templates()
         self._group_templates: dict[int, int] = {}
         self._lives: dict[str, Life] = {}
         """Of the Pods that have not ended, by key."""
-        self._of_jobs: list[Life] = []
+        self.of_jobs: list[Life] = []
         """Of all Pods but those that come with a node."""
         self._complete: set[str] = set()
         """The uids of the root groups that have had their quorum."""
         self._nodes: list[tuple[str, int]] = []
         self._daemons: dict[str, list[int]] = {}
         self._has_volumes = self._has_domains = self._nodes_changed = False
+        self._queues = RecordedQueues(state)
+        self._workloads = RecordedWorkloads(self._tracker, self._templates, self._group_template)
         alive = [pod for pod in state.pods.values() if not pod.terminal]
         manifests = cluster.manifests_at([pod.manifest for pod in alive])
         for pod in sorted(alive, key=lambda pod: pod.arrival):
@@ -83,6 +79,8 @@ class _Reading:
         if isinstance(payload, ev.PodDeleted) and payload.key in self._lives:
             self._note_job(self._lives[payload.key])
         self._tracker.follow((event,))
+        self._queues.see(payload)
+        self._workloads.see(payload)
         match payload:
             case ev.PodAdded() if not state.pods[payload.key].terminal:
                 self._add(state.pods[payload.key], msgspec.json.decode(payload.object), event.at)
@@ -95,7 +93,7 @@ class _Reading:
                     members = state.members_of(leaf)
                     for key in (*members.bound, *members.pending, *members.foreign):
                         self._follow(key, event.at)
-            case ev.NodeAdded() | ev.NodeDeleted() if self._of_jobs:
+            case ev.NodeAdded() | ev.NodeDeleted() if self.of_jobs:
                 self._nodes_changed = True
             case _:
                 pass
@@ -117,17 +115,17 @@ class _Reading:
             pod, self._template_of(pod, manifest), is_of_node, pod.node is not None
         )
         if not is_of_node:
-            self._of_jobs.append(life)
+            self.of_jobs.append(life)
         self._has_volumes |= pod.spec.volumes is not None
         if pod.node is not None:
             life.ready_us = life.bound_us = at if pod.started_us is None else pod.started_us
         elif not pod.spec.gates:
-            life.ready_us = pod.created_us if pod.created_us < at - _SEEN_LATE else at
+            life.ready_us = pod.created_us if pod.created_us < at - SEEN_LATE else at
         self._follow(pod.key, at)
 
     def _template_of(self, pod: objects.Pod, manifest: dict[str, Any]) -> int | None:
         notes = (KAI_PREFERRED, PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY)
-        return None if pod.spec.entries else self._templates.of(manifest, without=_NOT_OF_A_POD, notes=notes)
+        return None if pod.spec.entries else self._templates.of(manifest, without=NOT_OF_A_POD, notes=notes)
 
     def _follow(self, key: str, at: int, manifest: object = None) -> None:
         """Note what has become of the Pod `key`."""
@@ -202,16 +200,20 @@ class _Reading:
             is_recorded=True,
             left_out=left_out,
             limits=tuple(self._limits()),
+            queues=self._queues.changes(begin),
+            fair_sharing=self._queues.fair_sharing,
+            delays=self._workloads.delays(),
         )
 
     def _jobs(self, begin: int) -> tuple[list[Job], Counter[str]]:
         """The jobs in the order of their first Pods, and how many are left out for each reason."""
         rows = {row.id: row for row in (*self._tracker.take_closed()[0], *self._tracker.open_rows())}
-        recorded = RecordedJobs(self._of_jobs, self._templates, begin, self._state.at)
         until = LATEST if self._until is None else self._until
         lives_of: dict[str | None, list[Life]] = {}
-        for life in self._of_jobs:
+        for life in self.of_jobs:
             lives_of.setdefault(life.job, []).append(life)
+        queued = self._workloads.of_jobs(lives_of) if self._queues.has_queues else {}
+        recorded = RecordedJobs(self.of_jobs, self._templates, begin, self._state.at)
         jobs, left_out = [], Counter[str]()
         for row in (rows[each] for each in dict.fromkeys([*lives_of, *rows]) if each in rows):
             lives = lives_of.get(row.id, [])
@@ -224,6 +226,13 @@ class _Reading:
                 left_out["are Pods of a group that does not exist"] += orphans
             elif any(each.template is None for each in lives):
                 left_out["claim devices"] += 1
+            elif row.id in queued:
+                for each in queued[row.id]:
+                    made = self._workloads.job(each, row, recorded, self._queues.node_labels)
+                    if isinstance(made, str):
+                        left_out[made] += 1
+                    elif made.submitted_us <= until:
+                        jobs.append(made)
             elif not is_complete or (job := recorded.job(row, lives)) is None:
                 left_out["never had all their Pods, or kept their gates"] += 1
             elif job.submitted_us <= until:
@@ -233,8 +242,10 @@ class _Reading:
     def _limits(self) -> list[str]:
         kinds = [kind for kind, some in self._state.read_objects.items() if some and "Queue." in kind]
         systems = sorted({name for end, name in _QUEUES.items() if any(kind.endswith(end) for kind in kinds)})
+        unknown = [name for name in systems if name != "Kueue" or not self._queues.has_queues]
         return [
-            *(f"the queues of {name}: in a run, only nodes keep a job waiting" for name in systems),
+            *(f"the queues of {name}: in a run, only nodes keep a job waiting" for name in unknown),
+            *sorted(self._workloads.limits),
             *(["volumes: a Pod can go to any node"] if self._has_volumes else []),
             *(["exclusive topology: a job needs the racks that it had"] if self._has_domains else []),
             *(

@@ -1,0 +1,250 @@
+"""The jobs of a log that waited in Kueue's queues, and the delays of the controllers.
+
+Kueue admits Workloads, so each one is a job of the load: a LeaderWorkerSet has one for each replica. A run
+decides anew what the queues had decided. So a job keeps nothing of its admission: not the time, not the
+flavor, and of the runs between its evictions only the last.
+"""
+
+from bisect import bisect_right
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from statistics import median_low
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from ganger.domain.kube.times import LATEST
+from ganger.domain.log import events as ev
+from ganger.domain.log.envelope import canonical
+from ganger.domain.quota.objects import KueueWorkload
+from ganger.domain.state import objects
+from ganger.domain.state.read_objects import ReadObject
+from ganger.domain.state.stored_manifests import read_template
+from ganger.live.creation.as_created import as_created
+from ganger.live.jobs.manifests import Section
+from ganger.live.memberships import also_called
+from ganger.live.queues.kueue.reading import KueueReading
+from ganger.live.queues.kueue.workloads import admission_gates
+from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.queries.report.parts import Seen
+from ganger.queries.report.rows import JobRow
+from ganger.queries.report.tracker import JobTracker
+from ganger.replay.planning.load import Delays, Job, Templates, Workload
+from ganger.replay.planning.recorded_jobs import NOT_OF_A_POD, SEEN_LATE, Life, RecordedJobs
+
+_KIND: Final = KUEUE_WORKLOAD.name
+
+
+@dataclass(eq=False, slots=True)
+class Queued:
+    """A Workload, as it was when it was first admitted or last waited. `job` is the id of its row.
+
+    `evictions` are when each began and when the quota was free. In `pauses` a user kept it out of its queue.
+    """
+
+    found: ReadObject
+    created: int
+    job: str | None = None
+    groups: tuple[tuple[objects.Group, int], ...] = ()
+    admitted: int | None = None
+    finished: int | None = None
+    is_running: bool = False
+    evictions: list[list[int]] = field(default_factory=list)
+    pauses: list[list[int]] = field(default_factory=list)
+    lives: list[Life] = field(default_factory=list)
+    is_whole_job: bool = True
+
+    def read(self, whole: Section, seen: Seen) -> None:
+        """Raises ValueError as a Section does."""
+        names = ("QuotaReserved", "Evicted", "Finished")
+        said = (whole.at("status").condition("", name) for name in names)
+        reserved, evicted, finished = (each and seen.when(each.since or None) for each in said)
+        if self.is_running and (evicted or not reserved) and not finished:
+            self.evictions.append([evicted or seen.at, LATEST])
+        self.is_running = bool(reserved and not evicted)
+        self.admitted, self.finished = self.admitted or reserved, self.finished or finished
+        if self.is_running or not reserved:
+            _end(self.evictions, seen.at)
+        if whole.at("spec").fields.get("active", True) and not admission_gates(whole):
+            _end(self.pauses, seen.at)
+        elif not self.is_paused:
+            self.pauses.append([seen.at, LATEST])
+
+    @property
+    def is_paused(self) -> bool:
+        return bool(self.pauses) and self.pauses[-1][1] == LATEST
+
+    def last_run(self) -> list[Life]:
+        """The Pods of its last run. Marks those that an eviction has cut short, unless it ended the job."""
+        ends = [free for _, free in self.evictions[: -1 if self.is_paused else None]]
+        runs: dict[int, list[Life]] = {}
+        for life in (each for each in self.lives if each.ready_us < LATEST):
+            runs.setdefault(number := bisect_right(ends, life.ready_us), []).append(life)
+            life.is_cut = number < len(ends) and not life.has_succeeded
+        return runs.get(len(ends)) or max(reversed(runs.values()), key=len, default=[])
+
+
+class RecordedWorkloads:
+    """Follows the State of `tracker` from now on. `limits` are what a run cannot know of its jobs."""
+
+    def __init__(
+        self, tracker: JobTracker, templates: Templates, group_template: Callable[[objects.Group], int]
+    ) -> None:
+        self.limits: set[str] = set()
+        self._tracker, self._state = tracker, tracker.state
+        self._templates, self._group_template = templates, group_template
+        self._all: dict[str, Queued] = {}
+        self._samples: dict[str, list[int]] = {name: [] for name in Delays.__struct_fields__}
+        for _, found in sorted(self._state.read_objects.get(_KIND, {}).items()):
+            self._read(found)
+
+    def see(self, payload: ev.Payload) -> None:
+        if isinstance(payload, ev.ObjectObserved) and payload.kind == _KIND:
+            self._read(self._state.read_objects[_KIND][payload.key])
+
+    def _read(self, found: ReadObject) -> None:
+        whole, seen = Section(found.manifest), Seen(self._state.at)
+        name = f"{found.key}/{found.arrival}"
+        with suppress(ValueError):  # `of_jobs` tells of a Workload that cannot be read
+            if name not in self._all:
+                self._all[name] = Queued(found, seen.when(whole.at("metadata").time("creationTimestamp")))
+            queued = self._all[name]
+            queued.found = queued.found if queued.admitted else found
+            self._note_job(queued)
+            queued.read(whole, seen)
+
+    def _note_job(self, queued: Queued) -> None:
+        key, groups = queued.found.key, self._state.groups
+        group = groups.get(also_called(key, "Kueue")) or groups.get(key)
+        if group is not None and group.uid == queued.found.uid:
+            queued.job = self._tracker.id_of(group) or queued.job
+            queued.groups = ((group, self._group_template(group)),)
+
+    def of_jobs(self, lives_of: Mapping[str | None, list[Life]]) -> dict[str | None, list[Queued]]:
+        """The Workloads of each row, with their Pods. It ends the following, as it changes the State."""
+        self._state.read_objects[_KIND] = {name: each.found for name, each in self._all.items()}
+        self._reading = KueueReading(self._state)
+        found: dict[str | None, list[Queued]] = {}
+        for name, queued in sorted(self._all.items(), key=lambda each: each[1].created):
+            self._note_job(queued)
+            if name in self._reading.stored:
+                found.setdefault(queued.job, []).append(queued)
+            else:
+                self.limits.add("Workloads that cannot be read: their jobs need no quota")
+        for job, some in found.items():
+            found[job] = self._with_pods(some, lives_of.get(job, []) if job else [])
+        return found
+
+    def _with_pods(self, some: list[Queued], lives: list[Life]) -> list[Queued]:
+        """Those of a job's Workloads that count. One that left without Pods was made anew, or is history."""
+        by_key: dict[str, list[Queued]] = {}
+        for each in some:
+            by_key.setdefault(each.groups[0][0].key if each.groups else "", []).append(each)
+        is_elastic = any(self._reading.stored[_name(each)].replaces for each in some)
+        if len(some) > 1 and (is_elastic or any(life.group not in by_key for life in lives)):
+            self.limits.add("jobs that change their size: they keep the quota of their first Workload")
+            some = [next((each for each in some if each.admitted), some[-1])]
+        for life in lives:
+            named = some if len(some) == 1 else by_key[life.group or ""]
+            next((x for x in reversed(named) if x.created <= life.ready_us), named[0]).lives.append(life)
+        waiting = (
+            x for x in some if x.groups and x.groups[0][0].key in self._state.groups and not x.finished
+        )
+        kept = {*waiting, *(each for each in some if each.lives)} or {some[-1]}
+        for each in kept:
+            each.is_whole_job = len(kept) == 1
+            each.last_run()
+        return [each for each in some if each in kept]
+
+    def job(self, queued: Queued, row: JobRow, recorded: RecordedJobs, labels: set[str]) -> Job | str:
+        """The job, or why it is left out. `labels` are those that Kueue adds to node selectors."""
+        workload, begin = self._reading.objects.workloads[_name(queued)], recorded.begin
+        counts = workload.reservation.counts if workload.reservation else {}
+        sets = tuple(replace(each, count=counts.get(each.name, each.count)) for each in workload.pod_sets)
+        if any(each.min_count for each in sets):
+            self.limits.add("partial admission: a job has the size that it had")
+        if not queued.is_whole_job:
+            row = replace(row, created=queued.created, needs=sum(each.count for each in sets))
+            row = replace(row, name=f"{row.name}/{workload.name}", bound=_bound(queued.lives, row.needs))
+        if row.bound is None and queued.is_paused:
+            return "were deactivated and never started"
+
+        # 1. Its Pods, without the flavor and the topology domain that they got.
+        lives = queued.last_run()
+        added = labels.difference(*(each.node_selector for each in sets))
+        for life in lives:
+            assert life.template is not None
+            life.template = self._templates.without_selected(life.template, added)
+        bound = _bound(lives, min(row.needs, len(lives))) if queued.evictions else row.bound
+        job = recorded.job(replace(row, admitted=queued.admitted, bound=bound), lives)
+        if job is not None and row.created > begin:
+            self._measure(queued, row, job, lives)
+        if job is None:
+            lives = list(self._unmade_pods(queued, workload))
+            if any(life.pod.spec.entries for life in lives):
+                return "claim devices"
+            job = recorded.job(replace(row, bound=None, needs=min(row.needs, len(lives))), lives)
+        if job is None:
+            return "never had all their Pods, or kept their gates"
+
+        # 2. Its wait. A pause, or a long time without a Workload, is the same in every run: it comes later.
+        since = max(row.created, begin)
+        pauses = [*queued.pauses, *([[0, queued.created]] if queued.created > since + SEEN_LATE else [])]
+        paused = sum(max(min(end, row.bound or LATEST) - max(start, since), 0) for start, end in pauses)
+        comes = since + paused if paused else row.created
+        return replace(
+            job,
+            created_us=comes,
+            submitted_us=comes,
+            delay_us=paused,
+            waited_us=None if row.bound is None or job.is_in_place else max(row.bound - since, 0),
+            workload=Workload(workload.queue, workload.priority, sets),
+        )
+
+    def _unmade_pods(self, queued: Queued, workload: KueueWorkload) -> Iterator[Life]:
+        """Those of its templates. Like the Pods of an admitted job, they tolerate the taints of flavors."""
+        state, flavors = self._state, self._reading.objects.flavors.values()
+        tolerations = [{"key": x.key, "operator": "Exists"} for each in flavors for x in each.tolerations]
+        for pods, written in zip(workload.pod_sets, queued.found.manifest["spec"]["podSets"], strict=False):
+            made: dict[str, Any] = as_created(state, workload.namespace, written.get("template", {}))
+            spec, priority = made["spec"], state.priority_classes.get(made["spec"].get("priorityClassName"))
+            spec |= {"tolerations": [*spec.get("tolerations", ()), *tolerations]}
+            spec |= {"priority": priority.value} if priority else {}
+            labels = {**made.get("metadata", {}).get("labels", {}), "kueue.x-k8s.io/podset": pods.name}
+            metadata = {"namespace": workload.namespace, "labels": labels}
+            template = self._templates.of({"metadata": metadata, "spec": spec}, without=NOT_OF_A_POD)
+            at = queued.created
+            pod = objects.Pod("", "", read_template(canonical(spec)), None, None, "Pending", 0, 0, 0, at, at)
+            yield from (
+                Life(pod, template, False, False, at, groups=queued.groups) for _ in range(pods.count)
+            )
+
+    def _measure(self, queued: Queued, row: JobRow, job: Job, lives: list[Life]) -> None:
+        samples, ended = self._samples, max(life.ended_us or LATEST for life in lives)
+        samples["admit_us"].append(queued.created - row.created)
+        samples["evict_us"] += (free - start for start, free in queued.evictions if free < LATEST)
+        if queued.admitted and not queued.evictions:
+            samples["create_us"].append(job.submitted_us - queued.admitted)
+        if queued.finished and ended < LATEST:
+            samples["release_us"].append(queued.finished - ended)
+
+    def delays(self) -> Delays:
+        """The medians of the jobs so far. If none was evicted, that takes as long as the end of a job."""
+        known = {name: max(median_low(each), 0) for name, each in self._samples.items() if each}
+        return Delays(**{"evict_us": known.get("release_us", 0), **known})
+
+
+def _name(queued: Queued) -> str:
+    return f"{queued.found.key}/{queued.found.arrival}"
+
+
+def _end(periods: list[list[int]], at: int) -> None:
+    if periods:
+        periods[-1][1] = min(periods[-1][1], at)
+
+
+def _bound(lives: list[Life], needs: int) -> int | None:
+    """When so many of them had got nodes."""
+    times = sorted(each.bound_us for each in lives if each.bound_us is not None)
+    return times[needs - 1] if 0 < needs <= len(times) else None

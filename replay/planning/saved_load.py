@@ -1,0 +1,143 @@
+"""The load of a saved cluster: the jobs that it still has, with the times that stand in their objects.
+
+A log keeps no Pod's end, and a load takes nothing from a Pod that had ended when it was first seen. So the
+Pods are read as if they still ran, and get their ends afterwards.
+A Job without Pods gets those of its template.
+"""
+
+import dataclasses
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any, Final, NoReturn
+
+from msgspec.structs import replace
+
+from ganger.domain.creation.defaults import with_defaults
+from ganger.domain.kube.times import LATEST, rfc3339
+from ganger.domain.state.state import State
+from ganger.live.files import Moment, Tally, opened_source
+from ganger.live.following import follow
+from ganger.live.jobs.manifests import Section
+from ganger.live.jobs.readers.batch import pods_at_once
+from ganger.live.kept_objects import whole
+from ganger.live.observer import Observation
+from ganger.replay.planning.load import CannotPlan, Load
+from ganger.replay.planning.recorded_load import LoadReading
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.listed_cluster import ListedCluster
+
+_MISSING: Final = "jobs that were deleted before the cluster was saved"
+_WITHOUT_PODS: Final = "the wait for nodes of a Job whose Pods are gone: it is part of its run time"
+
+
+def load_of_saved(path: Path) -> Load:
+    """It begins with the oldest Pod or Job that has ended. Raises CannotPlan if none has, and BadSource."""
+    clock, history = VirtualClock(0), _History()
+    cluster = ListedCluster(_no_store, "saved", clock=clock)
+    with opened_source(path, str(path), Tally()) as source:
+        if source.kind != "objects":
+            raise CannotPlan(f"{path} is a log: read it with `ganger log import`, and plan with the store")
+        unread = follow(cluster, clock, [dataclasses.replace(source, moments=history.read(source.moments))])
+    if history.begin == LATEST:
+        raise CannotPlan(f"{path} has no Job or Pod that has ended, so it does not tell how long jobs run")
+    reading = LoadReading(cluster, State(), None)
+    for position in range(1, cluster.position + 1):
+        reading.see(cluster.event(position))
+    for life in reading.of_jobs:
+        pod = life.pod
+        life.ready_us = pod.created_us if life.ready_us < LATEST else LATEST
+        if pod.node is not None:
+            life.bound_us = pod.started_us or pod.created_us
+            life.was_found = life.bound_us < history.begin
+        life.ended_us, life.has_succeeded = history.ends.get(pod.key, (None, False))
+        life.leaves_us = life.ended_us or LATEST
+    load = reading.load(history.begin)
+    limits = (*load.limits, _MISSING, *([_WITHOUT_PODS] if history.made else []))
+    left_out = {
+        **load.left_out,
+        **({f"cannot be read, such as {unread[0].key}": len(unread)} if unread else {}),
+    }
+    has_waits = bool(load.queues) or history.made < len(reading.of_jobs)
+    return replace(load, limits=limits, left_out=left_out, is_recorded=has_waits)
+
+
+class _History:
+    """`ends` has when each Pod ended, and whether it succeeded. So many Pods were `made` from templates."""
+
+    def __init__(self) -> None:
+        self.begin, self.made = LATEST, 0
+        self.ends: dict[str, tuple[int | None, bool]] = {}
+        self._jobs: dict[str, int | None] = {}
+
+    def read(self, moments: Iterable[Moment]) -> Iterator[Moment]:
+        """`moments`, with Pods that have not ended."""
+        found: dict[tuple[str, str], list[Moment]] = {("batch", "Job"): [], ("", "Pod"): []}
+        for each in moments:
+            found.get((each.seen.api_group, each.seen.kind), []).append(each)
+            if each.seen.kind != "Pod":
+                yield each
+        pods = [(each, Section(whole(each.seen.object))) for each in found["", "Pod"]]
+        each = None
+        try:
+            owners = {x.text("uid") for _, pod in pods for x in pod.at("metadata").each("ownerReferences")}
+            for each in found["batch", "Job"]:
+                pods += ((each, pod) for pod in self._pods_of(Section(whole(each.seen.object)), each, owners))
+            for each, pod in pods:
+                key = f"{pod.at('metadata').text('namespace')}/{pod.at('metadata').text('name')}"
+                if (running := self._running(key, pod)) is not None:
+                    yield Moment(
+                        each.at, Observation("ADDED", "", "Pod", running), each.place, key, each.version
+                    )
+        except ValueError as error:
+            raise CannotPlan(f"{each and each.place}: {error}") from error
+
+    def _pods_of(self, job: Section, moment: Moment, owners: set[str]) -> Iterator[Section]:
+        """Notes the end of a Job. Its Pods, if it has started and has none."""
+        metadata, spec, status = job.at("metadata"), job.at("spec"), job.at("status")
+        over, start = status.condition("", "Complete", "Failed"), status.time("startTime")
+        name, uid = metadata.text("name"), metadata.text("uid")
+        self._jobs[uid] = end = status.time("completionTime") or (over and over.since) or None
+        if start and end:
+            self.begin = min(self.begin, metadata.time("creationTimestamp") or start)
+        if start is None or uid in owners or spec.if_true("suspend"):
+            return
+        owner = {"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": uid, "controller": True}
+        template = spec.at("template")
+        for number in range(pods_at_once(spec)):
+            self.made += 1
+            own = {
+                "name": f"{name}-{number}",
+                "namespace": moment.key.partition("/")[0],
+                "uid": f"{uid}-{number}",
+            }
+            own_spec = {**with_defaults(template.at("spec").fields, (), None), "nodeName": "unknown"}
+            times = {"creationTimestamp": rfc3339(start), "ownerReferences": [owner]}
+            phase = {"phase": "Succeeded" if end else "Running", "startTime": rfc3339(start)}
+            yield Section(
+                {
+                    "metadata": {**template.at("metadata").fields, **own, **times},
+                    "spec": own_spec,
+                    "status": phase,
+                }
+            )
+
+    def _running(self, key: str, pod: Section) -> dict[str, Any] | None:
+        """Notes a Pod's end: that of its last container, else of its Job. None if it never had a node."""
+        metadata, status = pod.at("metadata"), pod.at("status")
+        if (phase := status.text("phase")) not in ("Succeeded", "Failed"):
+            return dict(pod.fields)
+        own = (each.at("state", "terminated").time("finishedAt") for each in status.each("containerStatuses"))
+        of_job = (self._jobs.get(each.text("uid")) for each in metadata.each("ownerReferences"))
+        end = max(filter(None, own), default=None) or next(filter(None, of_job), None)
+        self.ends[key] = end, phase == "Succeeded"
+        if end is not None:
+            self.begin = min(self.begin, metadata.time("creationTimestamp") or end)
+        return (
+            {**pod.fields, "status": {**status.fields, "phase": "Running"}}
+            if pod.at("spec").text("nodeName")
+            else None
+        )
+
+
+def _no_store() -> NoReturn:
+    raise AssertionError("the events of a saved cluster stay in memory")
