@@ -7,6 +7,7 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import note, progress
+from ganger.cli.errors import CannotDo
 from ganger.cli.policies import policy_options
 from ganger.cli.settings import Settings, pass_settings
 
@@ -42,6 +43,12 @@ def command(
     from ganger.worker.clocks import VirtualClock
 
     read = read_trace(trace)
+    if not read.nodes:
+        raise CannotDo(
+            f"{trace} has no nodes: name a folder with nodes.csv and jobs.csv, or use `ganger plan --node`"
+        )
+    for each in read.notes:
+        note(each)
     clock = VirtualClock(0)
     with open_for_writing(settings, clock=clock, durable=False) as cluster, progress("simulating") as bar:
         summary = simulate(cluster, clock, read, nodes=nodes, speedup=speedup, config=config, progress=bar)

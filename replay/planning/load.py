@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from fractions import Fraction
 from typing import Any
 
 import msgspec
@@ -11,7 +12,7 @@ from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_in
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.envelope import canonical
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.quota.objects import KueuePodSet
@@ -103,7 +104,7 @@ class Job(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True):
 
     Its `pods` are submitted together, when it could first be tried. Its wait begins `delay_us` before that,
     while its Pods are made or gated, and ends when as many as it `needs` have nodes. Only then does it gain
-    its `later` Pods. `waited_us` is its wait in a store; None if it never started, or is of a trace.
+    its `later` Pods. `waited_us` is its real wait; None if it never started, or that is not known.
     A job with a `workload` comes when it is created, and its wait counts from then.
     """
 
@@ -165,12 +166,14 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
         of_pod = {number: gpus_in(shape.requests) for number, shape in self.shapes().items()}
         return (sum(of_pod[each.template] * each.count for each in job.pods) for job in self.jobs)
 
-    def sped_up(self, factor: int) -> "Load":
+    def sped_up(self, factor: int | Fraction) -> "Load":
         """Jobs arrive `factor` times as fast, and run as long as before."""
 
         def sooner(at: int) -> int:
-            return min(at, self.begin_us + (at - self.begin_us) // factor)
+            return at if at < self.begin_us else self.begin_us + (at - self.begin_us) // factor
 
+        if self.jobs and sooner(self.jobs[-1].submitted_us) > LATEST // 2:
+            raise CannotPlan("--speedup is too small: the load would last for thousands of years")
         jobs = (
             replace(job, created_us=sooner(job.created_us), submitted_us=sooner(job.submitted_us))
             for job in self.jobs
@@ -220,36 +223,45 @@ class Templates(dict[Template, int]):
 
 
 def load_of_trace(trace: Trace) -> Load:
-    """The jobs that `ganger simulate` would submit."""
+    """The jobs that `ganger simulate` would submit. Fractions of seconds are kept."""
     templates, jobs = Templates(), []
     known: dict[tuple[object, ...], tuple[int, tuple[Group, ...]]] = {}
+    is_measured = any(job.submit_s % 1 or (job.duration_s or 0) % 1 for job in trace.jobs)
     for job in trace.jobs:
         if job.duration_s is None:
             continue
+        run_us, pods = int(min(job.duration_s, job.limit_s or job.duration_s) * SECOND), []
         place = job.namespace, job.queue, job.gpu_models
-        like = (job.is_gang and job.min_count, job.limit_s, place, *job.requests.items())
-        if like not in known:
-            *group, pod = job.manifests()[: 1 + job.is_gang]
-            groups = tuple(Group(templates.of(each)) for each in group)
-            known[like] = templates.of(pod, without=("schedulingGroup",)), groups
-        template, groups = known[like]
-        run_s = min(job.duration_s, job.limit_s or job.duration_s)
-        pods = Pods(template, job.pods, run_s * SECOND, 0 if groups else None)
-        at = START + job.submit_s * SECOND
+        for count, requests in job.pod_sets:
+            like = (job.is_gang and job.min_count, job.limit_s, job.priority, place, *requests.items())
+            if like not in known:
+                groups: tuple[Group, ...] = (Group(templates.of(job.group())),) if job.is_gang else ()
+                known[like] = templates.of(job.pod(job.name, requests), without=("schedulingGroup",)), groups
+            template, groups = known[like]
+            pods.append(Pods(template, count, run_us, 0 if groups else None, is_measured=is_measured))
+        at = START + int(job.submit_s * SECOND)
         jobs.append(
             Job(
                 name=job.name,
                 namespace=job.namespace,
+                queue=job.cluster_queue or job.queue or "",
                 created_us=at,
                 submitted_us=at,
-                pods=(pods,),
+                pods=tuple(pods),
                 needs=job.min_count if groups else 1,
                 groups=groups,
+                waited_us=None if job.wait_s is None else int(job.wait_s * SECOND),
+                workload=None if job.cluster_queue is None else Workload(priority=job.priority),
             )
         )
-    nodes = tuple(Node(each["metadata"]["name"], canonical(each)) for each in trace.nodes)
-    left_out = Counter({"never started in the trace": len(trace.jobs) - len(jobs)})
-    return Load(begin_us=START, nodes=nodes, templates=tuple(templates), jobs=tuple(jobs), left_out=+left_out)
+    return Load(
+        begin_us=START,
+        nodes=tuple(Node(each["metadata"]["name"], canonical(each)) for each in trace.nodes),
+        templates=tuple(templates),
+        jobs=tuple(jobs),
+        is_recorded=any(job.waited_us is not None for job in jobs),
+        left_out=+Counter({"never started in the trace": len(trace.jobs) - len(jobs)}),
+    )
 
 
 def without_misfits(load: Load) -> Load:

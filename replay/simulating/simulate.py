@@ -6,6 +6,7 @@ from functools import partial
 
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import (
     Event,
@@ -17,7 +18,8 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.state.state import State
 from ganger.queries.report.waits import percentile
-from ganger.replay.simulating.traces import GPU, Job, Trace
+from ganger.replay.simulating.trace_jobs import GPU, Job, priority_class
+from ganger.replay.simulating.traces import Trace
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
@@ -88,7 +90,8 @@ def simulate(
     clock.advance_to(START)
     if config is not None and (config := config.for_scheduler(DEFAULT_SCHEDULER)) != cluster.state.config:
         cluster.append([config], actor=ACTOR)
-    cluster.apply(kept, actor=ACTOR)
+    priorities = sorted({job.priority for job in jobs} - {0})
+    cluster.apply([*kept, *map(priority_class, priorities)], actor=ACTOR)
     for number, job in enumerate(jobs, 1):
         await_arrival(partial(worker.advance, clock), cluster, START + job.submit_s * SECOND // speedup)
         cluster.apply(job.manifests(), actor=ACTOR)
@@ -119,7 +122,6 @@ class _Tally:
 
     def __init__(self, jobs: Sequence[Job]) -> None:
         self._jobs = len(jobs)
-        self._gpus = {f"{job.namespace}/{job.name}": int(job.requests.get(GPU, 0)) for job in jobs}
         self._gangs = sum(job.is_gang for job in jobs)
         self._arrived: dict[str, int] = {}
         self._started: dict[str, int] = {}
@@ -150,7 +152,7 @@ class _Tally:
                     pod = state.pods.get(updated.key)
                     if pod is not None and pod.terminal:
                         del self._running[updated.key]
-                        self._gpu_us += self._gpus[updated.group or updated.key] * (event.at - began)
+                        self._gpu_us += gpus_in(pod.spec.shape.requests) * (event.at - began)
 
     def summary(self, *, nodes: int, skipped: int, gpus: int, started: int, ended: int) -> SimulationSummary:
         """The result at the end."""

@@ -121,11 +121,11 @@ def test_jobs_come_in_the_order_of_submission_then_name(tmp_path: Path) -> None:
         pytest.param({"job": "a,,1,1,1,,,,,"}, "jobs.csv, line 2: submit_s: must not be empty", id="no time"),
         pytest.param(
             {"job": "ok,0,1,1,1,,,,,\na,-5,1,1,1,,,,,"},
-            "jobs.csv, line 3: submit_s: '-5': must be a whole number from 0 to 10000000000",
+            "jobs.csv, line 3: submit_s: '-5': must be seconds from 0 to 10000000000, or a date such as",
             id="before time",
         ),
         pytest.param(
-            {"job": "a,0,1.5,1,1,,,,,"}, "duration_s: '1.5': must be a whole number", id="part of a second"
+            {"job": 'a,0,"1,500",1,1,,,,,'}, "duration_s: '1,500': could be thousands", id="thousands"
         ),
         pytest.param(
             {"job": "a,0,1,0,1,,,,,"}, "pods: '0': must be a whole number from 1 to 100000", id="no Pods"
@@ -150,15 +150,19 @@ def test_jobs_come_in_the_order_of_submission_then_name(tmp_path: Path) -> None:
             "line 2: namespace: 'Team_A': must be at most 63 lower-case letters",
             id="no namespace",
         ),
-        pytest.param({"job": "a,0"}, "pods: must not be empty", id="a short line"),
+        pytest.param({"job": "a,0"}, "line 2: has 2 fields, the header has 10", id="a short line"),
         pytest.param(
-            {"jobs": "job,submit_s"}, "jobs.csv: missing column duration_s, pods, min_count", id="columns"
+            {"jobs": "job,submit_s"}, "jobs.csv, line 1: missing column duration_s, gpu", id="columns"
         ),
-        pytest.param(
-            {"nodes": "name,gpu"}, "nodes.csv: missing column cpu_milli, memory_mib", id="node columns"
-        ),
+        pytest.param({"nodes": "name"}, "nodes.csv, line 1: missing column gpu", id="node columns"),
         pytest.param(
             {"node": ",1,1,1,,"}, "nodes.csv, line 2: name: must not be empty", id="node without a name"
+        ),
+        pytest.param({"node": "n,1,1,1,,\nn,1,1,1,,"}, "line 3: name: 'n': is in line 2 already", id="twice"),
+        pytest.param(
+            {"job": "a,2026-03-01,1,,,,,,,\nb,5,1,,,,,,,"},
+            "line 3: submit_s: '5': must be a date",
+            id="mixed",
         ),
         pytest.param({"node": "n,1,x,1,,"}, "nodes.csv, line 2: memory_mib: 'x': must be", id="node amount"),
     ],

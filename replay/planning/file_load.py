@@ -1,0 +1,26 @@
+"""The load in a folder or file. Its content tells a trace from a saved cluster."""
+
+import re
+from pathlib import Path
+from typing import Final
+
+from ganger.replay.planning.load import Load, load_of_trace
+from ganger.replay.simulating.traces import read_trace
+from ganger.store.files.compression import open_archive
+
+_OBJECTS: Final = re.compile(rb"\A[\s\[]*\{|^(?:- )?(?:apiVersion|kind|items):", re.MULTILINE)
+"""The beginning of JSON, or a line of a manifest in YAML."""
+_TELLING_BYTES: Final = 1 << 14
+
+
+def load_of_file(path: Path) -> tuple[Load, tuple[str, ...]]:
+    """With notes on what was not used."""
+    if path.is_file():  # a pipe can be read only once
+        with open_archive(path, "r") as file:
+            has_objects = _OBJECTS.search(file.read(_TELLING_BYTES))
+        if has_objects:
+            from ganger.replay.planning.saved_load import load_of_saved  # slow to import
+
+            return load_of_saved(path), ()
+    trace = read_trace(path)
+    return load_of_trace(trace), trace.notes

@@ -1,0 +1,213 @@
+"""The jobs in the output of Slurm's `sacct -P`.
+
+A job becomes a gang with a Pod for each of its nodes, and comes when it was eligible: a hold or a dependency
+is no wait for nodes. Each run of a requeued job is a job of its own. The components of a heterogeneous job
+are one gang.
+
+Source: a run of Slurm 22.05; src/sacct/print.c of 26.11, and of 20.02 for the suffixes of ReqMem.
+"""
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from fractions import Fraction
+from functools import lru_cache
+from math import ceil
+from typing import Final
+
+from ganger.replay.simulating.trace_jobs import (
+    GPU,
+    LONGEST_DEADLINE,
+    MOST_OF_A_JOB,
+    NAMESPACE,
+    Job,
+    from_zero,
+    quantities,
+)
+from ganger.replay.simulating.trace_tables import BadTrace, Row, Seconds, Table
+
+COMMAND: Final = (
+    "TZ=UTC sacct -aXDP -S now-30days "
+    "-o JobID,Account,Submit,Eligible,Start,Elapsed,Timelimit,ReqTRES,AllocTRES"
+)
+_NEEDED: Final = {
+    "JobID": ("jobid", "jobidraw"),
+    "Submit": ("eligible", "submit"),
+    "Start": ("start",),
+    "Elapsed": ("elapsed", "elapsedraw", "end"),
+    "AllocTRES": ("alloctres", "reqtres"),
+}
+"""Each with the columns that can stand for it, the best first."""
+TELLING_COLUMNS: Final = tuple(column for columns in _NEEDED.values() for column in columns)
+_USED: Final = (*TELLING_COLUMNS, "account", "timelimit", "timelimitraw", "nnodes", "reqmem")
+_FREE_TEXT: Final = (
+    "jobname",
+    "constraints",
+    "comment",
+    "admincomment",
+    "systemcomment",
+    "submitline",
+    "workdir",
+)
+_NO_VALUE: Final = frozenset(("Unknown", "None", "UNLIMITED", "Partition_Limit", "INVALID"))
+_ID: Final = re.compile(r"(\d+(?:_\d+|_\[[^\]]*\]?)?)(\+\d+)?(\..+)?")
+"""A job or tasks of an array, the component of a heterogeneous job, and a step."""
+_AMOUNT: Final = re.compile(r"(\d{1,15}(?:\.\d{1,6})?)([KMGTP]?)\??")
+_SUCH_AS: Final = "must have amounts such as cpu=8,gres/gpu=1,mem=64G,node=1"
+
+
+def is_sacct(table: Table) -> bool:
+    """Whether it has a header of sacct, also one that lacks columns or `-P`."""
+    words = {word for line in table.first_lines for word in re.findall(r"\w+", line.lower())}
+    return not words.isdisjoint(TELLING_COLUMNS)
+
+
+def read_sacct(table: Table, notes: list[str]) -> list[Job]:
+    """Its jobs. Adds to `notes` what was not used, or is uncertain."""
+    if missing := [name for name, columns in _NEEDED.items() if set(columns).isdisjoint(table.names)]:
+        raise _other_command(table, table.header_line, f"missing column {', '.join(missing)}")
+    notes += table.unused(_USED)
+    # Logs that were joined can have a record twice. The later one knows more.
+    records: dict[tuple[str, str], dict[str, Row]] = {}
+    latest: Seconds = 0
+    for row in _rows(table):
+        column = _first(row, "JobID")
+        if (found := _ID.fullmatch(row.text(column))) is None:
+            raise row.wrong(column, "must be the ID of a job, such as 101, 101_4 or 101+0")
+        if not found[3]:
+            runs = records.setdefault((found[1], found[2] or ""), {})
+            runs[row.fields.get("submit") or row.fields.get("start", "")] = row
+            latest = max(latest, row.moment("end") or row.moment("start") or row.moment("submit") or 0)
+    jobs: dict[str, Job] = {}
+    for (number, _), runs in records.items():
+        for count, row in enumerate(runs.values(), 1):
+            name = f"job-{_dashed(number)}" + (f"-run-{count}" if count > 1 else "")
+            job = _job(name, row, latest)
+            jobs[name] = _joined(jobs[name], job) if name in jobs else job
+    if jobs and not any(GPU in requests for job in jobs.values() for _, requests in job.pod_sets):
+        notes.append(
+            f"{table.path}: no job has GPUs; Slurm logs them only with AccountingStorageTRES=gres/gpu"
+        )
+    return from_zero(list(jobs.values()))
+
+
+def _other_command(table: Table, line: int, problem: str) -> BadTrace:
+    return BadTrace(f"{table.path}, line {line}: {problem}; save the log with `{COMMAND}`")
+
+
+def _rows(table: Table) -> Iterator[Row]:
+    """With the fields that are used and have a value.
+
+    sacct does not escape a `|` in free text. So columns before such text count from the left, and those after
+    it from the right. Those in between cannot be told.
+    """
+    names = table.names
+    free = [index for index, name in enumerate(names) if name in _FREE_TEXT]
+    can_skip = bool(free) and set(names[free[0] : free[-1]]).isdisjoint(_USED)
+    used = [(index, name) for index, name in enumerate(names) if name in _USED]
+    for line, cells in table.cells(has_quotes=table.separator != "|"):
+        if not any(cells) or cells == table.written:
+            continue
+        if can_skip and len(cells) > len(names):
+            del cells[free[0] : free[0] + len(cells) - len(names)]
+        if len(cells) != len(names):
+            raise _other_command(table, line, f"has {len(cells)} fields, the header has {len(names)}")
+        yield Row(
+            table, line, {name: cells[at] for at, name in used if cells[at] and cells[at] not in _NO_VALUE}
+        )
+
+
+def _first(row: Row, needed: str) -> str:
+    """The best column for `needed` that has a value."""
+    return next((column for column in _NEEDED[needed] if column in row.fields), _NEEDED[needed][0])
+
+
+def _job(name: str, row: Row, latest: Seconds) -> Job:
+    """A job that still runs ends at the `latest` time of the log."""
+    came, start = row.moment(_first(row, "Submit")), row.moment("start")
+    duration_s = None if start is None else _duration(row, start, latest)
+    # Slurm 22.05 gives a job that was cancelled in the queue a Start, but no time and no resources.
+    if start is None or duration_s is None or not (duration_s or "alloctres" in row.fields):
+        return Job(name, came or start or 0, None, 1, 1, {}, (), None)
+    if came is None:
+        raise row.wrong("submit", "must be known for a job that has started")
+    (count, requests), *others = _pod_sets(row)
+    pods = count + sum(more for more, _ in others)
+    limit_s = row.seconds("timelimit") or 60 * (row.whole("timelimitraw") or 0)
+    team = _dashed(row.fields.get("account", ""))
+    return Job(
+        name=name,
+        submit_s=min(came, start),
+        duration_s=duration_s,
+        pods=pods,
+        min_count=pods,
+        requests=requests,
+        gpu_models=(),
+        queue=None,
+        # Slurm lets a job run a little longer than its limit.
+        limit_s=min(ceil(max(limit_s, duration_s)), LONGEST_DEADLINE) if limit_s else None,
+        namespace=team or NAMESPACE,
+        cluster_queue=team or None,
+        wait_s=max(start - came, 0),
+        other_pods=tuple(others),
+    )
+
+
+def _duration(row: Row, start: Seconds, latest: Seconds) -> Seconds:
+    if (column := _first(row, "Elapsed")) != "end" and (elapsed := row.seconds(column)) is not None:
+        return elapsed
+    return max((row.moment("end") or latest) - start, 0)
+
+
+def _pod_sets(row: Row) -> list[tuple[int, Mapping[str, str]]]:
+    """sacct has only the sums over the nodes. They are spread evenly, and GPUs stay whole."""
+    column = _first(row, "AllocTRES")
+    tres = {name: amount for name, _, amount in (each.partition("=") for each in row.text(column).split(","))}
+
+    def amount(text: str, of: str = column, unit: str = "") -> Fraction:
+        if (found := _amount(text, unit)) is None:
+            raise row.wrong(of, _SUCH_AS)
+        return found
+
+    if "cpu" not in tres and "node" not in tres:
+        raise row.wrong(column, _SUCH_AS)
+    nodes = int(amount(tres["node"]) if "node" in tres else amount(row.fields.get("nnodes", "1"), "nnodes"))
+    if not 1 <= nodes <= MOST_OF_A_JOB:
+        raise row.wrong(column, f"must have from 1 to {MOST_OF_A_JOB} nodes")
+    cpus = amount(tres.get("cpu", "0"))
+    # `gres/gpu` is the sum of the types, such as `gres/gpu:a100`. A site may log either, or both.
+    typed = (amount(text) for name, text in tres.items() if name.startswith("gres/gpu:"))
+    each, more = divmod(int(amount(tres["gres/gpu"]) if "gres/gpu" in tres else sum(typed)), nodes)
+    if "mem" in tres:
+        memory = amount(tres["mem"], unit="M")
+    else:  # until Slurm 21.08, ReqMem is for each node or each cpu
+        asked = row.fields.get("reqmem", "0")
+        memory = amount(asked.rstrip("nc"), "reqmem", "M") * {"n": nodes, "c": cpus}.get(asked[-1], 1)
+    cpu_milli, memory_mib = cpus * 1000 // nodes or None, memory // (nodes << 20) or None
+    sets = ((more, each + 1), (nodes - more, each))
+    return [(count, quantities(cpu_milli, memory_mib, gpus)) for count, gpus in sets if count]
+
+
+@lru_cache(maxsize=1024)
+def _amount(text: str, unit: str) -> Fraction | None:
+    """Each unit is 1,024 times the one before. `unit` is that of a plain number."""
+    found = _AMOUNT.fullmatch(text)
+    return found and Fraction(found[1]) * (1 << 10 * ("", *"KMGTP").index(found[2] or unit))
+
+
+def _joined(job: Job, component: Job) -> Job:
+    if job.duration_s is None or component.duration_s is None:
+        return job
+    return replace(
+        job,
+        duration_s=max(job.duration_s, component.duration_s),
+        pods=job.pods + component.pods,
+        min_count=job.pods + component.pods,
+        limit_s=job.limit_s and component.limit_s and max(job.limit_s, component.limit_s),
+        other_pods=(*job.other_pods, *component.pod_sets),
+    )
+
+
+def _dashed(text: str) -> str:
+    """`text` as the name of a namespace: `ML_Speech.2` becomes `ml-speech-2`."""
+    return "-".join(re.findall("[a-z0-9]+", text.lower()))[:63].rstrip("-")

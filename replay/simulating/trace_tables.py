@@ -1,0 +1,181 @@
+"""Tables as people save them: the lines of a file, its header, and fields with numbers and times."""
+
+import csv
+import re
+from collections.abc import Iterator, Mapping
+from datetime import UTC, datetime, timedelta
+from fractions import Fraction
+from itertools import chain, islice
+from math import ceil
+from pathlib import Path
+from typing import Final, TypeAlias
+
+from ganger.domain.errors import GangerError
+from ganger.domain.kube.durations import nanoseconds_in
+from ganger.domain.kube.times import SECOND
+from ganger.store.errors import BadArchive
+from ganger.store.files.compression import open_archive, read_lines
+
+Seconds: TypeAlias = int | Fraction
+
+_MOST: Final = 10**10
+_LONGEST_LINE: Final = 1 << 20
+_SEPARATORS: Final = ",;\t|"
+_MOST_TITLE_LINES: Final = 20
+_NUMBER: Final = re.compile(r"-?\d{1,20}(?:[.,]\d{1,20})?(?:[eE][-+]?\d\d?)?")
+"""Spreadsheets and R also write `8.0`, `8,00` and `1e+05`."""
+_THOUSANDS: Final = re.compile(r"-?[1-9]\d{0,2}[.,]\d{3}")
+_CLOCK: Final = re.compile(r"(?:(\d{1,5})(?:-| days?,? ))?(\d{1,6}):([0-5]\d):([0-5]\d(?:\.\d{1,9})?)")
+_DATE: Final = re.compile(r"\d{4}[-/]\d\d[-/]\d\d")
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+class BadTrace(GangerError):
+    """A trace is not valid; the message has file, line, column, value and rule."""
+
+
+class Row:
+    """A line of a table. A field that is empty or missing is None."""
+
+    def __init__(self, table: "Table", line: int, fields: Mapping[str, str]) -> None:
+        self._table, self.line, self.fields = table, line, fields
+
+    @property
+    def place(self) -> str:
+        return f"{self._table.path}, line {self.line}"
+
+    def wrong(self, column: str, rule: str) -> BadTrace:
+        value = self.fields.get(column)
+        shown = f"{value[: 20 if value.isdecimal() else 70]!r}: " if value else ""
+        return BadTrace(f"{self.place}: {column}: {shown}{rule}")
+
+    def text(self, column: str) -> str:
+        if not (value := self.fields.get(column)):
+            raise self.wrong(column, "must not be empty")
+        return value
+
+    def whole(self, column: str, *, least: int = 0, most: int = _MOST, round_up: bool = False) -> int | None:
+        if not (value := self.fields.get(column)):
+            return None
+        number = None if _THOUSANDS.fullmatch(value) else _number(value)
+        if number is None or not least <= number <= most or not (round_up or number == int(number)):
+            raise self.wrong(column, f"must be a whole number from {least} to {most}")
+        return ceil(number)
+
+    def seconds(self, column: str, or_else: str = "a duration such as 02:00:00") -> Seconds | None:
+        """A number of seconds, `1-02:00:00` or `1h30m`."""
+        if not (value := self.fields.get(column)):
+            return None
+        # Where semicolons separate the fields, a point usually separates thousands; elsewhere a comma does.
+        if _THOUSANDS.fullmatch(value) and ("." if self._table.separator == ";" else ",") in value:
+            raise self.wrong(column, "could be thousands or a fraction: write it without the separator")
+        number = _number(value)
+        if number is None and (clock := _CLOCK.fullmatch(value)):
+            number = ((int(clock[1] or 0) * 24 + int(clock[2])) * 60 + int(clock[3])) * 60
+            number += _number(clock[4]) or 0
+        elif number is None and (nanos := nanoseconds_in(value)) is not None:
+            number = Fraction(nanos, 10**9)
+        if number is None or not 0 <= number <= _MOST:
+            raise self.wrong(column, f"must be seconds from 0 to {_MOST}, or {or_else}")
+        return number
+
+    def is_date(self, column: str) -> bool:
+        return _DATE.match(self.fields.get(column, "")) is not None
+
+    def moment(self, column: str) -> Seconds | None:
+        """A number of seconds, or a date as the seconds since 1970. A date without a zone is in UTC."""
+        example = "a date such as 2026-03-01T08:00:00"
+        if not self.is_date(column):
+            return self.seconds(column, example)
+        try:
+            at = datetime.fromisoformat(self.fields[column].replace("/", "-").replace(" UTC", "Z"))
+        except ValueError:
+            raise self.wrong(column, f"must be {example}") from None
+        micros = (at.replace(tzinfo=at.tzinfo or UTC) - _EPOCH) // timedelta(microseconds=1)
+        if not 0 <= micros <= _MOST * SECOND:
+            raise self.wrong(column, f"must be {example}, from 1970 to 2285")
+        return Fraction(micros, SECOND) if micros % SECOND else micros // SECOND
+
+
+def _number(text: str) -> Seconds | None:
+    if not _NUMBER.fullmatch(text):
+        return None
+    return int(text) if text.isdecimal() else Fraction(text.replace(",", "."))
+
+
+class Table:
+    """A file that is read once. Its header is the first line with the most of the `wanted` columns.
+
+    `names` are those of the header in lower case, with `_` between words; `written` keeps their spelling.
+    """
+
+    def __init__(self, path: Path, wanted: tuple[str, ...]) -> None:
+        self.path, lines = path, _lines(path)
+        self.first_lines = list(islice(lines, _MOST_TITLE_LINES + 1))
+        headers = (
+            (
+                number,
+                separator,
+                ["_".join(cell.strip('" ').split()) for cell in line.strip().split(separator)],
+            )
+            for number, line in enumerate(self.first_lines or [""], 1)
+            for separator in _SEPARATORS
+        )
+        self.header_line, self.separator, _ = max(
+            headers, key=lambda header: len({_name(cell) for cell in header[2]}.intersection(wanted))
+        )
+        self._lines = chain(self.first_lines[self.header_line - 1 :], lines)
+        _, header = next(self.cells(), (0, []))
+        self.written = ["_".join(cell.split()) for cell in header]
+        self.names = [_name(cell) for cell in self.written]
+
+    def cells(self, *, has_quotes: bool = True) -> Iterator[tuple[int, list[str]]]:
+        """The lines that were not read yet, each with its number."""
+        quoting: Final = csv.QUOTE_MINIMAL if has_quotes else csv.QUOTE_NONE
+        reader = csv.reader(self._lines, delimiter=self.separator, skipinitialspace=True, quoting=quoting)
+        try:
+            for row in reader:
+                yield self.header_line + reader.line_num, [cell.strip() for cell in row]
+        except csv.Error as error:
+            raise BadTrace(f"{self.path}: {error}, in line {self.header_line + reader.line_num}") from error
+
+    def rows(self, needed: tuple[str, ...]) -> Iterator[Row]:
+        """The rows that are not empty. Raises BadTrace if the header or a row lacks a `needed` column."""
+        names, place = self.names, f"{self.path}, line {self.header_line}"
+        if missing := [column for column in needed if column not in names]:
+            raise BadTrace(f"{place}: missing column {', '.join(missing)}")
+        if twice := sorted({name for name in names if name and names.count(name) > 1}):
+            raise BadTrace(f"{place}: column {', '.join(twice)} is there twice")
+        last_needed = max(map(names.index, needed))
+        for line, cells in self.cells():
+            if not any(cells):
+                continue
+            if any(cells[len(names) :]) or len(cells) <= last_needed:
+                raise BadTrace(
+                    f"{self.path}, line {line}: has {len(cells)} fields, the header has {len(names)}"
+                )
+            yield Row(self, line, {name: cell for name, cell in zip(names, cells, strict=False) if name})
+
+    def unused(self, used: tuple[str, ...]) -> list[str]:
+        """A note that names the columns which are not `used`, if there are any."""
+        others = [
+            own for name, own in zip(self.names, self.written, strict=True) if name and name not in used
+        ]
+        return [f"{self.path}: columns that are not used: {', '.join(others)}"] if others else []
+
+
+def _name(written: str) -> str:
+    return written.lower().replace("-", "_")
+
+
+def _lines(path: Path) -> Iterator[str]:
+    try:
+        with open_archive(path, "r") as file:
+            for part in read_lines(file, most=_LONGEST_LINE):
+                yield from (line.decode() for line in part.splitlines(keepends=True))
+    except BadArchive as error:
+        raise BadTrace(f"{path}: {error}") from error
+    except UnicodeDecodeError as error:
+        raise BadTrace(f"{path}: must be UTF-8 text") from error
+    except OSError as error:
+        raise BadTrace(f"{path}: {error.strerror}") from error

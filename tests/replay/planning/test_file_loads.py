@@ -1,0 +1,76 @@
+"""Loads from the tables that people have."""
+
+from fractions import Fraction
+
+import pytest
+
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import SchedulerConfigured
+from ganger.replay.planning.file_load import load_of_file
+from ganger.replay.planning.load import Workload
+from ganger.replay.planning.node_pool import pool_like, what_nodes_counts, with_nodes_like
+from ganger.replay.planning.run import run_load
+from ganger.replay.simulating.simulate import simulate
+from ganger.replay.simulating.traces import GPU, read_trace
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+
+JOBS = "job,submit_s,duration_s,gpu"
+
+
+def load_of(folder, jobs, nodes="name,gpu\nn,8"):
+    (folder / "jobs.csv").write_text(jobs)
+    (folder / "nodes.csv").write_text(nodes)
+    return load_of_file(folder)
+
+
+@pytest.mark.parametrize(
+    ("jobs", "longest_s"),
+    [
+        pytest.param(f"{JOBS}\na,0.5,100.25,8\nb,1,5,8", 99.75, id="fractions"),
+        pytest.param(
+            f"{JOBS}\na,2026-03-01 08:00,02:00:00,8\nb,2026-03-01T10:00+01:00,30m,8", 3600, id="dates"
+        ),
+        pytest.param(f"{JOBS},cpu_milli\na,0,60,4,99000\nb,0,60,4,99000", 0, id="no limit of cpu"),
+        pytest.param(f"{JOBS},priority\na,0,100,8,\nb,5,100,8,-1\nc,9,10,8,0", 105, id="priority"),
+    ],
+)
+def test_waits(tmp_path, jobs, longest_s):
+    load, notes = load_of(tmp_path, jobs)
+    ran = run_load(load, load.nodes, SchedulerConfigured(), policy="", count=1)
+    assert (ran.never_started, notes) == (0, ())
+    assert ran.wait_seconds.max == pytest.approx(longest_s, abs=0.06)
+
+
+def test_simulate_has_the_priorities(tmp_path, sqlite_store):
+    load_of(tmp_path, f"{JOBS},pods,priority\na,0,100,4,2,\nb,5,100,4,2,-1\nc,9,10,4,2,0")
+    cluster = Cluster.open(sqlite_store, "default", clock=(clock := VirtualClock(0)))
+    assert simulate(cluster, clock, read_trace(tmp_path)).waits.max_us == 105 * SECOND
+
+
+def test_what_is_left_out_is_named(tmp_path):
+    load, notes = load_of(
+        tmp_path, f"{JOBS},User\nsum,0,5,8,x\nb,0,5,8,y\nTotal,0,10,16,", "name,gpu\nn,8\nTotal,8"
+    )
+    assert (len(load.nodes), [job.name for job in load.jobs]) == (1, ["b", "sum"])
+    assert [note.removeprefix(f"{tmp_path}/") for note in notes] == [
+        "nodes.csv, line 3: a row of totals is left out",
+        "jobs.csv: columns that are not used: User",
+        "jobs.csv, line 4: a row of totals is left out",
+    ]
+
+
+def test_one_file_gets_nodes_for_its_busiest_time(tmp_path):
+    load_of(tmp_path, f"{JOBS},queue,priority,wait_s\na,0,20,8,red,5,3\nb,13,5,2,,,0\nc,26,5,8,,,0")
+    load, _ = load_of_file(tmp_path / "jobs.csv")
+    first = load.jobs[0]
+    assert (first.queue, first.workload, first.waited_us) == ("red", Workload(priority=5), 3 * SECOND)
+    assert (load.is_recorded, load.nodes, len(with_nodes_like(load, {GPU: "8"}).nodes)) == (True, (), 2)
+    for factor, seconds in (("1.3", 20), ("0.5", 52)):
+        assert load.sped_up(Fraction(factor)).jobs[2].submitted_us == load.begin_us + seconds * SECOND
+
+
+def test_another_gpu_model_is_another_kind_of_node(tmp_path):
+    load, _ = load_of(tmp_path, f"{JOBS}\na,0,5,8", "name,gpu,gpu_model\na,8,A100\nh,8,H100")
+    said = what_nodes_counts(load, pool_like(load, "h"))
+    assert said == "NODES counts the nodes like h (H100). Each run also has 1 other node."
