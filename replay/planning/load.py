@@ -178,7 +178,8 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
             replace(job, created_us=sooner(job.created_us), submitted_us=sooner(job.submitted_us))
             for job in self.jobs
         )
-        return self if factor == 1 else replace(self, jobs=tuple(jobs))
+        queues = (replace(change, at_us=sooner(change.at_us)) for change in self.queues)
+        return self if factor == 1 else replace(self, jobs=tuple(jobs), queues=tuple(queues))
 
 
 class Templates(dict[Template, int]):
