@@ -182,7 +182,8 @@ def _pod_sets(row: Row) -> list[tuple[int, Mapping[str, str]]]:
         memory = amount(tres["mem"], unit="M")
     else:  # until Slurm 21.08, ReqMem is for each node or each cpu
         asked = row.fields.get("reqmem", "0")
-        memory = amount(asked.rstrip("nc"), "reqmem", "M") * {"n": nodes, "c": cpus}.get(asked[-1], 1)
+        memory = amount(asked.rstrip("nc"), "reqmem", "M")
+        memory *= nodes if asked.endswith("n") else cpus if asked.endswith("c") else 1
     cpu_milli, memory_mib = cpus * 1000 // nodes or None, memory // (nodes << 20) or None
     sets = ((more, each + 1), (nodes - more, each))
     return [(count, quantities(cpu_milli, memory_mib, gpus)) for count, gpus in sets if count]
